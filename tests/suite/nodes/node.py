@@ -27,6 +27,8 @@ def gossip():
 
 def transact(steps, answer):
     """All keys are one value of the store, which changes by compare-and-set."""
+    # The bug: every node has a value of its own.
+    root = me if BROKEN else "all"
 
     def replace(body):
         old = body.get("value", {})
@@ -38,12 +40,12 @@ def transact(steps, answer):
             elif f == "w":
                 new[key] = value
             done.append([f, int(key), new.get(key) if f == "r" else value])
-        cas = {"type": "cas", "key": "all", "from": old, "to": new, "create_if_not_exists": True}
+        cas = {"type": "cas", "key": root, "from": old, "to": new, "create_if_not_exists": True}
         send(STORE, cas, lambda body: answer(
             {"type": "txn_ok", "txn": done} if body["type"] == "cas_ok"
             else {"type": "error", "code": 30, "text": "somebody was faster"}))
 
-    send(STORE, {"type": "read", "key": "all"}, replace)
+    send(STORE, {"type": "read", "key": root}, replace)
 
 
 def handle(src, body):
