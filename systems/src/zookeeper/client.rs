@@ -2,9 +2,11 @@
 //!
 //! Everything but plain reads and writes reads first, and writes if no version has changed. A transaction that only
 //! reads has its versions confirmed too, which makes all transactions strictly serializable.
+//!
+//! A client that goes to another server begins a new session there. That is a write, so the server has all that the
+//! client has seen before.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -12,48 +14,22 @@ use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::system::BoxFuture;
+use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
 
-use super::wire::{Answer, CHECK, CREATE, Fields, GET_DATA, Line, MULTI, SET_DATA, SYNC, Session};
 use crate::api::{Connection, Place, TIMEOUT, mismatch, unanswered};
 use crate::optimistic::{State, Work};
 
 /// How long a connection may take. A server that has just lost the others accepts it and says nothing.
 const CONNECT_LIMIT: Duration = Duration::from_millis(700);
 
-/// Errors that say that nothing was done, and why.
-const NO_NODE: i32 = -101;
-const BAD_VERSION: i32 = -103;
-const NODE_EXISTS: i32 = -110;
-
-/// A write whatever the version is.
-const ANY_VERSION: i32 = -1;
-
-/// Everybody may do everything.
-const ALL_RIGHTS: i32 = 31;
-
 /// A client's connection.
 #[derive(Debug)]
 pub(super) struct Link {
     /// Whether a server has to catch up before it answers a read.
     sync: bool,
-    session: Session,
-    line: Option<(SocketAddr, Line)>,
+    line: Option<(SocketAddr, Client)>,
     /// Whether a write is under way that may take effect.
     is_writing: bool,
-}
-
-/// Why there is no answer to work with.
-enum Failure {
-    /// The connection is of no use any more.
-    Broken(io::Error),
-    /// A server said this number.
-    Said(i32),
-}
-
-impl From<io::Error> for Failure {
-    fn from(error: io::Error) -> Self {
-        Failure::Broken(error)
-    }
 }
 
 /// The value of a key and its version.
@@ -74,11 +50,10 @@ impl Connection for Link {
             let done = tokio::time::timeout(within, self.perform(place, operation)).await;
             let why = match done {
                 Ok(Ok(attempt)) => return attempt,
-                Ok(Err(Failure::Said(number))) => format!("error {number}"),
-                Ok(Err(Failure::Broken(error))) => error.to_string(),
+                Ok(Err(error)) => error.to_string(),
                 Err(_) => TIMEOUT.into(),
             };
-            // An answer that comes late must not be taken for that to the next request.
+            // The next request must not wait behind this one.
             self.line = None;
             unanswered(self.is_writing, why)
         })
@@ -87,17 +62,18 @@ impl Connection for Link {
 
 impl Link {
     pub(super) fn new(sync: bool) -> Self {
-        Link { sync, session: Session::default(), line: None, is_writing: false }
+        Link { sync, line: None, is_writing: false }
     }
 
-    async fn perform(&mut self, place: Place, operation: &Operation) -> Result<Attempt, Failure> {
-        if self.line.as_ref().is_none_or(|(address, _)| *address != place.address) {
-            // One connection at a time: a session has one order.
-            self.line = None;
-            let opened = Line::open(place.address, &mut self.session);
+    async fn perform(&mut self, place: Place, operation: &Operation) -> Result<Attempt, Error> {
+        let is_open = |(address, client): &(SocketAddr, Client)| {
+            *address == place.address && client.state() == SessionState::SyncConnected
+        };
+        if !self.line.as_ref().is_some_and(is_open) {
+            let address = place.address.to_string();
+            let opened = Client::connector().with_fail_eagerly().connect(&address);
             let opened = tokio::time::timeout(CONNECT_LIMIT, opened).await;
-            let opened = opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-            self.line = Some((place.address, opened?));
+            self.line = Some((place.address, opened.map_err(|_| Error::Timeout)??));
         }
         let key = operation.key_name();
         if let Some(work) = Work::of(operation) {
@@ -117,10 +93,9 @@ impl Link {
                 let Some(found) = found.filter(|found| found.value == *expected) else {
                     return Ok(mismatch());
                 };
-                let change = set(&key, new, found.version);
-                match self.change(SET_DATA, change, &[BAD_VERSION]).await? {
-                    Ok(_) => Ok(Attempt::Done(operation.value.clone())),
-                    Err(_) => Ok(mismatch()),
+                match self.set(&key, new, Some(found.version)).await? {
+                    true => Ok(Attempt::Done(operation.value.clone())),
+                    false => Ok(mismatch()),
                 }
             }
             (f, _) => Ok(Attempt::Refused(format!("zookeeper has no operation `{f}`"))),
@@ -128,7 +103,7 @@ impl Link {
     }
 
     /// Reads the keys of an operation, and writes what it makes of them.
-    async fn transact(&mut self, work: Work<'_>, is_single: bool) -> Result<Attempt, Failure> {
+    async fn transact(&mut self, work: Work<'_>, is_single: bool) -> Result<Attempt, Error> {
         let (mut state, mut versions) = (State::new(), BTreeMap::new());
         for key in work.keys() {
             // What is not there has no version that could be checked.
@@ -146,99 +121,67 @@ impl Link {
         if changed.is_empty() && is_single {
             return Ok(Attempt::Done(told));
         }
-        let mut request = Fields::default();
-        for (key, version) in &versions {
-            request = match changed.contains(key) {
-                true => request.and(part(SET_DATA)).and(set(key, &state[key], *version)),
-                false => request.and(part(CHECK)).bytes(path(key).as_bytes()).int(*version),
-            };
+        let client = self.client()?;
+        let mut all = client.new_multi_writer();
+        for (key, version) in versions {
+            match changed.contains(&key) {
+                true => all.add_set_data(&path(&key), &json(&state[&key]), Some(version))?,
+                false => all.add_check_version(&path(&key), version)?,
+            }
         }
-        let request = request.int(-1).bool(true).int(-1);
-        let Ok(mut answer) = self.change(MULTI, request, &[BAD_VERSION]).await? else {
-            return Ok(changed_since());
-        };
-        // All parts are carried out or none: then each has an error, that of the culprit a real one.
-        match answer.int()? {
-            -1 => Ok(changed_since()),
-            _ => Ok(Attempt::Done(told)),
+        match self.change(all.commit()).await? {
+            true => Ok(Attempt::Done(told)),
+            false => Ok(Attempt::Refused("a key has changed since it was read".into())),
         }
     }
 
-    async fn ask(&mut self, kind: i32, fields: Fields) -> Result<Result<Answer, i32>, Failure> {
-        let Some((_, line)) = &mut self.line else {
-            return Err(io::Error::from(io::ErrorKind::NotConnected).into());
-        };
-        Ok(line.request(kind, fields, &mut self.session).await?)
+    fn client(&self) -> Result<Client, Error> {
+        self.line.as_ref().map(|(_, client)| client.clone()).ok_or(Error::ConnectionLoss)
     }
 
-    /// Sends a request that changes something, which it certainly does not after one of these errors.
-    async fn change(
+    /// Waits for a request that changes something; `false` if it certainly did not.
+    async fn change<T>(
         &mut self,
-        kind: i32,
-        fields: Fields,
-        refusals: &[i32],
-    ) -> Result<Result<Answer, i32>, Failure> {
+        request: impl Future<Output = Result<T, impl Into<Error>>>,
+    ) -> Result<bool, Error> {
         self.is_writing = true;
-        let answer = self.ask(kind, fields).await?;
-        match answer {
-            Err(error) if !refusals.contains(&error) => Err(Failure::Said(error)),
-            answer => {
-                self.is_writing = false;
-                Ok(answer)
-            }
-        }
-    }
-
-    async fn read(&mut self, key: &str) -> Result<Option<Entry>, Failure> {
-        let path = path(key);
-        if self.sync {
-            let synced = self.ask(SYNC, Fields::default().bytes(path.as_bytes())).await?;
-            synced.map_err(Failure::Said)?;
-        }
-        let request = Fields::default().bytes(path.as_bytes()).bool(false);
-        let mut answer = match self.ask(GET_DATA, request).await? {
-            Ok(answer) => answer,
-            Err(NO_NODE) => return Ok(None),
-            Err(error) => return Err(Failure::Said(error)),
+        let is_done = match request.await.map_err(Into::into) {
+            Ok(_) => true,
+            Err(Error::NoNode | Error::NodeExists | Error::BadVersion) => false,
+            Err(error) => return Err(error),
         };
-        let value = kept(&answer.bytes()?);
-        // Before the version stand two transactions and their times.
-        for _ in 0..4 {
-            answer.long()?;
-        }
-        Ok(Some(Entry { value, version: answer.int()? }))
+        self.is_writing = false;
+        Ok(is_done)
     }
 
-    async fn write(&mut self, key: &str, value: &Value) -> Result<(), Failure> {
-        // Nobody removes keys, so the second attempt finds what the first one missed.
-        while self.change(SET_DATA, set(key, value, ANY_VERSION), &[NO_NODE]).await?.is_err() {
-            if self.create(key, value).await? {
-                break;
-            }
+    async fn read(&self, key: &str) -> Result<Option<Entry>, Error> {
+        let (client, path) = (self.client()?, path(key));
+        if self.sync {
+            client.sync(&path).await?;
         }
+        match client.get_data(&path).await {
+            Ok((json, stat)) => Ok(Some(Entry { value: kept(&json), version: stat.version })),
+            Err(Error::NoNode) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn write(&mut self, key: &str, value: &Value) -> Result<(), Error> {
+        // Nobody removes keys, so the second attempt finds what the first one missed.
+        while !self.set(key, value, None).await? && !self.create(key, value).await? {}
         Ok(())
     }
 
-    /// Creates a key; `false` if there is one.
-    async fn create(&mut self, key: &str, value: &Value) -> Result<bool, Failure> {
-        let rights = Fields::default().int(1).int(ALL_RIGHTS).bytes(b"world").bytes(b"anyone");
-        let request = Fields::default().bytes(path(key).as_bytes()).bytes(&json(value));
-        let request = request.and(rights).int(0);
-        Ok(self.change(CREATE, request, &[NODE_EXISTS]).await?.is_ok())
+    /// Writes a key; `false` if there is none, or it has another version.
+    async fn set(&mut self, key: &str, value: &Value, version: Option<i32>) -> Result<bool, Error> {
+        self.change(self.client()?.set_data(&path(key), &json(value), version)).await
     }
-}
 
-fn changed_since() -> Attempt {
-    Attempt::Refused("a key has changed since it was read".into())
-}
-
-/// What stands before a part of a transaction.
-fn part(kind: i32) -> Fields {
-    Fields::default().int(kind).bool(false).int(-1)
-}
-
-fn set(key: &str, value: &Value, version: i32) -> Fields {
-    Fields::default().bytes(path(key).as_bytes()).bytes(&json(value)).int(version)
+    /// Creates a key; `false` if there is one.
+    async fn create(&mut self, key: &str, value: &Value) -> Result<bool, Error> {
+        let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
+        self.change(self.client()?.create(&path(key), &json(value), &options)).await
+    }
 }
 
 fn path(key: &str) -> String {

@@ -6,7 +6,6 @@
 //! leader does not ask the others whether it still leads, so the guarantees stay the same.
 
 mod client;
-mod wire;
 
 use std::ffi::OsString;
 use std::io;
@@ -23,6 +22,8 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{Launch, Node};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 use crate::Listed;
 use crate::api::{Api, Connection, Place, Places, Said};
@@ -269,7 +270,7 @@ impl Servers {
 impl Api for Servers {
     fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
         Box::pin(async move {
-            let said = wire::say(place.address, "srvr");
+            let said = status(place);
             parsed(&tokio::time::timeout(STATUS_LIMIT, said).await.ok()?.ok()?)
         })
     }
@@ -277,6 +278,15 @@ impl Api for Servers {
     fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
         Ok(Box::new(Link::new(self.sync)))
     }
+}
+
+/// A server's answer to the command `srvr`, which is for operators and no part of the clients' protocol.
+async fn status(place: Place) -> io::Result<String> {
+    let mut stream = TcpStream::connect(place.address).await?;
+    stream.write_all(b"srvr").await?;
+    let mut said = String::new();
+    stream.read_to_string(&mut said).await?;
+    Ok(said)
 }
 
 /// What a server says of itself. The number of its last transaction begins with that of its leader.
