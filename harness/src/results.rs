@@ -355,7 +355,7 @@ fn label(f: &str, input: &Value, output: &Value, outcome: Outcome) -> String {
     }
     match (f, input.as_list()) {
         ("cas", Some([expected, new])) => format!("cas {expected} -> {new}"),
-        ("read" | "get", _) if answered => format!("{f} -> {output}"),
+        ("read" | "get" | "alive", _) if answered => format!("{f} -> {output}"),
         _ if answered && !output.is_nil() && output != input => format!("{f} {input} -> {output}"),
         _ if input.is_nil() => f.to_owned(),
         _ => format!("{f} {input}"),

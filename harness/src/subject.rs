@@ -150,6 +150,13 @@ mod tests {
     }
 
     #[test]
+    fn no_model_hides_a_collection_of_the_same_name() {
+        for name in Collection::NAMES {
+            assert!(matches!(name.parse(), Ok(Subject::Collection(_))), "{name}");
+        }
+    }
+
+    #[test]
     fn subjects_are_written_and_read() {
         for text in ["cas-register", "kv", "bank(total=0, negative)", "set-full", "list-append"] {
             let subject: Subject = text.parse().expect(text);

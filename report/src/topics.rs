@@ -138,6 +138,18 @@ table! {
         "A consumer misses nothing between two messages that it gets, and does not begin behind what nobody has read."
     "no-forgotten-commits":
         "A consumer does not begin before what others have committed. Otherwise it processes messages again, but misses none."
+    "revisions-whole":
+        "A watch gets all changes of one revision in one message."
+    "nothing-late":
+        "A watch gets no change of a revision after it was told that all up to there was sent."
+    "same-events":
+        "All watches and the writer agree on what changed at a revision."
+    "no-events-from-nowhere":
+        "A watch gets no change that nobody made, or whose writer was told that it did not happen."
+    "no-early-expiry":
+        "A lease lives for its time, counted from the request that granted or renewed it, unless it is revoked."
+    "no-revived-leases":
+        "A lease that was revoked, or found gone, is not found alive afterwards."
     "read-uncommitted":
         "Writes of different transactions to the same keys do not interleave. Reads may see anything."
     "read-committed":

@@ -9,6 +9,7 @@
 
 mod bank;
 mod echo;
+mod lease;
 mod log;
 mod monotonic;
 mod queue;
@@ -59,8 +60,10 @@ pub enum Collection {
     },
     /// Messages with offsets: `send`, `poll`.
     Log,
-    /// Streams of changes: `watch`.
+    /// Streams of changes: `watch`, `put`.
     Watch,
+    /// Leases with a time to live: `grant`, `renew`, `revoke`, `alive`.
+    Lease,
 }
 
 /// A property of a collection, and what a history says of it.
@@ -122,8 +125,17 @@ pub enum ParseCollectionError {
 
 impl Collection {
     /// The names of all collections.
-    pub const NAMES: [&'static str; 8] =
-        ["bank", "set-full", "total-queue", "unique-ids", "echo", "monotonic", "log", "watch"];
+    pub const NAMES: [&'static str; 9] = [
+        "bank",
+        "set-full",
+        "total-queue",
+        "unique-ids",
+        "echo",
+        "monotonic",
+        "log",
+        "watch",
+        "lease-ttl",
+    ];
 
     /// The name without options.
     pub fn name(&self) -> &'static str {
@@ -136,6 +148,7 @@ impl Collection {
             Collection::Monotonic { .. } => "monotonic",
             Collection::Log => "log",
             Collection::Watch => "watch",
+            Collection::Lease => "lease-ttl",
         }
     }
 
@@ -150,6 +163,7 @@ impl Collection {
             "monotonic" => monotonic::FUNCTIONS,
             "log" => log::FUNCTIONS,
             "watch" => watch::FUNCTIONS,
+            "lease-ttl" => lease::FUNCTIONS,
             _ => &[],
         }
     }
@@ -169,8 +183,10 @@ impl Collection {
             Some(Collection::Echo)
         } else if has_only("log") && uses.has(log::SENDS) && uses.has(log::POLLS) {
             Some(Collection::Log)
-        } else if has_only("watch") {
+        } else if has_only("watch") && uses.has(&["watch"]) {
             Some(Collection::Watch)
+        } else if has_only("lease-ttl") && uses.has(&["grant"]) {
+            Some(Collection::Lease)
         } else {
             None
         }
@@ -203,6 +219,7 @@ impl Collection {
             Collection::Monotonic { session } => monotonic::judge(history, *session),
             Collection::Log => log::judge(history),
             Collection::Watch => watch::judge(history),
+            Collection::Lease => lease::judge(history),
         }
     }
 }
@@ -224,6 +241,7 @@ impl FromStr for Collection {
             "monotonic" => Collection::Monotonic { session: false },
             "log" => Collection::Log,
             "watch" => Collection::Watch,
+            "lease-ttl" => Collection::Lease,
             _ => return Err(ParseCollectionError::Unknown(name.to_owned())),
         };
         for option in options.split(',').map(str::trim).filter(|option| !option.is_empty()) {
@@ -259,7 +277,11 @@ impl Collection {
             Collection::Monotonic { .. } => {
                 return Err(unknown(name, option, "monotonic(session)"));
             }
-            Collection::UniqueIds | Collection::Echo | Collection::Log | Collection::Watch => {
+            Collection::UniqueIds
+            | Collection::Echo
+            | Collection::Log
+            | Collection::Watch
+            | Collection::Lease => {
                 return Err(unknown(name, option, "it alone"));
             }
         };

@@ -8,7 +8,10 @@
 //! An operation is one watch from its beginning to its end, however it ended, and its answer is the list of
 //! messages that came. An event is the revision, the key, and the new value, `null` for a deletion. A
 //! message without events says that all up to its `revision` has been sent. What was asked for is a `key`,
-//! a `prefix`, or nothing for all keys; without `revision` the watch may begin anywhere.
+//! a `prefix`, or nothing for all keys; without `revision` the watch may begin anywhere. A number alone
+//! is the revision from which all keys are watched.
+//!
+//! The history may also have the writes, all of them then: a `put` of a value to a key returns `[revision, value]`.
 //!
 //! The properties are those that etcd promises (its documentation, "Watch API guarantees"): ordered, unique,
 //! atomic, reliable, resumable, bookmarkable. What one watch has seen, all others on the same keys must see.
@@ -16,9 +19,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CollectionError, Property, Tally, happened, told, wrong};
-use crate::history::{History, Operation, Value};
+use crate::history::{History, Operation, Outcome, Value};
 
-pub(super) const FUNCTIONS: &[&str] = &["watch"];
+pub(super) const FUNCTIONS: &[&str] = &["watch", "put"];
 
 /// When something changed, and what.
 type Change = (i64, String);
@@ -40,31 +43,68 @@ struct Message {
 }
 
 pub(super) fn judge(history: &History) -> Result<Vec<Property>, CollectionError> {
-    let watches: Result<Vec<Watch<'_>>, _> =
-        history.operations().filter(happened).map(Watch::of).collect();
-    let watches = watches?;
+    let (puts, watches): (Vec<_>, Vec<_>) = history.operations().partition(is_put);
+    let watches: Vec<Watch<'_>> =
+        watches.into_iter().filter(happened).map(Watch::of).collect::<Result<_, _>>()?;
+    let made: Vec<_> = puts.iter().copied().filter(happened).map(made).collect::<Result<_, _>>()?;
+    let seen = watches.iter().flat_map(|watch| watch.events().map(|it| (it, watch.operation)));
     let mut tallies = Tallies::new();
     let mut known: BTreeMap<&Change, (&Value, Operation<'_>)> = BTreeMap::new();
-    for watch in &watches {
-        watch.judge_alone(&mut tallies);
-        for (change, value) in watch.events() {
-            let (before, other) = *known.entry(change).or_insert((value, watch.operation));
-            tallies.same.tested += 1;
-            if before != value {
-                tallies.same.broken(None, || {
-                    let of = |it, value| told(it, &format!("saw {value} in {}", change.1));
-                    let (one, two) = (of(other, before), of(watch.operation, value));
-                    let ids = vec![other.id(), watch.operation.id()];
-                    (format!("at revision {} {one}, but {two}", change.0), ids)
-                });
-            }
+    for ((change, value), by) in made.iter().map(|(event, put)| (event, *put)).chain(seen) {
+        let (before, other) = *known.entry(change).or_insert((value, by));
+        tallies.same.tested += 1;
+        if before != value {
+            tallies.same.broken(None, || {
+                let of = |it: Operation<'_>, value| {
+                    let verb = if is_put(&it) { "put" } else { "saw" };
+                    told(it, &format!("{verb} {value} in {}", change.1))
+                };
+                let (one, two) = (of(other, before), of(by, value));
+                (format!("at revision {} {one}, but {two}", change.0), vec![other.id(), by.id()])
+            });
         }
     }
     for watch in &watches {
+        watch.judge_alone(&mut tallies);
         watch.judge_beside(&known, &mut tallies.whole);
     }
     let Tallies { ordered, unique, atomic, bookmarks, whole, same } = tallies;
-    Ok([ordered, unique, atomic, bookmarks, whole, same].map(Tally::finish).into())
+    let sources = (!puts.is_empty()).then(|| sources(&puts, &watches));
+    let all = [ordered, unique, atomic, bookmarks, whole, same].into_iter().chain(sources);
+    Ok(all.map(Tally::finish).collect())
+}
+
+fn is_put(operation: &Operation<'_>) -> bool {
+    operation.f() == "put"
+}
+
+/// The event that an acknowledged write stands for.
+fn made(put: Operation<'_>) -> Result<((Change, Value), Operation<'_>), CollectionError> {
+    match (put.key(), put.output().as_list()) {
+        (Some(key), Some([Value::Int(revision), _])) => {
+            Ok((((*revision, key.name()), put.input()), put))
+        }
+        _ => Err(wrong(put, "a put has a key, and returns [revision, value]".to_owned())),
+    }
+}
+
+/// Every event is a write that may have happened.
+fn sources(puts: &[Operation<'_>], watches: &[Watch<'_>]) -> Tally {
+    let mut tally = Tally::new("no-events-from-nowhere", true);
+    let possible = puts.iter().filter(|put| put.outcome() != Outcome::Fail);
+    let written: BTreeSet<(String, Value)> =
+        possible.filter_map(|put| Some((put.key()?.name(), put.input()))).collect();
+    for watch in watches {
+        for ((revision, key), value) in watch.events() {
+            tally.tested += 1;
+            if !written.contains(&(key.clone(), value.clone())) {
+                let did =
+                    format!("saw {value} in {key} at revision {revision}, which nobody put there");
+                tally.broken(None, || (told(watch.operation, &did), vec![watch.operation.id()]));
+            }
+        }
+    }
+    tally
 }
 
 struct Tallies {
@@ -94,7 +134,7 @@ impl<'a> Watch<'a> {
     fn of(operation: Operation<'a>) -> Result<Self, CollectionError> {
         let asked = operation.input();
         let text = |name| member(&asked, name).map(Value::name);
-        let from = member(&asked, "revision").and_then(Value::as_int).unwrap_or(0);
+        let from = member(&asked, "revision").unwrap_or(&asked).as_int().unwrap_or(0);
         let (key, prefix) = (text("key"), text("prefix").unwrap_or_default());
         let answer = operation.output();
         let messages = answer.as_list().map(|messages| messages.iter().map(message).collect());
@@ -179,7 +219,13 @@ impl<'a> Watch<'a> {
                     let did = format!("never got the change of {key} at revision {revision}");
                     let did = told(self.operation, &did);
                     let ids = vec![other.id(), self.operation.id()];
-                    (format!("{did}, which {}", told(*other, "got")), ids)
+                    (
+                        format!(
+                            "{did}, which {}",
+                            told(*other, if is_put(other) { "made" } else { "got" })
+                        ),
+                        ids,
+                    )
                 });
             }
         }
@@ -244,6 +290,26 @@ mod tests {
         assert_eq!(broken(&[ALL, ("{:revision 3}", "{:events [[4 :a 2]]}")]), ["nothing-skipped"]);
         assert_eq!(broken(&[ALL, ("{:revision 3 :key :a}", "{:revision 5}")]), ["nothing-skipped"]);
         assert_eq!(broken(&[ALL, ("{}", "{:events [[4 :a 3]]}")]), ["same-events"]);
+    }
+
+    #[test]
+    fn watches_are_held_to_the_writes() {
+        let put = |value: u8, end: &str, answer: &str| {
+            let head = format!("{{:process {value} :f :put :key :a :type");
+            format!("{head} :invoke :value {value}}}\n{head} :{end} :value {answer}}}\n")
+        };
+        let puts = put(1, "ok", "[2 1]") + &put(2, "info", "2") + &put(3, "fail", "3");
+        let case = |events: &str| {
+            let head = "{:process 0 :f :watch :type";
+            let watch =
+                format!("{head} :invoke :value 2}}\n{head} :ok :value [{{:events {events}}}]}}\n");
+            judged("watch", &format!("{puts}{watch}")).0
+        };
+        assert_eq!(case("[[2 :a 1] [3 :a 2]]"), [""; 0]);
+        assert_eq!(case("[[3 :a 2]]"), ["nothing-skipped"]);
+        assert_eq!(case("[[2 :a 2]]"), ["same-events"]);
+        assert_eq!(case("[[2 :a 1] [3 :a 3]]"), ["no-events-from-nowhere"]);
+        assert_eq!(case("[[2 :a 1] [3 :b 2]]"), ["no-events-from-nowhere"]);
     }
 
     #[test]

@@ -46,6 +46,8 @@ pub(super) enum Symptom {
     Nowhere,
     /// Two had at once what only one may have.
     Shared,
+    /// A lease ended before its time.
+    Expired,
     /// None of these.
     Other,
 }
@@ -200,6 +202,7 @@ fn symptom(guarantee: &str) -> Symptom {
     match guarantee {
         "convergence" => Symptom::Apart,
         "no-resurrection" => Symptom::Buried,
+        "no-early-expiry" => Symptom::Expired,
         "no-false-concurrency" => Symptom::Siblings,
         "constant-total" | "no-negative-balances" => Symptom::Uneven,
         "read-your-writes" | "monotonic-reads" | "monotonic-writes" | "writes-follow-reads" => {

@@ -66,6 +66,9 @@ suspects! {
     LEASE = "lease",
         "read leases: how long they last, by whose clock, and whether voters wait for their end",
         "etcd#6005 and tikv#964";
+    EXPIRY = "expiry",
+        "who ends a lease: a former leader has not heard of its renewals, and a clock may be fast",
+        "etcd#15247";
     DIRTY_READ = "dirty-read",
         "reads of what is not committed yet",
         "VoltDB 6.3 and MongoDB 2.6";
@@ -171,6 +174,7 @@ pub(super) fn of(symptom: Symptom, so: &Circumstances) -> Vec<Suspect> {
         Symptom::Skewed => vec![READ_CONFLICTS, CONFLICTS],
         Symptom::Torn if so.deposed || so.follows => vec![UNCONFIRMED_READ, SNAPSHOT_READ],
         Symptom::Torn | Symptom::Uneven => vec![SNAPSHOT_READ, ATOMICITY],
+        Symptom::Expired => vec![EXPIRY],
         Symptom::Blind => vec![OWN_CHANGES],
         Symptom::Buried if so.agrees => vec![TOMBSTONES, PROPOSAL],
         Symptom::Buried => vec![TOMBSTONES, ANTI_ENTROPY],
