@@ -7,7 +7,8 @@
 //! ```text
 //! read x0      write x0 5      cas x0 5 6      append x1 7      increment x3 -1      delete x0
 //! txn r x0, append x1 7, w x2 5              transfer a0 a1 3        read        enqueue 5        dequeue
-//! send x0 5    assign x0 x1    poll          commit
+//! send x0 5    assign x0 x1    poll          commit      fetch x0
+//! grant x0 2000    renew x0 2000    revoke x0    alive x0    put x0 5    watch 17
 //! ```
 //!
 //! A transaction is one operation whose value is a list of steps, as in Jepsen's histories:
@@ -149,6 +150,7 @@ pub fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
     match f {
         // Who generates an identifier, gets an echo or chooses its logs leaves nothing behind.
         "read" | "get" | "generate" | "echo" | "poll" | "assign" => true,
+        "fetch" | "alive" | "watch" => true,
         TRANSACTION => steps(&value()).all(|step| step.is_read()),
         _ => false,
     }
@@ -261,16 +263,18 @@ fn parse(words: &[&str]) -> Option<Operation> {
     let (f, key, value) = match *words {
         // A set is read by its elements, a counter by its count: older scenarios say so.
         ["read" | "elements" | "count", key] => ("read", key, Value::Nil),
-        ["get", key] => ("get", key, Value::Nil),
+        [f @ ("get" | "fetch" | "alive" | "revoke"), key] => (f, key, Value::Nil),
         ["delete", key] => ("write", key, Value::Nil),
-        [f @ ("write" | "append" | "add" | "increment" | "send"), key, value] => {
-            (f, key, int(value)?)
-        }
+        [
+            f @ ("write" | "append" | "add" | "increment" | "send" | "put" | "grant" | "renew"),
+            key,
+            value,
+        ] => (f, key, int(value)?),
         ["cas", key, expected, new] => ("cas", key, Value::list([int(expected)?, int(new)?])),
-        [f @ ("read" | "generate" | "poll" | "commit" | "dequeue" | "drain")] => {
+        [f @ ("read" | "generate" | "poll" | "commit" | "dequeue" | "drain" | "watch")] => {
             return Some(Operation::keyless(f, Value::Nil));
         }
-        [f @ ("echo" | "add" | "increment" | "enqueue"), value] => {
+        [f @ ("echo" | "add" | "increment" | "enqueue" | "watch"), value] => {
             return Some(Operation::keyless(f, int(value)?));
         }
         ["assign", first, ref others @ ..] => {

@@ -1,6 +1,8 @@
 //! A database that others built: etcd on three hosts, without root. Where it is not installed, or this machine
 //! has no hosts, the tests say so.
 
+use rashomon_harness::results::Results;
+
 use crate::support::{Bench, Finished};
 
 fn test(bench: &Bench, store: &str, arguments: &[&str]) -> Option<Finished> {
@@ -131,4 +133,35 @@ fn what_etcd_cannot_have_is_refused_with_a_word() {
         assert_eq!(run.code(), Some(2), "{}", run.everything());
         assert!(run.stderr.contains(word), "{}", run.everything());
     }
+}
+
+/// No fault is a pause, after which etcd lets leases expire early: docs/findings/etcd.md.
+#[test]
+fn locks_leases_and_watches_of_etcd_outlast_the_crash_of_a_node() {
+    let bench = Bench::new();
+    for (workload, f, tested) in [
+        ("lock", "add", &["linearizable"][..]),
+        ("lease", "renew", &["no-early-expiry", "no-revived-leases"]),
+        ("watch", "put", &["in-order", "nothing-skipped", "no-events-from-nowhere"]),
+    ] {
+        let arguments = ["--workload", workload, "--time-limit", "4s", "--json"];
+        let fault = ["--schedule", "at 3s kill n2"];
+        let Some(run) = test(&bench, "etcd", &[&arguments[..], &fault].concat()) else { return };
+        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        let results: Results = serde_json::from_str(&run.stdout).expect("results");
+        assert!(results.functions.iter().any(|it| it.f == f && it.ok > 0), "{}", run.everything());
+        for name in tested {
+            let row = results.guarantees.iter().find(|row| row.guarantee == *name);
+            assert!(row.is_some_and(|row| row.given && row.tested > Some(0)), "{name}: {row:?}");
+        }
+    }
+}
+
+/// Nothing but the lock keeps these writes from overwriting each other.
+#[test]
+fn locks_of_etcd_exclude_others_while_nothing_fails() {
+    let arguments = ["--workload", "lock", "--time-limit", "1s", "--nemesis", "none", "-v"];
+    let Some(run) = test(&Bench::new(), "etcd:fencing=off", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    assert!(run.stdout.contains("a lock alone does not exclude others"), "{}", run.everything());
 }

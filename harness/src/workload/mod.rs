@@ -11,13 +11,17 @@ mod counter;
 mod delete;
 mod kafka;
 mod keys;
+mod lease;
 mod list_append;
+mod lock;
+mod log;
 mod long_fork;
 mod maelstrom;
 mod queue;
 mod register;
 mod rw_register;
 mod set;
+mod watch;
 mod write_skew;
 
 use std::fmt;
@@ -44,7 +48,14 @@ pub static ALL: &[Workload] = &[
     long_fork::WORKLOAD,
     bank::WORKLOAD,
     queue::WORKLOAD,
+    log::WORKLOAD,
+    lock::WORKLOAD,
+    lease::WORKLOAD,
+    watch::WORKLOAD,
 ];
+
+/// What a system must have whose clients are to change values under a lock.
+pub const LOCKS: &str = "locks";
 
 /// What a system must have for workloads without keys.
 pub const ONE_OBJECT: &str = "one object without a key";

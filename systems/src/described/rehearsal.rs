@@ -46,7 +46,7 @@ struct Probe {
 }
 
 impl Probe {
-    /// What suits a workload. Of a bank and a queue, which have no keys, nothing can be said.
+    /// What suits a workload. Only those can be tried that read a value back by its key.
     fn of(workload: WorkloadName) -> Option<Self> {
         let (one, list) = (Value::Int(7), Value::list([Value::Int(7)]));
         let has = |f: &str| workload.functions.contains(&f);
@@ -261,8 +261,8 @@ mod tests {
 
     #[tokio::test]
     async fn mistakes_of_clients_are_told_from_faults_of_stores() {
-        let keyless = ["bank", "queue"];
-        for workload in WorkloadName::names().into_iter().filter(|name| !keyless.contains(name)) {
+        let untried = ["bank", "queue", "log", "lease", "watch"];
+        for workload in WorkloadName::names().into_iter().filter(|name| !untried.contains(name)) {
             let sound = rehearsed(workload, Mirror::default()).await;
             assert_eq!(sound, Ok(()), "{workload}");
             let blind = rehearsed(workload, Mirror { blind: true, ..Mirror::default() }).await;

@@ -1,19 +1,22 @@
 //! etcd, as it is installed on this machine, on three to five hosts of their own.
 //!
 //! Clients use the JSON gateway of etcd's own API (`/v3/kv/…`), with the HTTP client that is here anyway: the
-//! gRPC client would take longer to build than everything else together. A compare-and-set is a transaction
+//! crate `etcd-client` cannot be built without `protoc`. A compare-and-set is a transaction
 //! that compares the value. Reads are linearizable by default; `reads=serializable` lets a node answer from
 //! what it has, which etcd's documentation says may be stale.
 
+mod lease;
+mod lock;
 mod members;
 mod transaction;
+mod watch;
 
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -26,6 +29,7 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_harness::workload::LOCKS;
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
@@ -40,7 +44,7 @@ use crate::program::{self, Choice, Program, SETTINGS};
 pub(crate) const ETCD: Listed = Listed {
     name: "etcd",
     summary: "etcd as installed here (Debian: etcd-server), linearizable",
-    settings: "reads=linearizable|serializable, program=PATH, config=FILE",
+    settings: "reads=linearizable|serializable, fencing=on|off, program=PATH, config=FILE",
     make: |text| Ok(Arc::new(text.parse::<Etcd>()?)),
 };
 
@@ -52,10 +56,16 @@ const PEERS: u16 = 2380;
 const STATUS_LIMIT: Duration = Duration::from_millis(300);
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 
+static FUNCTIONS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    [hosted::FUNCTIONS, &[LOCKS, "grant", "renew", "revoke", "alive", "put", "watch"]].concat()
+});
+
 /// A cluster with these settings.
 #[derive(Debug, Default)]
 struct Etcd {
     serializable: bool,
+    /// Whether holders of locks write without demanding that they still hold them.
+    unfenced: bool,
     choice: Choice,
 }
 
@@ -68,11 +78,13 @@ impl FromStr for Etcd {
             match setting {
                 "reads=linearizable" => etcd.serializable = false,
                 "reads=serializable" => etcd.serializable = true,
+                "fencing=on" => etcd.unfenced = false,
+                "fencing=off" => etcd.unfenced = true,
                 _ if etcd.choice.take(setting, &PROGRAM)? => {}
                 _ => {
                     return Err(format!(
                         "{setting:?}: etcd has the settings reads=linearizable, reads=serializable, \
-                         {SETTINGS}"
+                         fencing=on, fencing=off, {SETTINGS}"
                     ));
                 }
             }
@@ -84,7 +96,8 @@ impl FromStr for Etcd {
 impl System for Etcd {
     fn name(&self) -> String {
         let reads = self.serializable.then(|| "reads=serializable".to_owned());
-        program::named("etcd", reads.into_iter().chain(self.choice.settings()))
+        let fencing = self.unfenced.then(|| "fencing=off".to_owned());
+        program::named("etcd", reads.into_iter().chain(fencing).chain(self.choice.settings()))
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -94,7 +107,7 @@ impl System for Etcd {
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         Ok(Profile {
             name: self.name(),
-            functions: hosted::FUNCTIONS,
+            functions: &FUNCTIONS,
             faults: FaultKinds(
                 hosted::faults().0.into_iter().chain([FaultKind::Membership]).collect(),
             ),
@@ -141,7 +154,8 @@ impl System for Etcd {
                 source: Box::new(error),
             })?;
             let (serializable, changes) = (self.serializable, Arc::default());
-            let gateway = Gateway { http, serializable, program, config, changes };
+            let (locks, fences) = (plan.workload.functions.contains(&LOCKS), !self.unfenced);
+            let gateway = Gateway { http, serializable, locks, fences, program, config, changes };
             let cluster = Hosted::start(gateway, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
@@ -185,6 +199,9 @@ fn merged(config: &str, settings: &[(&str, String)]) -> String {
 struct Gateway {
     http: reqwest::Client,
     serializable: bool,
+    /// Whether values are changed under locks, and whether such writes demand that the lock is still held.
+    locks: bool,
+    fences: bool,
     program: PathBuf,
     /// What the user's own configuration says.
     config: Option<String>,
@@ -198,6 +215,12 @@ impl Database for Gateway {
     }
 
     fn warning(&self) -> Option<&'static str> {
+        if self.locks && !self.fences {
+            return Some(
+                "a lock alone does not exclude others, because it expires; with fencing=on writes check it \
+                 (https://github.com/etcd-io/etcd/issues/11457)",
+            );
+        }
         let is_risky = self.serializable;
         is_risky.then_some(
             "serializable reads may be stale; linearizable ones are not \
@@ -268,8 +291,7 @@ impl Api for Gateway {
         Box::pin(async move {
             let (_, status) =
                 self.post(place, "maintenance/status", &json!({}), STATUS_LIMIT).await.ok()?;
-            let number = |value: &Json| value.as_str().and_then(|text| text.parse::<u64>().ok());
-            let leader = number(&status["leader"]).filter(|leader| *leader != 0)?;
+            let leader = number::<u64>(&status["leader"]).filter(|leader| *leader != 0)?;
             Some(Said {
                 leads: Some(leader) == number(&status["header"]["member_id"]),
                 term: number(&status["raftTerm"])?,
@@ -291,43 +313,81 @@ impl Connection for Gateway {
         within: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
-            if let Some(work) = Work::of(operation) {
-                return self.transact(place, work, within).await;
-            }
-            let Some((path, body)) = self.request(operation) else {
-                return Attempt::Refused(format!("etcd has no operation `{}`", operation.f));
-            };
-            match self.ask_for(place, path, &body, within).await {
-                Ok(answer) => answered(operation, &answer),
-                Err(attempt) => attempt,
-            }
+            let call = Call { gateway: self, place, deadline: Instant::now() + within };
+            call.perform(operation).await.unwrap_or_else(|attempt| attempt)
         })
     }
 }
 
-impl Gateway {
+/// One attempt at an operation, which may take several requests to one node.
+struct Call<'a> {
+    gateway: &'a Gateway,
+    place: Place,
+    deadline: Instant,
+}
+
+impl Call<'_> {
+    async fn perform(&self, operation: &Operation) -> Result<Attempt, Attempt> {
+        let done = match (&*operation.f, Work::of(operation)) {
+            (_, Some(work)) if self.gateway.locks => self.locked(operation.key_name(), work).await,
+            (_, Some(work)) => self.transact(work).await,
+            ("grant" | "renew" | "revoke" | "alive", _) => self.lease(operation).await,
+            ("put", _) => self.put(operation).await,
+            ("watch", _) => self.watch(operation.value.as_int()).await,
+            (f, _) => {
+                let unknown = || Attempt::Refused(format!("etcd has no operation `{f}`"));
+                let (path, body) = self.gateway.request(operation).ok_or_else(unknown)?;
+                return Ok(answered(operation, &self.ask(path, body).await?));
+            }
+        };
+        done.map(Attempt::Done)
+    }
+
+    fn left(&self) -> Duration {
+        self.deadline.saturating_duration_since(Instant::now())
+    }
+
     /// The answer to a request, or what is known of its fate without one.
-    async fn ask_for(
+    async fn ask(&self, path: &str, body: Json) -> Result<Json, Attempt> {
+        match self.gateway.post(self.place, path, &body, self.left()).await {
+            Ok((200, answer)) => Ok(answer),
+            // Whether a write was proposed is not known then.
+            Ok((status, answer)) => {
+                let said = answer["message"].as_str().or(answer["error"].as_str());
+                Err(Attempt::Unsure(format!("{status}: {}", said.unwrap_or("no reason"))))
+            }
+            Err(error) => Err(unanswered(&error)),
+        }
+    }
+
+    /// The same for a request before the write: without an answer the operation has not happened.
+    async fn prepare(&self, path: &str, body: Json) -> Result<Json, Attempt> {
+        self.ask(path, body).await.map_err(|attempt| match attempt {
+            Attempt::Unsure(why) => Attempt::Elsewhere { leader: None, why },
+            attempt => attempt,
+        })
+    }
+}
+
+fn unanswered(error: &reqwest::Error) -> Attempt {
+    // Without a connection nothing can have arrived.
+    if error.is_connect() {
+        return Attempt::Elsewhere { leader: None, why: "no connection".into() };
+    }
+    Attempt::Unsure(if error.is_timeout() { TIMEOUT.into() } else { error.to_string() })
+}
+
+impl Gateway {
+    /// Sends a request, and waits until its answer begins.
+    async fn open(
         &self,
         place: Place,
         path: &str,
         body: &Json,
         within: Duration,
-    ) -> Result<Json, Attempt> {
-        Err(match self.post(place, path, body, within).await {
-            Ok((200, answer)) => return Ok(answer),
-            // Whether a write was proposed is not known then.
-            Ok((status, answer)) => {
-                let said = answer["message"].as_str().or(answer["error"].as_str());
-                Attempt::Unsure(format!("{status}: {}", said.unwrap_or("no reason")))
-            }
-            // Without a connection nothing can have arrived.
-            Err(error) if error.is_connect() => {
-                Attempt::Elsewhere { leader: None, why: "no connection".into() }
-            }
-            Err(error) if error.is_timeout() => Attempt::Unsure(TIMEOUT.into()),
-            Err(error) => Attempt::Unsure(error.to_string()),
-        })
+    ) -> reqwest::Result<reqwest::Response> {
+        let url = format!("http://{}/v3/{path}", place.address);
+        self.http.post(url).timeout(within).json(body).send().await
     }
 
     async fn post(
@@ -337,8 +397,7 @@ impl Gateway {
         body: &Json,
         within: Duration,
     ) -> reqwest::Result<(u16, Json)> {
-        let url = format!("http://{}/v3/{path}", place.address);
-        let answer = self.http.post(url).timeout(within).json(body).send().await?;
+        let answer = self.open(place, path, body, within).await?;
         Ok((answer.status().as_u16(), answer.json().await?))
     }
 
@@ -376,6 +435,17 @@ fn decode(answer: &Json) -> Option<Value> {
     serde_json::from_slice(&STANDARD.decode(value).ok()?).ok()
 }
 
+/// The value of a key that is to be changed.
+fn value_of(key: &str, found: &Json) -> Result<Value, Attempt> {
+    let why = || format!("{key} has a value that no client wrote: {found}");
+    decode(found).ok_or_else(|| Attempt::Refused(why()))
+}
+
+/// The gateway writes numbers as text.
+fn number<N: FromStr>(value: &Json) -> Option<N> {
+    value.as_str()?.parse().ok()
+}
+
 fn answered(operation: &Operation, answer: &Json) -> Attempt {
     if operation.is_read() {
         return match decode(answer) {
@@ -408,6 +478,8 @@ mod tests {
         let gateway = Gateway {
             http: reqwest::Client::new(),
             serializable: true,
+            locks: false,
+            fences: true,
             program: PathBuf::new(),
             config: None,
             changes: Arc::default(),

@@ -1,0 +1,76 @@
+//! Leases: each is granted, renewed for a while, and then revoked or left to expire. All along clients ask whether it
+//! is alive.
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use rashomon_checker::history::Value;
+
+use super::{Generator, Reads, Workload, nothing};
+use crate::operation::{Operation, Outcome};
+
+/// The `lease` workload.
+pub(super) const WORKLOAD: Workload = Workload {
+    name: "lease",
+    summary: "leases that are renewed, revoked or left to expire",
+    model: "lease-ttl",
+    functions: &["grant", "renew", "revoke", "alive"],
+    reads: Reads::Each("alive"),
+    initial: nothing,
+    generator: || Box::<Leases>::default(),
+};
+
+/// The time to live in milliseconds: shorter than most faults, and the least that etcd grants.
+const TTL: i64 = 2_000;
+/// So many leases are in use at a time.
+const AT_ONCE: usize = 8;
+/// A lease is replaced when it was found gone so often: it must not come back after the first time.
+const FOUND_GONE: u32 = 5;
+
+#[derive(Debug, Default)]
+struct Leases {
+    in_use: Vec<Lease>,
+    granted: u64,
+}
+
+#[derive(Debug)]
+struct Lease {
+    key: Value,
+    renewals_left: u32,
+    is_to_be_revoked: bool,
+    found_gone: u32,
+}
+
+impl Generator for Leases {
+    fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
+        self.in_use.retain(|lease| lease.found_gone < FOUND_GONE);
+        if self.in_use.len() < AT_ONCE {
+            let key = Value::text(format!("x{}", self.granted));
+            self.granted += 1;
+            let (renewals_left, is_to_be_revoked) = (rng.random_range(0..60), rng.random_bool(0.5));
+            self.in_use.push(Lease {
+                key: key.clone(),
+                renewals_left,
+                is_to_be_revoked,
+                found_gone: 0,
+            });
+            return Operation::new("grant", key, TTL);
+        }
+        let lease = &mut self.in_use[rng.random_range(0..AT_ONCE)];
+        let (key, acts) = (lease.key.clone(), rng.random_bool(0.3));
+        if acts && lease.renewals_left > 0 {
+            lease.renewals_left -= 1;
+            Operation::new("renew", key, TTL)
+        } else if acts && std::mem::take(&mut lease.is_to_be_revoked) {
+            Operation::new("revoke", key, Value::Nil)
+        } else {
+            Operation::read("alive", key)
+        }
+    }
+
+    fn observe(&mut self, operation: &Operation, outcome: &Outcome) {
+        let lease = self.in_use.iter_mut().find(|it| operation.key.as_ref() == Some(&it.key));
+        if let (Some(lease), Outcome::Ok(Value::Bool(false))) = (lease, outcome) {
+            lease.found_gone += 1;
+        }
+    }
+}

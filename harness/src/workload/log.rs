@@ -1,0 +1,40 @@
+//! Logs: clients send unique messages to a few logs, and each reads on from where it was. In the end every log is
+//! read as a whole.
+//!
+//! It is Jepsen's test of logs (Kingsbury, "Jepsen: Redpanda 21.10.1", 2022) without consumer groups.
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use rashomon_checker::history::Value;
+
+use super::keys::Keys;
+use super::{Generator, Reads, Workload};
+use crate::operation::Operation;
+
+/// The `log` workload.
+pub(super) const WORKLOAD: Workload = Workload {
+    name: "log",
+    summary: "messages that are sent to logs, and read in the order of their offsets",
+    model: "log",
+    functions: &["send", "fetch", "read"],
+    reads: Reads::Each("read"),
+    initial: || Value::list([]),
+    generator: || Box::new(Logs { keys: Keys::new(3, 80), sent: 0 }),
+};
+
+#[derive(Debug)]
+struct Logs {
+    keys: Keys,
+    sent: i64,
+}
+
+impl Generator for Logs {
+    fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
+        let key = self.keys.pick(rng);
+        if rng.random_bool(0.5) {
+            return Operation::read("fetch", key);
+        }
+        self.sent += 1;
+        Operation::new("send", key, self.sent)
+    }
+}

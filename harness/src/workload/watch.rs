@@ -1,0 +1,52 @@
+//! Watches: clients write, and watch all keys for a moment, from a revision shortly before the latest.
+//!
+//! So every watch first catches up and then follows, and several watches see each change. A watch without a revision
+//! asks for the latest changes.
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use rashomon_checker::history::Value;
+
+use super::keys::Keys;
+use super::{Generator, Reads, Workload};
+use crate::operation::{Operation, Outcome};
+
+/// The `watch` workload.
+pub(super) const WORKLOAD: Workload = Workload {
+    name: "watch",
+    summary: "writes, and watches that must get each of them in order",
+    model: "watch",
+    functions: &["put", "watch"],
+    reads: Reads::Whole("watch"),
+    initial: || Value::list([]),
+    generator: || Box::new(Watches { keys: Keys::new(4, 150), written: 0, revision: 0 }),
+};
+
+#[derive(Debug)]
+struct Watches {
+    keys: Keys,
+    written: i64,
+    /// The latest that a write was told.
+    revision: i64,
+}
+
+impl Generator for Watches {
+    fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
+        if rng.random_bool(0.08) {
+            let from = self.revision + 1 - rng.random_range(0..30);
+            return Operation::keyless("watch", Value::Int(from.max(1)));
+        }
+        self.written += 1;
+        Operation::new("put", self.keys.pick(rng), self.written)
+    }
+
+    fn observe(&mut self, _operation: &Operation, outcome: &Outcome) {
+        let Outcome::Ok(answer) = outcome else { return };
+        match answer.as_list() {
+            Some([Value::Int(revision), _]) => self.revision = self.revision.max(*revision),
+            Some(_) => {}
+            // Operations that are drawn before the run are told no revision.
+            None => self.revision = self.written,
+        }
+    }
+}

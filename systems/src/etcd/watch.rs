@@ -1,0 +1,99 @@
+//! Watches of etcd: the gateway sends a line of JSON for each message of the stream.
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rashomon_checker::history::Value;
+use rashomon_harness::operation::Operation;
+use rashomon_harness::pursuit::Attempt;
+use serde_json::{Value as Json, json};
+
+use super::{Call, encode, number, unanswered};
+
+/// How long a watch lasts. etcd lets watches catch up every 100 ms.
+const WATCH: Duration = Duration::from_millis(250);
+/// So many revisions are the latest changes.
+const LATEST: i64 = 100;
+/// A zero byte: as both ends of a range it stands for all keys.
+const ALL: &str = "AA==";
+
+impl Call<'_> {
+    /// Writes a value, and returns it behind its revision.
+    pub(super) async fn put(&self, operation: &Operation) -> Result<Value, Attempt> {
+        let (key, value) = (STANDARD.encode(operation.key_name()), encode(&operation.value));
+        let answer = self.ask("kv/put", json!({ "key": key, "value": value })).await?;
+        Ok(Value::list([revision(&answer)?.into(), operation.value.clone()]))
+    }
+
+    /// Watches all keys from a revision on, and returns the messages that came, however the stream ended.
+    pub(super) async fn watch(&self, from: Option<i64>) -> Result<Value, Attempt> {
+        let from = match from {
+            Some(from) => from,
+            None => {
+                (revision(&self.ask("kv/range", json!({ "key": ALL })).await?)? - LATEST).max(1)
+            }
+        };
+        let request =
+            json!({ "create_request": { "key": ALL, "range_end": ALL, "start_revision": from } });
+        let stream = self.gateway.open(self.place, "watch", &request, self.left()).await;
+        let mut stream = stream.map_err(|error| unanswered(&error))?;
+        let (end, mut bytes) = (tokio::time::Instant::now() + WATCH, Vec::new());
+        while let Ok(Ok(Some(chunk))) = tokio::time::timeout_at(end, stream.chunk()).await {
+            bytes.extend(chunk);
+        }
+        messages(&bytes)
+    }
+}
+
+fn revision(answer: &Json) -> Result<i64, Attempt> {
+    let revision = number(&answer["header"]["revision"]);
+    revision.ok_or_else(|| Attempt::Unsure(format!("an answer without a revision: {answer}")))
+}
+
+/// The messages with events in a stream, which may end anywhere.
+fn messages(bytes: &[u8]) -> Result<Value, Attempt> {
+    let mut lines =
+        serde_json::Deserializer::from_slice(bytes).into_iter::<Json>().map_while(Result::ok);
+    let first = lines.next().unwrap_or_default();
+    if first["result"]["created"] != true {
+        return Err(Attempt::Unsure(format!("the watch was not created: {first}")));
+    }
+    let message = |line: Json| {
+        let events = line["result"]["events"].as_array()?.iter().map(|it| event(&it["kv"]));
+        Some(Value::map([("events".into(), Value::list(events))]))
+    };
+    Ok(Value::list(lines.filter_map(message)))
+}
+
+/// What cannot be read stays in the history, as an event that nobody made.
+fn event(entry: &Json) -> Value {
+    let text = |name: &str| {
+        let bytes = STANDARD.decode(entry[name].as_str().unwrap_or_default()).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).into_owned()
+    };
+    let value = serde_json::from_str(&text("value")).unwrap_or_else(|_| Value::text(text("value")));
+    Value::list([
+        number::<i64>(&entry["mod_revision"]).unwrap_or(0).into(),
+        Value::text(text("key")),
+        value,
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_that_is_cut_off_has_its_whole_messages() {
+        let created = r#"{"result":{"created":true}}"#;
+        let change =
+            r#"{"result":{"events":[{"kv":{"key":"eA==","mod_revision":"7","value":"NQ=="}}]}}"#;
+        let stream = format!("{created}\n{change}");
+        for end in 0..=stream.len() {
+            let found = messages(&stream.as_bytes()[..end]).ok().map(|it| json!(it));
+            let whole = (end == stream.len()).then(|| json!({ "events": [[7, "x", 5]] }));
+            assert_eq!(found, (end >= created.len()).then(|| Json::from_iter(whole)), "{end}");
+        }
+    }
+}
