@@ -43,3 +43,14 @@ fn nats_is_tested_as_the_user_configures_it() {
     assert!(merged.starts_with("max_payload: 2MB\njetstream { store_dir: \"/run/"), "{merged}");
     assert!(merged.contains("\nserver_name: n2\n") && !merged.contains("other"), "{merged}");
 }
+
+#[test]
+fn a_stream_of_nats_is_a_log() {
+    let arguments = ["--workload", "log", "--time-limit", "2s", "--nemesis", "none", "-v"];
+    let Some(run) = Bench::new().test_installed("nats", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    for property in ["no-lost-messages", "in-order", "nothing-skipped"] {
+        let is_tested = |line: &str| line.contains(property) && line.contains("held, tested");
+        assert!(run.stdout.lines().any(is_tested), "{}", run.everything());
+    }
+}

@@ -3,12 +3,16 @@
 //! A bucket is a stream, and a key a subject in it. The last message on a subject is the value, and its number in
 //! the stream the key's revision. A write may demand that the revision is still the one that was read; everything
 //! but plain reads and writes is done that way.
+//!
+//! Requests to JetStream are plain requests of `async-nats`, so that each is sent once and its exact answer is known.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use async_nats::{
+    Client, ConnectOptions, HeaderMap, Message, Request, RequestErrorKind, connection,
+};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
@@ -18,10 +22,12 @@ use rashomon_harness::system::BoxFuture;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
-use super::wire::{Line, NOBODY, Reply};
-use super::{STREAM, SUBJECTS};
 use crate::api::{Connection, Place, TIMEOUT, mismatch, unanswered};
 use crate::optimistic::{State, Work};
+
+/// The stream that a bucket is, and the subjects in it.
+const STREAM: &str = "KV_rashomon";
+const SUBJECTS: &str = "$KV.rashomon";
 
 /// How long a connection may take.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
@@ -40,29 +46,25 @@ const TOGETHER: &str = "transactions";
 pub(super) struct Link {
     /// Whether any replica may answer reads.
     is_direct: bool,
-    line: Option<(SocketAddr, Line)>,
+    /// Where keys are logs: the last offset that was read in each.
+    pub(super) offsets: Option<BTreeMap<String, u64>>,
+    line: Option<(SocketAddr, Client)>,
     /// Whether a write is under way that may take effect.
     is_writing: bool,
 }
 
 /// Why there is no answer to work with.
-enum Failure {
+pub(super) enum Failure {
     /// The connection is of no use any more.
-    Broken(io::Error),
+    Broken(String),
     /// A server said so.
     Said(String),
 }
 
-impl From<io::Error> for Failure {
-    fn from(error: io::Error) -> Self {
-        Failure::Broken(error)
-    }
-}
-
 /// The value of a key as JSON, empty if there is none, and its revision.
-struct Entry {
-    json: Vec<u8>,
-    revision: u64,
+pub(super) struct Entry {
+    pub(super) json: Vec<u8>,
+    pub(super) revision: u64,
 }
 
 impl Connection for Link {
@@ -78,9 +80,9 @@ impl Connection for Link {
             let why = match done {
                 Ok(Ok(attempt)) => return attempt,
                 Ok(Err(Failure::Said(why))) => why,
-                Ok(Err(Failure::Broken(error))) => {
+                Ok(Err(Failure::Broken(why))) => {
                     self.line = None;
-                    error.to_string()
+                    why
                 }
                 Err(_) => {
                     self.line = None;
@@ -93,15 +95,20 @@ impl Connection for Link {
 }
 
 impl Link {
-    pub(super) fn new(is_direct: bool) -> Self {
-        Link { is_direct, line: None, is_writing: false }
+    pub(super) fn new(is_direct: bool, has_logs: bool) -> Self {
+        Link { is_direct, offsets: has_logs.then(BTreeMap::new), line: None, is_writing: false }
     }
 
     async fn perform(&mut self, place: Place, operation: &Operation) -> Result<Attempt, Failure> {
-        if self.line.as_ref().is_none_or(|(address, _)| *address != place.address) {
-            let opened = tokio::time::timeout(CONNECT_LIMIT, Line::open(place.address)).await;
-            let opened = opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-            self.line = Some((place.address, opened?));
+        let is_open = |(address, client): &(SocketAddr, Client)| {
+            *address == place.address && client.connection_state() == connection::State::Connected
+        };
+        if !self.line.as_ref().is_some_and(is_open) {
+            self.line =
+                Some((place.address, connect(place.address).await.map_err(Failure::Broken)?));
+        }
+        if self.offsets.is_some() {
+            return self.on_log(operation).await.map(Attempt::Done);
         }
         let key = operation.key_name();
         if let Some(work) = Work::of(operation) {
@@ -164,43 +171,66 @@ impl Link {
         }
     }
 
-    async fn ask(&mut self, subject: &str, headers: &str, body: &[u8]) -> Result<Reply, Failure> {
-        let Some((_, line)) = &mut self.line else {
+    async fn ask(&mut self, subject: String, request: Request) -> Result<Message, Failure> {
+        let Some((_, client)) = &self.line else {
             return Err(Failure::Said("no connection".into()));
         };
-        let reply = line.request(subject, headers, body).await?;
-        if reply.status() == Some(NOBODY) {
-            // Nobody has heard of it.
-            self.is_writing = false;
-            return Err(Failure::Said("no server takes requests for the bucket".into()));
-        }
-        Ok(reply)
+        client.send_request(subject, request).await.map_err(|error| match error.kind() {
+            RequestErrorKind::NoResponders => {
+                // Nobody has heard of it.
+                self.is_writing = false;
+                Failure::Said("no server takes requests for the stream".into())
+            }
+            _ => Failure::Broken(error.to_string()),
+        })
     }
 
     async fn read(&mut self, key: &str) -> Result<Entry, Failure> {
         let nothing = Entry { json: Vec::new(), revision: 0 };
-        if self.is_direct {
-            let subject = format!("$JS.API.DIRECT.GET.{STREAM}.{SUBJECTS}.{key}");
-            let reply = self.ask(&subject, "", &[]).await?;
-            let revision = reply.header("Nats-Sequence").and_then(|text| text.parse().ok());
-            return match (reply.status(), revision) {
-                (Some(404), _) => Ok(nothing),
-                (None, Some(revision)) => Ok(Entry { json: reply.body, revision }),
-                (status, _) => Err(Failure::Said(format!("status {}", status.unwrap_or(0)))),
-            };
+        if !self.is_direct {
+            let last = json!({ "last_by_subj": format!("{SUBJECTS}.{key}") });
+            return Ok(self.message(STREAM, last).await?.unwrap_or(nothing));
         }
-        let body = json!({ "last_by_subj": format!("{SUBJECTS}.{key}") }).to_string();
-        let subject = format!("$JS.API.STREAM.MSG.GET.{STREAM}");
-        let answer = answer(&self.ask(&subject, "", body.as_bytes()).await?)?;
+        let subject = format!("$JS.API.DIRECT.GET.{STREAM}.{SUBJECTS}.{key}");
+        let reply = self.ask(subject, Request::new()).await?;
+        let revision =
+            reply.headers.as_ref().and_then(|it| it.get("Nats-Sequence")?.as_str().parse().ok());
+        match (reply.status.map(|status| status.as_u16()), revision) {
+            (Some(404), _) => Ok(nothing),
+            (None, Some(revision)) => Ok(Entry { json: reply.payload.into(), revision }),
+            (status, _) => Err(Failure::Said(format!("status {}", status.unwrap_or(0)))),
+        }
+    }
+
+    /// Asks the leader of a stream for a message.
+    pub(super) async fn message(
+        &mut self,
+        stream: &str,
+        which: Json,
+    ) -> Result<Option<Entry>, Failure> {
+        let request = Request::new().payload(json_of(&which).into());
+        let answer = answer(&self.ask(format!("$JS.API.STREAM.MSG.GET.{stream}"), request).await?)?;
         let (message, error) = (&answer["message"], &answer["error"]);
         if error["err_code"] == NO_MESSAGE {
-            return Ok(nothing);
+            return Ok(None);
         }
         let json = STANDARD.decode(message["data"].as_str().unwrap_or_default()).ok();
         match (json, message["seq"].as_u64()) {
-            (Some(json), Some(revision)) => Ok(Entry { json, revision }),
+            (Some(json), Some(revision)) => Ok(Some(Entry { json, revision })),
             _ => Err(Failure::Said(format!("no message: {answer}"))),
         }
+    }
+
+    /// Sends a message to a stream, and returns its acknowledgement.
+    pub(super) async fn publish(
+        &mut self,
+        subject: String,
+        headers: HeaderMap,
+        json: &[u8],
+    ) -> Result<Json, Failure> {
+        self.is_writing = true;
+        let request = Request::new().headers(headers).payload(json.to_vec().into());
+        answer(&self.ask(subject, request).await?)
     }
 
     /// Writes a value, or removes it if it is empty. `false` if the key has another revision than it should have.
@@ -210,16 +240,14 @@ impl Link {
         json: &[u8],
         revision: Option<u64>,
     ) -> Result<bool, Failure> {
-        let mut headers = String::new();
+        let mut headers = HeaderMap::new();
         if let Some(revision) = revision {
-            headers += &format!("Nats-Expected-Last-Subject-Sequence: {revision}\r\n");
+            headers.insert("Nats-Expected-Last-Subject-Sequence", revision.to_string());
         }
         if json.is_empty() {
-            headers += "KV-Operation: DEL\r\n";
+            headers.insert("KV-Operation", "DEL");
         }
-        self.is_writing = true;
-        let reply = self.ask(&format!("{SUBJECTS}.{key}"), &headers, json).await?;
-        let answer = answer(&reply)?;
+        let answer = self.publish(format!("{SUBJECTS}.{key}"), headers, json).await?;
         let error = &answer["error"];
         match error["err_code"].as_i64() {
             None if error.is_null() && answer["seq"].is_u64() => Ok(true),
@@ -230,45 +258,53 @@ impl Link {
     }
 }
 
-fn answer(reply: &Reply) -> Result<Json, Failure> {
-    serde_json::from_slice(&reply.body)
-        .map_err(|_| Failure::Said(format!("no JSON: {}", String::from_utf8_lossy(&reply.body))))
+fn answer(reply: &Message) -> Result<Json, Failure> {
+    serde_json::from_slice(&reply.payload)
+        .map_err(|_| Failure::Said(format!("no JSON: {}", String::from_utf8_lossy(&reply.payload))))
 }
 
 /// A value as it is kept; nothing for nil.
-fn json_of(value: &impl Serialize) -> Vec<u8> {
+pub(super) fn json_of(value: &impl Serialize) -> Vec<u8> {
     let json = serde_json::to_vec(value).expect("a value has a JSON form");
     if json == b"null" { Vec::new() } else { json }
 }
 
-fn kept(json: &[u8]) -> Value {
+pub(super) fn kept(json: &[u8]) -> Value {
     if json.is_empty() {
         return Value::Nil;
     }
     serde_json::from_slice(json).unwrap_or_else(|_| Value::text(String::from_utf8_lossy(json)))
 }
 
-/// Creates the bucket. `Err` says why it could not be done yet.
-pub(super) async fn create(address: SocketAddr, replicas: u16) -> Result<(), String> {
-    // As clients of NATS create buckets, without a history.
-    let bucket = BTreeMap::from([
-        ("name", json!(STREAM)),
-        ("subjects", json!([format!("{SUBJECTS}.>")])),
-        ("num_replicas", json!(replicas)),
-        ("max_msgs_per_subject", json!(1)),
-        ("storage", json!("file")),
-        ("retention", json!("limits")),
-        ("discard", json!("new")),
-        ("allow_direct", json!(true)),
-        ("allow_rollup_hdrs", json!(true)),
-        ("deny_delete", json!(true)),
-    ]);
-    let subject = format!("$JS.API.STREAM.CREATE.{STREAM}");
-    let mut line = Line::open(address).await.map_err(|error| error.to_string())?;
-    let reply = line.request(&subject, "", &json_of(&bucket)).await;
+/// Connects to this server and no other: the run decides which node a client asks.
+async fn connect(address: SocketAddr) -> Result<Client, String> {
+    let options = ConnectOptions::new().ignore_discovered_servers().max_reconnects(1);
+    let connected = tokio::time::timeout(CONNECT_LIMIT, options.connect(address.to_string())).await;
+    connected.map_err(|_| TIMEOUT)?.map_err(|error| error.to_string())
+}
+
+/// A bucket as clients of NATS create it, without a history.
+pub(super) fn bucket() -> Json {
+    json!({
+        "name": STREAM,
+        "subjects": [format!("{SUBJECTS}.>")],
+        "max_msgs_per_subject": 1,
+        "storage": "file",
+        "retention": "limits",
+        "discard": "new",
+        "allow_direct": true,
+        "allow_rollup_hdrs": true,
+        "deny_delete": true,
+    })
+}
+
+/// Creates a stream. `Err` says why it could not be done yet.
+pub(super) async fn create(address: SocketAddr, stream: &Json) -> Result<(), String> {
+    let subject = format!("$JS.API.STREAM.CREATE.{}", stream["name"].as_str().unwrap_or_default());
+    let reply = connect(address).await?.request(subject, json_of(stream).into()).await;
     let reply = reply.map_err(|error| error.to_string())?;
-    let answer: Json = serde_json::from_slice(&reply.body).unwrap_or_default();
-    match answer["config"]["name"] == STREAM {
+    let answer: Json = serde_json::from_slice(&reply.payload).unwrap_or_default();
+    match answer["config"]["name"] == stream["name"] {
         true => Ok(()),
         false => Err(answer["error"]["description"].as_str().unwrap_or("no answer").to_owned()),
     }

@@ -1,4 +1,4 @@
-//! NATS with JetStream, as it is installed on this machine: its key-value store, replicated by Raft.
+//! NATS with JetStream, as it is installed on this machine: its key-value store and its streams, replicated by Raft.
 //!
 //! Writes are linearizable by NATS's documentation (docs.nats.io, "JetStream"). Reads are not: any replica may answer
 //! them, "we don't guarantee read your writes", and only "more consistent results can be achieved" by asking the
@@ -7,14 +7,14 @@
 
 mod client;
 mod config;
-mod wire;
+mod log;
 
 use std::io;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::transactions::{Isolation, Level, Order};
@@ -34,7 +34,7 @@ use client::Link;
 /// NATS in the list of systems.
 pub(crate) const NATS: Listed = Listed {
     name: "nats",
-    summary: "NATS JetStream as installed here (Debian: nats-server), its key-value store",
+    summary: "NATS JetStream as installed here (Debian: nats-server), its key-value store and streams",
     settings: "reads=direct|leader, replicas=1, sync_interval=always, program=PATH, config=FILE",
     make: |text| Ok(Arc::new(text.parse::<Nats>()?)),
 };
@@ -45,9 +45,8 @@ const CLIENTS: u16 = 4222;
 const ROUTES: u16 = 6222;
 const MONITOR: u16 = 8222;
 
-/// The stream that a bucket is, and the subjects in it.
-const STREAM: &str = "KV_rashomon";
-const SUBJECTS: &str = "$KV.rashomon";
+static FUNCTIONS: LazyLock<Vec<&str>> =
+    LazyLock::new(|| [hosted::FUNCTIONS, &["send", "fetch"]].concat());
 
 /// JetStream keeps at most so many copies.
 const MOST_REPLICAS: u16 = 5;
@@ -124,6 +123,7 @@ impl System for Nats {
         }
         Ok(Profile {
             name: self.name(),
+            functions: &FUNCTIONS,
             guarantees: Guarantees {
                 // What is written was read at the latest revision, or not written.
                 isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
@@ -161,8 +161,17 @@ impl System for Nats {
             let replicas = self.replicas.unwrap_or(plan.nodes.min(MOST_REPLICAS));
             let (settings, seen) = (self.clone(), Arc::default());
             let is_everywhere = replicas == plan.nodes;
-            let servers =
-                Servers { settings, program, config, http, replicas, is_everywhere, seen };
+            let has_logs = plan.workload.functions.contains(&"send");
+            let servers = Servers {
+                settings,
+                program,
+                config,
+                http,
+                replicas,
+                is_everywhere,
+                has_logs,
+                seen,
+            };
             let cluster = Hosted::start(servers, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
@@ -185,6 +194,8 @@ struct Servers {
     replicas: u16,
     /// Whether every server has a copy.
     is_everywhere: bool,
+    /// Whether the stream holds logs, and is no bucket.
+    has_logs: bool,
     seen: Arc<Mutex<Seen>>,
 }
 
@@ -203,7 +214,7 @@ impl Database for Servers {
     }
 
     fn warning(&self) -> Option<&'static str> {
-        let is_risky = !self.settings.leader_reads && self.config.is_none();
+        let is_risky = !self.has_logs && !self.settings.leader_reads && self.config.is_none();
         is_risky.then_some(
             "any replica answers reads, also with what is old; reads=leader makes that rarer \
              (https://docs.nats.io/nats-concepts/jetstream/key-value-store)",
@@ -225,11 +236,13 @@ impl Database for Servers {
     }
 
     fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
-        let (address, replicas) = (places[0].address, self.replicas);
+        let address = places[0].address;
+        let mut stream = if self.has_logs { log::stream() } else { client::bucket() };
+        stream["num_replicas"] = self.replicas.into();
         Box::pin(async move {
             let began = Instant::now();
             loop {
-                let created = tokio::time::timeout(ANSWER_LIMIT, client::create(address, replicas));
+                let created = tokio::time::timeout(ANSWER_LIMIT, client::create(address, &stream));
                 let why = match created.await {
                     Ok(Ok(())) => return Ok(()),
                     Ok(Err(why)) => why,
@@ -237,7 +250,7 @@ impl Database for Servers {
                 };
                 if began.elapsed() > CREATE_LIMIT {
                     return Err(SystemError::TooLate {
-                        what: format!("create a bucket ({why})"),
+                        what: format!("create a stream ({why})"),
                         seconds: CREATE_LIMIT.as_secs_f64(),
                     });
                 }
@@ -260,7 +273,7 @@ impl Api for Servers {
     }
 
     fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Link::new(!self.settings.leader_reads)))
+        Ok(Box::new(Link::new(!self.settings.leader_reads, self.has_logs)))
     }
 }
 
@@ -281,11 +294,11 @@ impl Servers {
     }
 }
 
-/// What a server's status says of the bucket.
+/// What a server's status says of the run's one stream.
 fn stream(status: &Json) -> Option<&Json> {
     let accounts = status["account_details"].as_array()?;
     let streams = accounts.iter().filter_map(|account| account["stream_detail"].as_array());
-    streams.flatten().find(|stream| stream["name"] == STREAM)
+    streams.flatten().next()
 }
 
 /// Whether a node leads the others that have a copy: it says so, and a majority follows it.
