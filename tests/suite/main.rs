@@ -34,6 +34,7 @@ mod report;
 mod runs;
 mod sim;
 mod snapshot;
+mod ssh;
 mod support;
 mod tokens;
 mod trace;

@@ -99,10 +99,13 @@ impl Bench {
         arguments: &[A],
         stdin: impl Into<Stdio>,
     ) -> Running {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_rashomon"))
-            .args(arguments)
+        self.spawn(Command::new(env!("CARGO_BIN_EXE_rashomon")).args(arguments).stdin(stdin))
+    }
+
+    /// Starts any command here.
+    pub(crate) fn spawn(&self, command: &mut Command) -> Running {
+        let mut child = command
             .current_dir(self.path())
-            .stdin(stdin)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()

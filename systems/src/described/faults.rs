@@ -28,6 +28,10 @@ const REST: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Commands {
+    /// Runs a program on the node's machine. With it all other commands are run there.
+    ssh: Option<Template<OfNode>>,
+    /// Prints the numbers of the node's processes.
+    pid: Option<Template<OfNode>>,
     kill: Option<Template<OfNode>>,
     stop: Option<Template<OfNode>>,
     start: Option<Template<OfNode>>,
@@ -38,7 +42,39 @@ pub(super) struct Commands {
     logs: Option<Template<OfNode>>,
 }
 
+/// Drops what another node sends, in a table of our own. The port of ssh stays open: that node may be this machine.
+const CUT: &str = r#"case {from} in *:*) IP=ip6;; *) IP=ip;; esac; SSH=${SSH_CONNECTION##* }
+PATH=$PATH:/usr/sbin:/sbin nft "add table inet rashomon
+add chain inet rashomon input { type filter hook input priority -10; }
+add rule inet rashomon input tcp dport ${SSH:-22} accept
+add rule inet rashomon input $IP saddr {from} drop""#;
+const HEAL: &str =
+    "PATH=$PATH:/usr/sbin:/sbin nft 'add table inet rashomon; delete table inet rashomon'";
+
+/// Waits until the processes have ended, so that the next ones find their ports and files free.
+const ENDED: &str =
+    "for PID in $PIDS; do while ps -o stat= -p $PID | grep -qv Z; do sleep 0.05; done; done";
+
 impl Commands {
+    /// Adds the commands that follow from `ssh` and `pid`, where the file has none of its own.
+    pub(super) fn complete(&mut self) {
+        if self.ssh.is_some() && self.cut.is_none() && self.heal.is_none() {
+            (self.cut, self.heal) = (Template::parse(CUT).ok(), Template::parse(HEAL).ok());
+        }
+        let Some(pid) = &self.pid else { return };
+        // To `kill` 0 means all of its own group, and it is what systemd says of a service that is down.
+        let of_processes = |command: &str| {
+            pid.between("PIDS=$(", &format!(") && [ \"$PIDS\" != 0 ] && {command}"))
+        };
+        self.pause.get_or_insert(of_processes("kill -STOP $PIDS"));
+        self.resume.get_or_insert(of_processes("kill -CONT $PIDS"));
+        if self.start.is_some() {
+            self.kill.get_or_insert(of_processes(&format!("kill -KILL $PIDS && {ENDED}")));
+            self.stop
+                .get_or_insert(of_processes(&format!("kill -CONT $PIDS && kill $PIDS && {ENDED}")));
+        }
+    }
+
     /// For each kind of fault whether there is a command that begins it, and one that ends it.
     fn pairs(&self) -> [(FaultKind, bool, bool, &'static str); 4] {
         let Commands { kill, stop, start, pause, resume, cut, heal, .. } = self;
@@ -88,9 +124,33 @@ pub(super) struct State {
 struct Order {
     what: String,
     script: String,
+    /// What reaches the machine on which it is run, if that is another.
+    ssh: Option<String>,
+}
+
+impl Order {
+    /// What the shell of this machine runs. For another machine the script is the input of a shell there, so it needs
+    /// no quoting.
+    fn here(&self) -> String {
+        let script = &self.script;
+        match &self.ssh {
+            Some(ssh) => format!("{ssh} sh <<'RASHOMON'\n{{ {script}\n}} </dev/null\nRASHOMON"),
+            None => script.clone(),
+        }
+    }
 }
 
 impl Faults {
+    /// Tries `ssh` at every node, so that a wrong name or key is told before anything is broken.
+    pub(super) async fn try_ssh(&self) -> Result<(), SystemError> {
+        let Some(ssh) = &self.commands.ssh else { return Ok(()) };
+        let order = |place: &Place| {
+            let what = format!("reach {}", place.node);
+            Order { ssh: None, ..self.order(what, &ssh.between("", " true"), *place, |_| None) }
+        };
+        self.carry_out(self.places.iter().map(order).collect(), 1).await
+    }
+
     /// The nodes that cannot answer.
     pub(super) fn mute(&self) -> BTreeSet<Node> {
         self.state.down.union(&self.state.paused).copied().collect()
@@ -252,7 +312,12 @@ impl Faults {
         own: impl Fn(&str) -> Option<String>,
     ) -> Order {
         let names = Names { place, places: &self.places, lists: &self.lists };
-        Order { what, script: command.fill(|name| own(name).unwrap_or_else(|| names.get(name))) }
+        let ssh = self.commands.ssh.as_ref().map(|ssh| ssh.fill(|name| names.get(name)));
+        Order {
+            what,
+            ssh,
+            script: command.fill(|name| own(name).unwrap_or_else(|| names.get(name))),
+        }
     }
 
     /// Runs all these commands at once, and those that fail again.
@@ -262,7 +327,7 @@ impl Faults {
             let directory = self.directory.clone();
             running.spawn(async move {
                 for attempt in 1.. {
-                    match output(&order.script, &directory).await {
+                    match output(&order.here(), &directory).await {
                         Ok(_) => break,
                         Err(why) if attempt == tries => {
                             return Err(format!(
@@ -283,7 +348,7 @@ impl Faults {
     }
 
     async fn output(&self, order: &Order) -> Result<Vec<u8>, String> {
-        output(&order.script, &self.directory).await
+        output(&order.here(), &self.directory).await
     }
 }
 

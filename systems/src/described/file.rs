@@ -240,6 +240,7 @@ impl File {
             let client = Template::parse(client).map_err(|why| format!("client: {why}"))?;
             file.client = Some(client);
         }
+        file.faults.complete();
         file.check()?;
         Ok(file)
     }
@@ -339,7 +340,8 @@ impl File {
     pub(super) fn functions(&self) -> Vec<&'static str> {
         let known = workload::ALL.iter().flat_map(|workload| workload.functions).copied();
         let can = |f: &&str| {
-            self.client.is_some()
+            // An operation does not tell a client program that it is to take a lock.
+            self.client.is_some() && *f != workload::LOCKS
                 || self.request_for(f).is_some()
                 || *f == "cas" && self.write.is_some()
         };

@@ -211,6 +211,7 @@ impl Described {
             run: directory.clone(),
             state: Default::default(),
         };
+        faults.try_ssh().await?;
         Ok(Box::new(Running { contact: Contact::new(store, places, plan), faults }))
     }
 }

@@ -100,6 +100,15 @@ impl<S: Scope> Template<S> {
         Ok(Template { parts, scope: PhantomData })
     }
 
+    /// The same between two plain texts.
+    pub(super) fn between(&self, before: &str, after: &str) -> Self {
+        let text = |text: &str| [Part::Text(text.to_owned())];
+        Template {
+            parts: [&text(before), &self.parts[..], &text(after)].concat(),
+            scope: PhantomData,
+        }
+    }
+
     /// Whether a name is in it.
     pub(super) fn has(&self, wanted: &str) -> bool {
         self.parts.iter().any(|part| matches!(part, Part::Name { name, .. } if *name == wanted))
