@@ -37,3 +37,14 @@ jobs:
       - uses: actions/checkout@v4
       - run: cargo test --release
       - run: cargo run --release -- zoo --jobs 4
+      - run: for store in raft paxos eventual single; do cargo run --release -- sim --store $store --seeds 1..5000; done
+
+  # A store from crates.io, which takes too long to build for every change.
+  d-engine:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq protobuf-compiler
+      - run: cargo test
+        working-directory: examples/d-engine

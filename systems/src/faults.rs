@@ -89,7 +89,8 @@ impl<W: Network> Faults<W> {
     }
 }
 
-fn ran_into(action: &Action, bites: &[Bite]) -> bool {
+/// Whether a message ran into a fault of links.
+pub(crate) fn ran_into(action: &Action, bites: &[Bite]) -> bool {
     let Action::Link(_, grudge) = action else { return false };
     bites.iter().any(|bite| bite.bit() && grudge.silences(bite.from, bite.to))
 }

@@ -11,6 +11,7 @@
 mod api;
 pub mod builtin;
 mod described;
+pub mod embedded;
 #[cfg(target_os = "linux")]
 mod etcd;
 mod faults;

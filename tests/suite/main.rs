@@ -13,6 +13,7 @@ mod disks;
 mod doctor;
 mod doctor_killed;
 mod elections;
+mod embedded;
 mod etcd;
 mod foreign;
 mod galera;

@@ -1,0 +1,90 @@
+//! A store inside the test's own process: every fault reaches its nodes.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
+
+use rashomon_checker::history::Value;
+use rashomon_harness::judge::judge;
+use rashomon_harness::operation::Operation;
+use rashomon_harness::plan::Plan;
+use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_harness::run::live::run_to_end;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::System;
+use rashomon_nemesis::{FaultPlan, Node};
+use rashomon_systems::embedded::{Embedded, InProcess, Setup, StartError};
+
+/// Counters in the memory of `n1`, to which all nodes send their operations.
+struct Counters {
+    node: Node,
+    first: SocketAddr,
+    http: reqwest::Client,
+}
+
+impl Embedded for Counters {
+    const NAME: &str = "counters";
+    const FUNCTIONS: &[&str] = &["read", "increment"];
+
+    async fn start(setup: Setup) -> Result<Self, StartError> {
+        let sums: Arc<Mutex<BTreeMap<String, i64>>> = Arc::default();
+        let add = async move |axum::Json((key, more)): axum::Json<(String, i64)>| {
+            let mut sums = sums.lock().expect("nobody panics");
+            axum::Json(*sums.entry(key).and_modify(|sum| *sum += more).or_insert(more))
+        };
+        let listener = tokio::net::TcpListener::bind(setup.address).await?;
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(add)).into_future());
+        let first = setup.peers.get(&Node(1)).copied().unwrap_or(setup.address);
+        Ok(Counters {
+            node: setup.node,
+            first,
+            http: reqwest::Client::builder().no_proxy().build()?,
+        })
+    }
+
+    async fn perform(&self, operation: &Operation) -> Attempt {
+        let more = operation.value.as_int();
+        let request = self.http.post(format!("http://{}", self.first));
+        let request = request.json(&(operation.key_name(), more.unwrap_or(0)));
+        match async { request.send().await?.json().await }.await {
+            Ok(sum) => Attempt::Done(Value::Int(more.unwrap_or(sum))),
+            Err(error) => Attempt::Unsure(error.to_string()),
+        }
+    }
+
+    fn leads(&self) -> Option<u64> {
+        (self.node == Node(1)).then_some(1)
+    }
+}
+
+async fn run(schedule: &str) -> Results {
+    let system = InProcess::<Counters>::default();
+    let plan = Plan {
+        workload: "counter".parse().expect("a workload"),
+        faults: FaultPlan::Given(schedule.parse().expect("a schedule")),
+        rate: 50.0,
+        ..Plan::new(system.profile(3).expect("a profile"), 3, 1, Duration::from_secs(4))
+    };
+    let runs = tempfile::tempdir().expect("a directory");
+    let directory = RunDir::create(runs.path(), "run", SystemTime::now()).expect("a directory");
+    let recovery = run_to_end(&system, &plan, &directory).await.expect("it runs");
+    judge(&plan, &directory, recovery, None).expect("it is judged").results
+}
+
+#[tokio::test]
+async fn cuts_and_pauses_leave_clients_without_answers_and_a_crash_loses_memory() {
+    let (cut, paused, killed) = tokio::join!(
+        run("at 1s cut leader | rest"),
+        run("at 1s pause leader"),
+        run("at 2s kill leader; at 2s restart"),
+    );
+    for results in [cut, paused] {
+        assert_eq!(results.verdict, VerdictWord::Valid, "{}", results.why);
+        let [.., unknown] = results.totals();
+        assert!(unknown > 0, "the fault did nothing");
+    }
+    assert!(killed.finding.is_some(), "{}", killed.why);
+    assert_eq!(killed.recovery.missing, None);
+}
