@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Installs databases for `rashomon test --store NAME` on Debian and Ubuntu, and what faults of networks need.
+#
+#     deploy/install-databases.sh              # all
+#     deploy/install-databases.sh etcd redis   # these
+#
+# Installing needs root or sudo; testing does not. Where systemd runs, the packages also start services of their own.
+# Rashomon does not use those.
+set -euo pipefail
+
+declare -A packages=(
+  [etcd]="etcd-server"
+  [galera]="mariadb-server galera-4"
+  [nats]="nats-server"
+  [patroni]="postgresql patroni python3-etcd etcd-server"
+  [postgres]="postgresql"
+  [rabbitmq]="rabbitmq-server"
+  [redis]="redis-server"
+  [redis-cluster]="redis-server"
+  [zookeeper]="zookeeper"
+)
+
+[ $# -gt 0 ] || set -- "${!packages[@]}"
+wanted=(iproute2 nftables iptables)
+for store in "$@"; do
+  if [ -z "${packages[$store]:-}" ]; then
+    echo "error: there is no database $store; there are $(printf '%s\n' "${!packages[@]}" | sort | xargs)" >&2
+    exit 2
+  fi
+  read -ra more <<<"${packages[$store]}"
+  wanted+=("${more[@]}")
+done
+if ! command -v apt-get >/dev/null; then
+  echo "error: this needs apt-get; install what your system has for: ${wanted[*]}" >&2
+  exit 4
+fi
+
+root=(env DEBIAN_FRONTEND=noninteractive)
+[ "$(id -u)" = 0 ] || root=(sudo "${root[@]}")
+"${root[@]}" apt-get update -qq
+"${root[@]}" apt-get install -y -qq --no-install-recommends --no-upgrade "${wanted[@]}"
+echo "Installed. Next: rashomon doctor --store $1"
