@@ -4,24 +4,17 @@
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, Read};
 use std::mem;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use flate2::bufread::GzDecoder;
-use flate2::read::MultiGzDecoder;
-use rashomon_checker::history::{Event, Format, ReadError, ReadOptions, read_bytes_with};
+use rashomon_checker::history::{Event, Format, Process, ReadError, ReadOptions, read_bytes_with};
 use rashomon_checker::linearizability::Options;
 use rashomon_checker::model::Model;
 use rashomon_checker::online::{Online, OnlineError, Violation};
-use rashomon_harness::judge::is_broken_already;
-use rashomon_harness::plan::Plan;
-use rashomon_harness::subject::{ParseSubjectError, Subject};
 use rayon::ThreadPoolBuilder;
-use tokio::sync::watch;
 
 /// How often a file is looked at for more.
 pub const INTERVAL: Duration = Duration::from_millis(200);
@@ -65,108 +58,26 @@ fn events(lines: &[u8], name: &str, before: u32) -> Result<Vec<Event>, ReadError
         error
     })?;
     let numbered = recording.events.into_iter();
-    Ok(numbered.map(|event| Event { line: event.line + before, ..event }).collect())
+    Ok(numbered.map(|event| Event { line: event.line.wrapping_add(before), ..event }).collect())
 }
 
 fn count_lines(lines: &[u8]) -> u32 {
     lines.iter().filter(|byte| **byte == b'\n').count() as u32
 }
 
-/// All that happened to a key, up to the last line that tells of a violation: what was forgotten, too.
+/// All that happened to a key so far: what was forgotten, too.
 ///
 /// # Errors
 /// When the file cannot be read again.
 pub fn all_of_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingError> {
-    let file = path.display().to_string();
-    let failed = |source| GrowingError::File { file: file.clone(), source };
-    let last = violation.events.iter().map(|event| event.line).max().unwrap_or(0);
-    let file_now = File::open(path).map_err(failed)?;
-    let mut reader: Box<dyn BufRead> = match is_packed(path) {
-        true => Box::new(BufReader::new(MultiGzDecoder::new(file_now))),
-        false => Box::new(BufReader::new(file_now)),
-    };
-    let (mut all, mut lines, mut before, mut number) = (Vec::new(), Vec::new(), 0, 0);
-    loop {
-        let is_end = number == last || reader.read_until(b'\n', &mut lines).map_err(failed)? == 0;
-        if is_end || lines.len() > CHUNK {
-            let part = events(&lines, &file, before)?.into_iter();
-            all.extend(part.filter(|event| event.key == violation.key && event.line <= last));
-            lines.clear();
-            before = number + 1;
-        }
-        if is_end {
-            return Ok(all);
-        }
-        number += 1;
+    let (mut tail, mut all) = (Tail::open(path)?, Vec::new());
+    while let Some(events) = tail.more()? {
+        let is_of_key = |event: &Event| {
+            matches!(event.process, Process::Client(_)) && event.key == violation.key
+        };
+        all.extend(events.into_iter().filter(is_of_key));
     }
-}
-
-/// What there is to say of a run that goes on.
-enum SoFar {
-    Violation,
-    /// Nothing yet. It is worth looking again after this time.
-    Nothing(Duration),
-}
-
-/// Judges the history of a run while it grows. The receiver turns true at a violation, and when `stop` does.
-///
-/// # Errors
-/// When there is no such model as the workload's.
-pub fn until_violation(
-    plan: &Plan,
-    history: PathBuf,
-    mut stop: watch::Receiver<bool>,
-) -> Result<watch::Receiver<bool>, ParseSubjectError> {
-    let mut look: Box<dyn FnMut() -> SoFar + Send> = match plan.workload.model.parse()? {
-        Subject::Object(model) if plan.guarantees.linearizable && Online::can_judge(&model) => {
-            Box::new(settling(history, model))
-        }
-        _ => Box::new(as_a_whole(history, plan.clone())),
-    };
-    let (end, ended) = watch::channel(false);
-    let end = Arc::new(end);
-    let stopped = end.clone();
-    tokio::spawn(async move {
-        if stop.wait_for(|is_stopped| *is_stopped).await.is_ok() {
-            stopped.send_replace(true);
-        }
-    });
-    thread::spawn(move || {
-        // The run has ended when nobody waits for it any more.
-        while !end.is_closed() && !*end.borrow() {
-            match look() {
-                SoFar::Violation => _ = end.send_replace(true),
-                SoFar::Nothing(rest) => thread::sleep(rest),
-            }
-        }
-    });
-    Ok(ended)
-}
-
-/// Judges registers, and forgets what is settled. A history that cannot be read now is judged, and
-/// complained of, at the end.
-fn settling(history: PathBuf, model: Model) -> impl FnMut() -> SoFar {
-    let mut growing = None;
-    move || {
-        if growing.is_none() {
-            // The file is there once the system serves.
-            growing = Growing::open(&history, model.clone(), Options::default()).ok();
-        }
-        match growing.as_mut().map(Growing::more) {
-            Some(Ok(Some(Some(_)))) => SoFar::Violation,
-            Some(Ok(Some(None))) => SoFar::Nothing(Duration::ZERO),
-            _ => SoFar::Nothing(INTERVAL),
-        }
-    }
-}
-
-/// Judges all that has happened so far, by everything that the system guarantees.
-fn as_a_whole(history: PathBuf, plan: Plan) -> impl FnMut() -> SoFar {
-    let mut repeated = Repeated::new(history);
-    move || match repeated.judge(|history| is_broken_already(&plan, history)) {
-        Some(Ok(true)) => SoFar::Violation,
-        _ => SoFar::Nothing(repeated.rest),
-    }
+    Ok(all)
 }
 
 /// A file that is judged as a whole whenever it has grown, on one core and a quarter of the time: the
@@ -236,8 +147,11 @@ impl<R: Read> Members<R> {
 impl<R: Read> Read for Members<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.unpacked.is_empty() {
-            let read = (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.packed)?;
-            if self.packed.is_empty() || !self.next()? && read == 0 {
+            // More is read only when it is needed: a member is far smaller than a chunk.
+            let is_whole = !self.packed.is_empty() && self.next()?;
+            if !is_whole
+                && (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.packed)? == 0
+            {
                 return Ok(0);
             }
         }
@@ -247,47 +161,72 @@ impl<R: Read> Read for Members<R> {
 
 /// The events of a file in JSON lines, as far as they are there.
 #[derive(Debug)]
-pub struct Growing<R> {
+pub struct Tail<R = Box<dyn Read + Send>> {
     source: R,
     name: String,
-    online: Online,
     /// The beginning of a line whose end is not written yet.
     rest: Vec<u8>,
     lines: u32,
 }
 
-impl Growing<Box<dyn Read + Send>> {
+impl Tail {
     /// Opens a file.
     ///
     /// # Errors
-    /// When it cannot be opened, or the model is not one that can be judged so.
-    pub fn open(path: &Path, model: Model, options: Options) -> Result<Self, GrowingError> {
+    /// When it cannot be opened.
+    pub fn open(path: &Path) -> Result<Self, GrowingError> {
         let file = path.display().to_string();
         match File::open(path) {
-            Ok(source) if is_packed(path) => {
-                Self::new(Box::new(Members::new(source)), file, model, options)
-            }
-            Ok(source) => Self::new(Box::new(source), file, model, options),
+            Ok(source) if is_packed(path) => Ok(Self::new(Box::new(Members::new(source)), file)),
+            Ok(source) => Ok(Self::new(Box::new(source), file)),
             Err(source) => Err(GrowingError::File { file, source }),
         }
     }
 }
 
-impl<R: Read> Growing<R> {
+impl<R: Read> Tail<R> {
     /// Begins to read a source with this name.
+    pub fn new(source: R, name: String) -> Self {
+        Tail { source, name, rest: Vec::new(), lines: 0 }
+    }
+
+    /// The next events; `None` if nothing has been written since.
+    ///
+    /// # Errors
+    /// When it cannot be read, or has something else than events.
+    pub fn more(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
+        let before = self.rest.len();
+        let read = (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.rest);
+        let read = read.map_err(|source| GrowingError::File { file: self.name.clone(), source })?;
+        let Some(end) = self.rest[before..].iter().rposition(|byte| *byte == b'\n') else {
+            return Ok((read > 0).then(Vec::new));
+        };
+        let lines = &self.rest[..=before + end];
+        let events = events(lines, &self.name, self.lines)?;
+        self.lines = self.lines.wrapping_add(count_lines(lines));
+        self.rest.drain(..=before + end);
+        Ok(Some(events))
+    }
+}
+
+/// Such a file of registers, with the verdict on it so far.
+#[derive(Debug)]
+pub struct Growing<R = Box<dyn Read + Send>> {
+    tail: Tail<R>,
+    online: Online,
+    violation: Option<Violation>,
+}
+
+impl<R: Read> Growing<R> {
+    /// Begins to judge.
     ///
     /// # Errors
     /// When the model is not one that can be judged so.
-    pub fn new(
-        source: R,
-        name: String,
-        model: Model,
-        options: Options,
-    ) -> Result<Self, GrowingError> {
-        let online = Online::new(model, options);
-        let online =
-            online.map_err(|source| GrowingError::Online { file: name.clone(), source })?;
-        Ok(Growing { source, name, online, rest: Vec::new(), lines: 0 })
+    pub fn new(tail: Tail<R>, model: Model, options: Options) -> Result<Self, GrowingError> {
+        match Online::new(model, options) {
+            Ok(online) => Ok(Growing { tail, online, violation: None }),
+            Err(source) => Err(GrowingError::Online { file: tail.name, source }),
+        }
     }
 
     /// What is known of it so far.
@@ -295,47 +234,41 @@ impl<R: Read> Growing<R> {
         &self.online
     }
 
-    /// Judges what has been written since. Gives `None` if nothing has; else whether there is a violation.
+    /// The first violation. Nothing is judged after it.
+    pub fn violation(&self) -> Option<&Violation> {
+        self.violation.as_ref()
+    }
+
+    /// Judges the next events, and returns them; `None` if nothing has been written since.
     ///
     /// # Errors
     /// When it cannot be read, or has something else than events of registers.
-    pub fn more(&mut self) -> Result<Option<Option<Violation>>, GrowingError> {
-        let before = self.rest.len();
-        let read = (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.rest);
-        let read = read.map_err(|source| GrowingError::File { file: self.name.clone(), source })?;
-        let fresh = &self.rest[before..];
-        let Some(end) = fresh.iter().rposition(|byte| *byte == b'\n') else {
-            return Ok((read > 0).then_some(None));
-        };
-        let whole = before + end + 1;
-        let violation = self.judge(whole)?;
-        self.rest.drain(..whole);
-        Ok(Some(violation))
+    pub fn more(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
+        let events = self.tail.more()?;
+        for event in events.iter().flatten() {
+            self.judge(|online| online.add(event))?;
+        }
+        self.judge(Online::look)?;
+        Ok(events)
     }
 
     /// Judges all that is left, when no more is written.
     ///
     /// # Errors
     /// As [`Self::more`].
-    pub fn finish(&mut self) -> Result<Option<Violation>, GrowingError> {
-        self.online.finish().map_err(|source| self.failed(source))
+    pub fn finish(&mut self) -> Result<(), GrowingError> {
+        self.judge(Online::finish)
     }
 
-    /// Judges the first so many bytes, which are whole lines.
-    fn judge(&mut self, whole: usize) -> Result<Option<Violation>, GrowingError> {
-        let lines = &self.rest[..whole];
-        for event in events(lines, &self.name, self.lines)? {
-            let added = self.online.add(&event);
-            if let Some(violation) = added.map_err(|source| self.failed(source))? {
-                return Ok(Some(violation));
-            }
+    fn judge(
+        &mut self,
+        step: impl FnOnce(&mut Online) -> Result<Option<Violation>, OnlineError>,
+    ) -> Result<(), GrowingError> {
+        if self.violation.is_none() {
+            let failed = |source| GrowingError::Online { file: self.tail.name.clone(), source };
+            self.violation = step(&mut self.online).map_err(failed)?;
         }
-        self.lines += count_lines(lines);
-        self.online.look().map_err(|source| self.failed(source))
-    }
-
-    fn failed(&self, source: OnlineError) -> GrowingError {
-        GrowingError::Online { file: self.name.clone(), source }
+        Ok(())
     }
 }
 
@@ -369,6 +302,16 @@ mod tests {
     fn gzip(member: &[u8]) -> Vec<u8> {
         let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
         packed.write_all(member).and_then(|()| packed.finish()).expect("a vector takes everything")
+    }
+
+    #[test]
+    fn a_packed_file_that_is_long_already_is_not_held_in_memory() {
+        let member = gzip(&(0..1 << 16).map(|_| rand::random()).collect::<Vec<u8>>());
+        let file = member.repeat(64);
+        let (mut members, mut buffer) = (Members::new(&file[..]), vec![0; CHUNK]);
+        while members.read(&mut buffer).expect("it is sound") > 0 {
+            assert!(members.packed.len() < 2 * CHUNK, "{} bytes", members.packed.len());
+        }
     }
 
     proptest! {

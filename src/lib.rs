@@ -19,4 +19,5 @@ pub mod doctor;
 pub mod exit;
 pub mod growing;
 pub mod home;
+pub mod monitor;
 pub mod zoo;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use rashomon_checker::model::Model;
+use rashomon_checker::online::Online;
 use rashomon_nemesis::FaultPlan;
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +50,9 @@ pub struct Plan {
     /// Whether the nodes leave traces.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trace_nodes: bool,
+    /// How much memory the nodes and the test may take together, if not [`Plan::MEMORY_LIMIT_MIB`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_limit_mib: Option<u32>,
     /// Seed of the operations and of what nodes leave to chance.
     pub seed: u64,
     /// Which client performs what, and when; if not given, every free client performs what the workload
@@ -62,6 +67,9 @@ impl Plan {
     /// How long a client waits for one operation, in milliseconds: longer than an election takes, so that most
     /// operations outlive one, and much shorter than a partition.
     pub const OPERATION_TIMEOUT_MS: u64 = 1_000;
+
+    /// How much memory a live run may take if nobody says, in MiB.
+    pub const MEMORY_LIMIT_MIB: u32 = 8_192;
 
     /// A plan for a system with all faults that it can have, and otherwise what a run has if nobody asks
     /// for anything else.
@@ -82,6 +90,7 @@ impl Plan {
             roam: false,
             client_links: false,
             trace_nodes: false,
+            memory_limit_mib: None,
             seed,
             operations: None,
             faults: FaultPlan::Drawn { kinds, swarm: false, seed, time, nodes },
@@ -91,6 +100,12 @@ impl Plan {
     /// Whether there will be so many operations that the history is to be packed.
     pub fn is_long(&self) -> bool {
         self.rate * self.time_limit_s >= 1e6
+    }
+
+    /// The model of its history, if the verdict can be had while that grows, without keeping it.
+    pub fn online_model(&self) -> Option<Model> {
+        let is_strong = self.guarantees.linearizable && self.guarantees.others.is_empty();
+        self.workload.model.parse().ok().filter(|model| is_strong && Online::can_judge(model))
     }
 
     /// How long the clients work.
@@ -115,6 +130,9 @@ impl Plan {
         );
         if let Some(bug) = &self.bug {
             command += &format!(" --bug {bug}");
+        }
+        if let Some(limit) = self.memory_limit_mib {
+            command += &format!(" --memory-limit {limit}");
         }
         if self.expected {
             command += &format!(" --expect '{}'", self.guarantees.names());

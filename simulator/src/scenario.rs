@@ -293,6 +293,7 @@ impl Scenario {
             roam: self.roam,
             client_links: self.client_links,
             trace_nodes: false,
+            memory_limit_mib: None,
             seed: self.seed,
             operations: None,
             faults: FaultPlan::Given(self.schedule.clone()),

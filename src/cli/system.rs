@@ -47,13 +47,19 @@ impl Chosen {
     /// The same system with another client program, if a file describes it.
     pub(super) fn with_client(&self, command: &str) -> Result<Self, Box<dyn std::error::Error>> {
         let name = self.0.name();
-        let (file, settings) = name.split_once(':').unwrap_or((&name, ""));
+        let (file, _) = name.split_once(':').unwrap_or((&name, ""));
         if !file.ends_with(".toml") {
             let how = "name a file with --store, such as store.toml";
             return Err(format!("--client: {name} has clients of its own; {how}").into());
         }
-        let mark = if settings.is_empty() { ':' } else { ',' };
-        Ok(format!("{name}{mark}client='{command}'").parse()?)
+        Ok(self.with(&format!("client='{command}'"))?)
+    }
+
+    /// The same system with one more setting.
+    pub(super) fn with(&self, setting: &str) -> Result<Self, UnknownSystem> {
+        let name = self.0.name();
+        let mark = if name.contains(':') { ',' } else { ':' };
+        format!("{name}{mark}{setting}").parse()
     }
 
     /// Checks that a bug can be planted, if one is asked for.

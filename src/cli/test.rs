@@ -10,7 +10,6 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::judge;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::Recovery;
@@ -20,6 +19,7 @@ use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKinds, FaultPlan, ParseError, Schedule};
 use rashomon_report::save;
 use rashomon_report::terminal::{self, Look};
+use tokio::sync::watch;
 
 use super::heal;
 use super::progress::Progress;
@@ -27,10 +27,11 @@ use super::signals::Signals;
 use super::system::{self, Chosen};
 use super::{complain, duration, look, print, print_json, tell_text};
 use crate::exit::Exit;
-use crate::growing::until_violation;
+use crate::monitor::Monitor;
 
 /// Run a cluster, break it, and judge what its clients saw
 #[derive(Clone, Debug, Args)]
+#[command(disable_version_flag = true)]
 pub(super) struct TestArguments {
     /// The system to test, with its settings, as in eventual:r=2,w=2, or a file such as store.toml; see
     /// `rashomon list stores`
@@ -39,6 +40,12 @@ pub(super) struct TestArguments {
     /// The program that is each client of such a file's store, as in './client.py {address}'
     #[arg(long, value_name = "COMMAND", help_heading = "Store")]
     client: Option<String>,
+    /// Your own configuration of a database; the same as its setting config=FILE
+    #[arg(long, value_name = "FILE", help_heading = "Store")]
+    config: Option<String>,
+    /// The program of another version of a database; the same as its setting program=PATH
+    #[arg(long = "version", value_name = "PATH", help_heading = "Store")]
+    program: Option<String>,
     /// Number of nodes; if not given, the store's usual number
     #[arg(long, value_parser = system::count, help_heading = "Store")]
     nodes: Option<u16>,
@@ -72,6 +79,9 @@ pub(super) struct TestArguments {
     /// Let every node write a trace with vector clocks; see `rashomon trace`
     #[arg(long, help_heading = "Output")]
     trace_nodes: bool,
+    /// End the run as unknown when its nodes and the test take more memory than this; if not given, 8192
+    #[arg(long, value_name = "MIB")]
+    memory_limit: Option<u32>,
     /// Seed of operations and faults; drawn if not given
     #[arg(long, value_parser = seed)]
     seed: Option<u64>,
@@ -127,6 +137,24 @@ impl FromStr for Nemesis {
 }
 
 impl TestArguments {
+    /// The store with the settings that options stand for.
+    fn store(&self) -> Result<Chosen, Box<dyn std::error::Error>> {
+        let mut store = self.store.clone();
+        for (option, name, path) in
+            [("--config", "config", &self.config), ("--version", "program", &self.program)]
+        {
+            if let Some(path) = path {
+                store = store
+                    .with(&format!("{name}={path}"))
+                    .map_err(|error| format!("{option}: {error}"))?;
+            }
+        }
+        match &self.client {
+            Some(client) => store.with_client(client),
+            None => Ok(store),
+        }
+    }
+
     /// The same with this seed.
     pub(super) fn with_seed(&self, seed: u64) -> Self {
         TestArguments { seed: Some(seed), ..self.clone() }
@@ -149,15 +177,13 @@ pub(super) fn seed(text: &str) -> Result<u64, String> {
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);
 
 pub(super) fn run(mut arguments: TestArguments) -> Exit {
-    if let Some(client) = arguments.client.take() {
-        match arguments.store.with_client(&client) {
-            Ok(store) => arguments.store = store,
-            Err(error) => {
-                complain(&*error, None);
-                return Exit::Usage;
-            }
+    arguments.store = match arguments.store() {
+        Ok(store) => store,
+        Err(error) => {
+            complain(&*error, None);
+            return Exit::Usage;
         }
-    }
+    };
     let (store, output) = (arguments.store.clone(), arguments.output.clone());
     match plan(arguments) {
         // In a sandbox the command begins again, so nothing is said before.
@@ -269,6 +295,7 @@ pub(super) fn plan(
         roam: arguments.roam,
         client_links: arguments.client_links,
         trace_nodes: arguments.trace_nodes,
+        memory_limit_mib: arguments.memory_limit,
         faults,
         ..Plan::new(profile, nodes, seed, time_limit)
     };
@@ -307,16 +334,8 @@ async fn test(plan: &Plan, output: &Output) -> Exit {
             return Exit::Usage;
         }
     };
-    let (signals, mut stop) = Signals::listen();
-    if output.until_violation {
-        stop = match until_violation(plan, directory.new_history(plan.is_long()), stop) {
-            Ok(stop) => stop,
-            Err(error) => {
-                complain(&error, None);
-                return Exit::Usage;
-            }
-        };
-    }
+    let (signals, stop) = Signals::listen();
+    let (monitor, stop) = monitor(plan, &directory, output.until_violation, stop);
     let ended = stop.clone();
     let tally = Arc::new(Tally::default());
     let progress = Progress::begin(plan, &directory, tally.clone());
@@ -331,8 +350,7 @@ async fn test(plan: &Plan, output: &Output) -> Exit {
         }
     };
     let stopped_by = signals.received().or_else(|| ended.borrow().then_some("a violation"));
-    drop(ended);
-    match conclude(plan, &directory, recovery, stopped_by) {
+    match conclude(monitor, &directory, recovery, stopped_by) {
         Ok(results) => {
             if output.json {
                 let plain = Look { detail: look().detail, ..Look::default() };
@@ -350,6 +368,31 @@ async fn test(plan: &Plan, output: &Output) -> Exit {
     }
 }
 
+/// Begins to judge a run. The receiver turns true when `stop` does, and at a violation if that is to end the run.
+fn monitor<'a>(
+    plan: &'a Plan,
+    directory: &'a RunDir,
+    until_violation: bool,
+    mut stop: watch::Receiver<bool>,
+) -> (Monitor<'a>, watch::Receiver<bool>) {
+    let (end, ended) = watch::channel(false);
+    let stopped = end.clone();
+    tokio::spawn(async move {
+        if stop.wait_for(|is_stopped| *is_stopped).await.is_ok() {
+            stopped.send_replace(true);
+        }
+    });
+    let alarm = move || {
+        if until_violation {
+            talk!("a violation was found: the work ends");
+            end.send_replace(true);
+        } else {
+            tell!("a violation was found; the run goes on, and Ctrl-C ends it with the report");
+        }
+    };
+    (Monitor::start(plan, directory, until_violation, alarm), ended)
+}
+
 /// Makes the directory of a run.
 pub(super) fn lay_out(plan: &Plan, out: &Path) -> io::Result<RunDir> {
     // Settings may have whole commands.
@@ -362,12 +405,12 @@ pub(super) fn lay_out(plan: &Plan, out: &Path) -> io::Result<RunDir> {
 }
 
 fn conclude(
-    plan: &Plan,
+    monitor: Monitor<'_>,
     directory: &RunDir,
     recovery: Recovery,
     stopped_by: Option<&str>,
 ) -> Result<Results, Box<dyn std::error::Error>> {
-    let judged = judge(plan, directory, recovery, stopped_by)?;
+    let judged = monitor.finish(recovery, stopped_by)?;
     save(&judged, directory)?;
     Ok(judged.results)
 }
@@ -469,6 +512,7 @@ mod tests {
                         roam,
                         client_links,
                         trace_nodes,
+                        memory_limit_mib: roam.then_some(500),
                         seed,
                         operations: None,
                         faults,

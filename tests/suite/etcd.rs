@@ -66,8 +66,8 @@ fn etcd_is_tested_as_the_user_configures_it() {
                   listen-client-urls: https://10.9.8.7:1\n";
     let wal = bench.path().join("wal");
     bench.write("mine.yml", format!("{config}wal-dir: {}\n", wal.display()));
-    let store = "etcd:reads=linearizable,config=mine.yml";
-    let Some(run) = test(&bench, store, &["--time-limit", "1s", "--nemesis", "none"]) else {
+    let arguments = ["--config", "mine.yml", "--time-limit", "1s", "--nemesis", "none"];
+    let Some(run) = test(&bench, "etcd:reads=linearizable", &arguments) else {
         return;
     };
     assert_eq!(run.code(), Some(0), "{}", run.everything());
@@ -78,7 +78,7 @@ fn etcd_is_tested_as_the_user_configures_it() {
     let plan = std::fs::read_to_string(bench.latest().join("plan.toml")).expect("the plan is kept");
     let file = std::fs::canonicalize(bench.path().join("mine.yml")).expect("it was written");
     assert!(plan.contains(&format!("etcd:config={}", file.display())), "{plan}");
-    let none = bench.rashomon(&["test", "--store", "etcd:program=no/such/etcd"]);
+    let none = bench.rashomon(&["test", "--store", "etcd", "--version", "no/such/etcd"]);
     assert_eq!(none.code(), Some(2), "{}", none.everything());
     assert!(none.stderr.contains("program=no/such/etcd: No such file"), "{}", none.stderr);
 }

@@ -72,6 +72,7 @@ at 1s cut leader | rest
         roam: false,
         client_links: false,
         trace_nodes: false,
+        memory_limit_mib: None,
         seed: 1,
         operations: None,
         faults: FaultPlan::Given(steps.parse().expect("a schedule")),

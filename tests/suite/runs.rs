@@ -477,3 +477,19 @@ fn a_schedule_comes_to_the_same_live_and_simulated() {
     assert_eq!(live, done(&bench.latest().join("history.jsonl")));
     assert_eq!(live.len(), 7, "{live:?}");
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_run_that_takes_too_much_memory_is_ended_as_unknown() {
+    let run = Bench::new().rashomon(&[
+        "test",
+        "--store",
+        "single",
+        "--time-limit",
+        "1h",
+        "--memory-limit",
+        "1",
+    ]);
+    assert_eq!(run.code(), Some(3), "{}", run.everything());
+    assert!(run.stdout.contains("more than 1 MiB (--memory-limit)"), "{}", run.everything());
+}

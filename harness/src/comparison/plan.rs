@@ -105,6 +105,7 @@ impl Common {
             roam: self.roam,
             client_links: !self.roam,
             trace_nodes: false,
+            memory_limit_mib: None,
             seed,
             operations: Some(operations),
             faults: FaultPlan::Given(Schedule::new(schedule.seed(), steps.collect())),

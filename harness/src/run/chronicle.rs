@@ -115,6 +115,16 @@ pub fn has_memory(bytes: impl IntoIterator<Item = (String, u64)>) -> Entry {
     named("monitor", "memory", Value::map(bytes))
 }
 
+/// Entry for a run that is ended because it takes too much.
+pub fn over_budget(why: &str) -> Entry {
+    named("monitor", "over-budget", Value::text(why))
+}
+
+/// What a run took too much of, if it was ended for that.
+pub fn exceeded(events: &[Event]) -> Option<&str> {
+    of(events, "monitor").find(|event| &*event.f == "over-budget")?.value.as_text()
+}
+
 /// How much memory the processes had, from time to time.
 pub fn memory(events: &[Event]) -> Vec<MemoryUse> {
     let told = of(events, "monitor").filter(|event| &*event.f == "memory");

@@ -8,17 +8,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use rashomon_nemesis::{Node, memory_of, own_memory};
+use rashomon_nemesis::Node;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::clients::Worker;
 use super::limits::{Limits, within};
+use super::memory::MemoryWatch;
 use super::orders::Reply;
 use super::recorder::{HistoryLost, Recorder};
 use super::run_dir::RunDir;
-use super::{Alarm, Effect, Input, Query, Recovery, Run, chronicle, nanoseconds};
+use super::{Alarm, Effect, Input, Query, Recovery, Run, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::system::{Applied, Client, Cluster, System, SystemError, Unsettled};
@@ -135,7 +136,7 @@ pub(super) async fn run_within(
     recovery.map(Some)
 }
 
-type Shared = Arc<RwLock<Box<dyn Cluster>>>;
+pub(super) type Shared = Arc<RwLock<Box<dyn Cluster>>>;
 
 /// What a task tells the run.
 type News = Result<Input, SystemError>;
@@ -171,7 +172,14 @@ impl Driver {
         let (commands, commanded) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
         tasks.spawn(command(limits, cluster.clone(), commanded, news.clone()));
-        tasks.spawn(watch_memory(memory_interval(plan), cluster.clone(), recorder.clone()));
+        let watch =
+            MemoryWatch::of(plan).until_exceeded(cluster.clone(), recorder.clone(), tally.clone());
+        let stop = news.clone();
+        tasks.spawn(async move {
+            if watch.await {
+                let _ = stop.send(Ok(Input::Stop));
+            }
+        });
         let clients = Vec::with_capacity(usize::from(plan.concurrency));
         Driver {
             limits,
@@ -346,29 +354,6 @@ impl Driver {
             let input = timeout(limit, question(cluster)).await.unwrap_or(otherwise);
             let _ = news.send(Ok(input));
         });
-    }
-}
-
-/// How often memory is looked at: what leaks in a run of days shows within minutes of each other.
-fn memory_interval(plan: &Plan) -> Duration {
-    (plan.time_limit() / 100).clamp(Duration::from_secs(1), Duration::from_secs(60))
-}
-
-/// Records from time to time how much memory every process has.
-async fn watch_memory(interval: Duration, cluster: Shared, recorder: Arc<Recorder>) {
-    loop {
-        let nodes = cluster.read().await.processes();
-        let measured = tokio::task::spawn_blocking(|| {
-            let memory = |(node, pid): (Node, u32)| Some((node.to_string(), memory_of(pid)?));
-            let own = own_memory().map(|bytes| ("rashomon".to_owned(), bytes));
-            own.into_iter().chain(nodes.into_iter().filter_map(memory)).collect::<Vec<_>>()
-        });
-        match measured.await {
-            Ok(bytes) if !bytes.is_empty() => recorder.record(chronicle::has_memory(bytes)),
-            // Only Linux tells.
-            _ => return,
-        };
-        tokio::time::sleep(interval).await;
     }
 }
 

@@ -24,6 +24,7 @@ mod final_reads;
 pub mod jepsen;
 mod limits;
 pub mod live;
+mod memory;
 pub mod orders;
 mod packed;
 pub mod recorder;

@@ -8,6 +8,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
+use super::keys::Keys;
 use super::register::{self, Register};
 use super::{Generator, Workload};
 use crate::operation::{Operation, Outcome};
@@ -16,7 +17,7 @@ use crate::operation::{Operation, Outcome};
 pub(super) const WORKLOAD: Workload = Workload {
     name: "delete",
     summary: "the same as register, and deletes",
-    generator: || Box::new(Delete { register: Register::new(8, 60) }),
+    generator: || Box::new(Delete { register: Register::new(Keys::new(8, 60)) }),
     ..register::WORKLOAD
 };
 

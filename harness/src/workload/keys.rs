@@ -10,6 +10,8 @@ pub(super) struct Keys {
     hot: Vec<Key>,
     next: u32,
     operations_per_key: u32,
+    /// After so many keys the first is used again.
+    cycle: u32,
 }
 
 #[derive(Debug)]
@@ -24,7 +26,12 @@ impl Keys {
         // The first keys end at different times, so that they are not all replaced at once.
         let key =
             |number| Key { name: name(number), left: operations_per_key * (number + 1) / hot };
-        Keys { hot: (0..hot).map(key).collect(), next: hot, operations_per_key }
+        Keys { hot: (0..hot).map(key).collect(), next: hot, operations_per_key, cycle: u32::MAX }
+    }
+
+    /// The same with no more than so many keys in all.
+    pub(super) fn cycling(self, cycle: u32) -> Self {
+        Keys { cycle, ..self }
     }
 
     /// The keys that are in use.
@@ -38,7 +45,7 @@ impl Keys {
         let key = &mut self.hot[slot];
         if key.left == 0 {
             *key = Key { name: name(self.next), left: self.operations_per_key };
-            self.next += 1;
+            self.next = (self.next + 1) % self.cycle;
         }
         key.left -= 1;
         key.name.clone()

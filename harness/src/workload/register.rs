@@ -22,8 +22,12 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["read", "write", "cas"],
     reads: Reads::Each("read"),
     initial: nothing,
-    generator: || Box::new(Register::new(4, 150)),
+    generator: || Box::new(Register::new(Keys::new(4, 150).cycling(KEYS))),
 };
+
+/// A long run comes back to its keys. So neither the store nor the checker grows, the final reads stay few, and values
+/// are read again long after they were written.
+const KEYS: u32 = 1_000;
 
 /// Keys `x0`, `x1`, … and values `1`, `2`, …
 #[derive(Debug)]
@@ -35,9 +39,8 @@ pub(super) struct Register {
 }
 
 impl Register {
-    /// So many keys at a time, each for so many operations.
-    pub(super) fn new(hot: u32, operations_per_key: u32) -> Self {
-        Register { keys: Keys::new(hot, operations_per_key), next_value: 1, seen: BTreeMap::new() }
+    pub(super) fn new(keys: Keys) -> Self {
+        Register { keys, next_value: 1, seen: BTreeMap::new() }
     }
 
     fn fresh_value(&mut self) -> i64 {
@@ -83,7 +86,7 @@ mod tests {
     use super::*;
 
     fn operations(count: usize) -> Vec<Operation> {
-        let mut register = Register::new(4, 150);
+        let mut register = (WORKLOAD.generator)();
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         let next = |_| {
             let operation = register.next(&mut rng);
@@ -119,6 +122,12 @@ mod tests {
         }
         assert!(uses.len() >= 15, "{uses:?}");
         assert!(uses.values().all(|&uses| uses <= 150), "{uses:?}");
+    }
+
+    #[test]
+    fn a_long_run_comes_back_to_its_keys() {
+        let keys: BTreeSet<_> = operations(160_000).into_iter().map(|it| it.key).collect();
+        assert_eq!(keys.len(), KEYS as usize);
     }
 
     #[test]

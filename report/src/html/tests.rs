@@ -46,6 +46,7 @@ at 18s restart
         roam: false,
         client_links: false,
         trace_nodes: false,
+        memory_limit_mib: None,
         seed: 7,
         operations: None,
         faults: FaultPlan::Given(steps.parse().unwrap()),

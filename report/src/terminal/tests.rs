@@ -34,6 +34,7 @@ fn results(history: &str, store: &str, guarantees: &str) -> Results {
         roam: false,
         client_links: false,
         trace_nodes: false,
+        memory_limit_mib: None,
         seed: 7,
         operations: None,
         faults: FaultPlan::Given(steps.parse().expect("a schedule")),

@@ -32,6 +32,7 @@ use super::{CampaignArguments, Failure};
 use crate::cli::signals::Signals;
 use crate::cli::test::lay_out;
 use crate::exit::Exit;
+use crate::monitor::Monitor;
 
 /// How far a campaign goes.
 #[derive(Clone, Copy, Debug)]
@@ -229,12 +230,12 @@ impl<'a> Crew<'a> {
         let infrastructure = |error: Failure| (Ending::Infrastructure, error);
         let system =
             rashomon_systems::find(&plan.store).map_err(|error| infrastructure(error.into()))?;
+        let monitor = Monitor::start(plan, directory, false, || ());
         let run = run_live(&*system, plan, directory, &(), Arc::default(), self.stop.clone());
         let judged = match self.runtime.block_on(run) {
             Ok(None) => return Ok(None),
             Ok(Some(recovery)) => {
-                let judged = judge(plan, directory, recovery, None);
-                judged.map_err(|error| (Ending::Bug, error.into()))?
+                monitor.finish(recovery, None).map_err(|error| (Ending::Bug, error))?
             }
             Err(error) => violation_until_then(plan, directory, &error)
                 .ok_or_else(|| infrastructure(error.into()))?,

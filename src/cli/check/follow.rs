@@ -21,7 +21,7 @@ use super::sources::Source;
 use crate::cli::signals::Signals;
 use crate::cli::{complain, look, print, print_json};
 use crate::exit::Exit;
-use crate::growing::{Growing, INTERVAL, Repeated, all_of_key};
+use crate::growing::{Growing, INTERVAL, Repeated, Tail, all_of_key};
 
 /// How often is told how far it is.
 const REPORT: Duration = Duration::from_secs(10);
@@ -63,11 +63,11 @@ fn follow(source: &Source, arguments: &JudgeArguments, json: bool) -> Fallible<E
     let options = arguments.options();
     match source.path() {
         Some(path) => {
-            let growing = Growing::open(path, model, options)?;
+            let growing = Growing::new(Tail::open(path)?, model, options)?;
             until_the_end(growing, source, arguments, json)
         }
         None => {
-            let growing = Growing::new(io::stdin(), source.name(), model, options)?;
+            let growing = Growing::new(Tail::new(io::stdin(), source.name()), model, options)?;
             until_the_end(growing, source, arguments, json)
         }
     }
@@ -83,21 +83,20 @@ fn until_the_end<R: Read>(
     let stop = Arc::new(AtomicBool::new(false));
     let _signals = Signals::listen_beside(stop.clone())?;
     let mut told = Instant::now();
-    let found = loop {
+    while growing.violation().is_none() {
         match growing.more()? {
-            Some(Some(violation)) => break Some(violation),
-            Some(None) => {}
-            None if source.path().is_none() => break growing.finish()?,
-            None if stop.load(Ordering::Relaxed) => break growing.finish()?,
+            Some(_) => {}
+            None if source.path().is_none() || stop.load(Ordering::Relaxed) => break,
             None => thread::sleep(INTERVAL),
         }
-        if told.elapsed() >= REPORT {
+        if told.elapsed() >= REPORT && growing.violation().is_none() {
             talk!("{} so far, no violation", so_far(&growing));
             told = Instant::now();
         }
-    };
-    match found {
-        Some(violation) => tell(&violation, source, arguments, json),
+    }
+    growing.finish()?;
+    match growing.violation() {
+        Some(violation) => tell(violation, source, arguments, json),
         None => Ok(conclude(&growing, source, json)),
     }
 }

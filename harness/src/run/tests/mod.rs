@@ -45,6 +45,7 @@ fn plan(schedule: &str) -> Plan {
         roam: false,
         client_links: false,
         trace_nodes: false,
+        memory_limit_mib: None,
         seed: 1,
         operations: None,
         faults: FaultPlan::Given(schedule.parse().expect("it is a schedule")),

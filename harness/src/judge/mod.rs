@@ -1,6 +1,8 @@
 //! The judgement of a run. For a live one it is made from the history file alone: what is on disk
 //! is what is checked. A simulated one can be had again at any time, and is judged from its events.
 
+mod long;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,6 +27,8 @@ use crate::run::chronicle::{self, FaultSpan};
 use crate::run::run_dir::RunDir;
 use crate::run::{Recovery, jepsen, name_final_readers};
 use crate::subject::{ParseSubjectError, Subject};
+
+pub use long::{Digest, Found};
 
 /// Why a run could not be judged.
 #[derive(Debug, thiserror::Error)]
@@ -84,9 +88,10 @@ impl Scope {
 
     /// For a simulated run. The same seed has the same verdict on any machine, so no clock may decide.
     pub fn simulated(all: bool) -> Self {
-        const UNLIMITED: Limit = Limit::Steps(u64::MAX);
+        // Without a bound, listing the states that a long list could have had takes as long as a hundred runs.
+        let explanation_limit = Limit::Steps(100_000);
         let limits =
-            Options { limit: UNLIMITED, explanation_limit: UNLIMITED, ..Options::default() };
+            Options { limit: Limit::Steps(u64::MAX), explanation_limit, ..Options::default() };
         Scope { all, limits }
     }
 }
@@ -101,12 +106,24 @@ pub fn judge(
     recovery: Recovery,
     stopped_by: Option<&str>,
 ) -> Result<Judged, JudgeError> {
-    // Of a run of days the operations fit into memory, and the events do not.
+    // Operations take far less memory than their events.
     let loaded = load_file(&directory.history(), ReadOptions::default())?;
-    let mut judged = judge_history(plan, loaded.history, recovery, &Scope::live())?;
+    complete(judge_history(plan, loaded.history, recovery, &Scope::live())?, directory, stopped_by)
+}
+
+/// Adds what is known of a live run beside its history.
+///
+/// # Errors
+/// When what its cluster left to say cannot be read.
+pub fn complete(
+    mut judged: Judged,
+    directory: &RunDir,
+    stopped_by: Option<&str>,
+) -> Result<Judged, JudgeError> {
     if let Ok(remarks) = fs::read(directory.remarks()) {
         let Remarks { warnings, figures, broken } = serde_json::from_slice(&remarks)?;
-        (judged.results.warnings, judged.results.figures) = (warnings, figures);
+        judged.results.warnings = warnings;
+        judged.results.figures.extend(figures);
         if let Some(why) = broken {
             (judged.results.verdict, judged.results.why) = (VerdictWord::Violation, why);
             judged.results.untested = false;
@@ -164,16 +181,41 @@ fn judge_history(
     scope: &Scope,
 ) -> Result<Judged, JudgeError> {
     let subject: Subject = plan.workload.model.parse()?;
-    let (mut guarantees, finding) = judge_guarantees(plan, &subject, &history, scope)?;
-    for why in guarantees.iter_mut().filter_map(|row| row.why.as_mut()) {
-        *why = name_final_readers(why);
-    }
-    let coverage = coverage(&history);
+    let found = judge_guarantees(plan, &subject, &history, scope)?;
     let writes = || history.operations().filter(|operation| !only_reads(operation));
     let is_written = writes().any(|it| it.outcome() != Outcome::Fail) || writes().count() < REFUSED;
     let tested = Tested { operations: history.len(), is_written };
-    let (verdict, why) = decide(&guarantees, &recovery, &coverage, tested);
-    let untested = verdict == VerdictWord::Unknown && guarantees::undecided(&guarantees).is_none();
+    let totals = Totals { coverage: coverage(&history), functions: functions(&history), tested };
+    conclude(plan, history, recovery, found, totals)
+}
+
+/// What is counted over all operations of a run.
+struct Totals {
+    coverage: Coverage,
+    functions: Vec<FunctionSummary>,
+    tested: Tested,
+}
+
+/// The results of a run, of whose history this is the part to show.
+fn conclude(
+    plan: &Plan,
+    history: History,
+    recovery: Recovery,
+    (mut guarantees, finding): (Vec<Row>, Option<Finding>),
+    Totals { coverage, functions, tested }: Totals,
+) -> Result<Judged, JudgeError> {
+    for why in guarantees.iter_mut().filter_map(|row| row.why.as_mut()) {
+        *why = name_final_readers(why);
+    }
+    let (mut verdict, mut why) = decide(&guarantees, &recovery, &coverage, tested);
+    let mut untested =
+        verdict == VerdictWord::Unknown && guarantees::undecided(&guarantees).is_none();
+    if let Some(exceeded) = chronicle::exceeded(history.named_events())
+        && verdict != VerdictWord::Violation
+    {
+        (verdict, why, untested) =
+            (VerdictWord::Unknown, format!("the run was ended early: {exceeded}"), false);
+    }
     let cause = Cause::of(&Case {
         history: &history,
         coverage: &coverage,
@@ -186,7 +228,7 @@ fn judge_history(
         verdict,
         untested,
         why,
-        model: subject.to_string(),
+        model: plan.workload.model.parse::<Subject>()?.to_string(),
         finding,
         cause,
         guarantees,
@@ -194,7 +236,7 @@ fn judge_history(
         coverage,
         warnings: Vec::new(),
         figures: Vec::new(),
-        functions: functions(&history),
+        functions,
         messages: Vec::new(),
         stopped_by: None,
         reproduce: plan.command(),
@@ -346,8 +388,7 @@ pub fn coverage(history: &History) -> Coverage {
     if faults.is_empty() {
         faults = jepsen::faults(events);
     }
-    let span = |fault: &FaultSpan| (fault.from_ns, fault.to_ns.unwrap_or(u64::MAX));
-    let spans = join(faults.iter().map(span).collect());
+    let spans = under_faults(&faults);
     let mut overlapping = 0;
     let mut successful_reads = 0;
     for operation in history.operations() {
@@ -359,6 +400,11 @@ pub fn coverage(history: &History) -> Coverage {
     }
     let (leaders, memory) = (chronicle::leader_changes(events), chronicle::memory(events));
     Coverage { faults, leaders, memory, overlapping, successful_reads }
+}
+
+/// When a fault stood.
+fn under_faults(faults: &[FaultSpan]) -> Vec<(u64, u64)> {
+    join(faults.iter().map(|fault| (fault.from_ns, fault.to_ns.unwrap_or(u64::MAX))).collect())
 }
 
 /// Stretches of time joined where they touch, in order: a run of days has thousands of faults.

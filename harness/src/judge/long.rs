@@ -1,0 +1,174 @@
+//! The results of a run of days, whose history fits into no memory.
+//!
+//! The verdict is that of [`rashomon_checker::online`]. Everything else is counted here while the events pass, and the
+//! latest of them are kept for the timeline.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use hdrhistogram::Histogram;
+use rashomon_checker::consistency::{FINAL_READS, Finding};
+use rashomon_checker::history::{Event, EventType, History, Process, Value};
+
+use super::{
+    JudgeError, Judged, REFUSED, Scope, Tested, Totals, conclude, coverage, judge_guarantees,
+    overlap, under_faults,
+};
+use crate::figures::count;
+use crate::guarantees::{LINEARIZABLE, Row};
+use crate::operation::is_read;
+use crate::plan::Plan;
+use crate::results::{Coverage, FunctionSummary, Latency};
+use crate::run::{Recovery, chronicle};
+
+/// What the online checker has found.
+#[derive(Debug)]
+pub enum Found {
+    /// No violation.
+    Nothing,
+    /// It gave up on a key, for this reason.
+    Undecided(String),
+    /// A violation; these are all events of its key.
+    Violation(Vec<Event>),
+}
+
+/// What is kept of a history of registers.
+#[derive(Debug, Default)]
+pub struct Digest {
+    /// So many events of clients are kept.
+    window: usize,
+    latest: VecDeque<Event>,
+    /// Whether the final reads have begun. They are many, and would push the work out of the timeline.
+    is_ending: bool,
+    /// Faults, leaders and memory.
+    named: Vec<Event>,
+    /// When the operation began that each process is busy with.
+    busy: BTreeMap<u64, u64>,
+    /// From when to when operations were under way that are not yet held against the faults.
+    spans: Vec<(u64, u64)>,
+    overlapping: usize,
+    functions: BTreeMap<Arc<str>, (FunctionSummary, Histogram<u64>)>,
+}
+
+impl Digest {
+    /// Keeps the latest so many operations.
+    pub fn new(operations: usize) -> Self {
+        Digest { window: 2 * operations, ..Digest::default() }
+    }
+
+    /// Takes the next event.
+    pub fn add(&mut self, event: &Event) {
+        let Process::Client(process) = event.process else {
+            self.is_ending |= &*event.f == FINAL_READS;
+            return self.named.push(event.clone());
+        };
+        if !self.is_ending {
+            if self.latest.len() >= self.window {
+                self.latest.pop_front();
+            }
+            self.latest.push_back(event.clone());
+        }
+        let now = event.time.unwrap_or(0);
+        if event.kind == EventType::Invoke {
+            self.busy.insert(process, now);
+        } else if let Some(began) = self.busy.remove(&process) {
+            self.count(event, began, now);
+        }
+    }
+
+    /// How many operations have ended.
+    pub fn operations(&self) -> usize {
+        self.functions.values().map(|(it, _)| it.ok + it.fail + it.info).sum()
+    }
+
+    fn count(&mut self, end: &Event, began: u64, now: u64) {
+        let fresh =
+            || (FunctionSummary::new(&end.f), Histogram::new(3).expect("it can have three digits"));
+        let (summary, latencies) = self.functions.entry(end.f.clone()).or_insert_with(fresh);
+        match end.kind {
+            EventType::Ok => {
+                summary.ok += 1;
+                *latencies += now.saturating_sub(began);
+            }
+            EventType::Fail => summary.fail += 1,
+            _ => summary.info += 1,
+        }
+        if self.spans.len() >= self.window {
+            self.count_overlaps();
+        }
+        self.spans.push((began, now));
+    }
+
+    fn count_overlaps(&mut self) {
+        let faults = under_faults(&chronicle::faults(&self.named));
+        self.overlapping +=
+            self.spans.drain(..).filter(|(from, to)| overlap(&faults, *from, *to)).count();
+    }
+
+    /// The results of the run. A violation is judged and explained again, from the whole history of its key.
+    ///
+    /// # Errors
+    /// When the events are no history.
+    pub fn judge(
+        mut self,
+        plan: &Plan,
+        recovery: Recovery,
+        found: Found,
+    ) -> Result<Judged, JudgeError> {
+        self.count_overlaps();
+        let (mut events, finding) = match found {
+            Found::Violation(events) => (events, None),
+            Found::Undecided(why) => (self.take_latest(), Some(Finding::Unknown { why })),
+            Found::Nothing => {
+                (self.take_latest(), Some(Finding::Held { tested: self.operations() as u64 }))
+            }
+        };
+        events.append(&mut self.named);
+        events.sort_by_key(|event| event.index);
+        let history = History::from_events(&events)?;
+        let which = if finding.is_some() { "the last of the work" } else { "those of the key" };
+        let shown = format!("the timeline has {} operations: {which}", count(history.len()));
+        let found = match finding {
+            Some(finding) => (vec![Row::of(LINEARIZABLE, true, finding, &history)], None),
+            None => {
+                // One key says nothing of whether weaker guarantees held.
+                let scope = Scope { all: false, ..Scope::live() };
+                judge_guarantees(plan, &plan.workload.model.parse()?, &history, &scope)?
+            }
+        };
+        let totals = self.totals(&history);
+        let mut judged = conclude(plan, history, recovery, found, totals)?;
+        judged.results.figures.push(shown);
+        Ok(judged)
+    }
+
+    /// The latest events, without the ends of operations that began before them.
+    fn take_latest(&mut self) -> Vec<Event> {
+        let mut seen = BTreeSet::new();
+        let is_whole = |event: &Event| {
+            !seen.insert(event.process.to_string()) || event.kind == EventType::Invoke
+        };
+        self.latest.drain(..).filter(is_whole).collect()
+    }
+
+    fn totals(self, shown: &History) -> Totals {
+        let operations = self.operations();
+        let with_latency = |(summary, all): (FunctionSummary, Histogram<u64>)| {
+            let [p50_ns, p99_ns, max_ns] =
+                [0.5, 0.99, 1.0].map(|share| all.value_at_quantile(share));
+            FunctionSummary {
+                latency: (!all.is_empty()).then_some(Latency { p50_ns, p99_ns, max_ns }),
+                ..summary
+            }
+        };
+        let functions: Vec<_> = self.functions.into_values().map(with_latency).collect();
+        let (reads, writes): (Vec<_>, Vec<_>) =
+            functions.iter().partition(|it| is_read(&it.f, || Value::Nil));
+        let successful_reads = reads.iter().map(|it| it.ok).sum();
+        let refused: usize = writes.iter().map(|it| it.fail).sum();
+        let is_written = writes.iter().any(|it| it.ok + it.info > 0) || refused < REFUSED;
+        let coverage =
+            Coverage { overlapping: self.overlapping, successful_reads, ..coverage(shown) };
+        Totals { coverage, functions, tested: Tested { operations, is_written } }
+    }
+}

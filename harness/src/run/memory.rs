@@ -1,0 +1,82 @@
+//! The memory of a live run: recorded from time to time, so that leaks show, and held to a limit, so that the run ends
+//! with a verdict before the machine ends it without one.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use rashomon_nemesis::{Node, memory_of, own_memory};
+
+use super::chronicle;
+use super::live::{Shared, Tally};
+use super::recorder::Recorder;
+use crate::plan::Plan;
+
+/// What an operation takes in a history that is judged as a whole: about that of a short transaction.
+const OPERATION_BYTES: u64 = 256;
+
+/// Looks at the memory of a run.
+pub(super) struct MemoryWatch {
+    interval: Duration,
+    limit_mib: u32,
+    /// What judging will take for each operation.
+    operation_bytes: u64,
+}
+
+impl MemoryWatch {
+    pub(super) fn of(plan: &Plan) -> Self {
+        MemoryWatch {
+            interval: (plan.time_limit() / 100)
+                .clamp(Duration::from_secs(1), Duration::from_secs(60)),
+            limit_mib: plan.memory_limit_mib.unwrap_or(Plan::MEMORY_LIMIT_MIB),
+            operation_bytes: if plan.online_model().is_some() { 0 } else { OPERATION_BYTES },
+        }
+    }
+
+    /// Records how much memory every process has, until that is too much. `false` at once where the system does not
+    /// tell: only Linux does.
+    pub(super) async fn until_exceeded(
+        self,
+        cluster: Shared,
+        recorder: Arc<Recorder>,
+        tally: Arc<Tally>,
+    ) -> bool {
+        loop {
+            let nodes = cluster.read().await.processes();
+            let bytes = tokio::task::spawn_blocking(|| measure(nodes)).await.unwrap_or_default();
+            if bytes.is_empty() {
+                return false;
+            }
+            let operations =
+                [&tally.ok, &tally.fail, &tally.info].map(|it| it.load(Ordering::Relaxed));
+            let exceeded = self.exceeded(&bytes, operations.iter().sum());
+            recorder.record(chronicle::has_memory(bytes));
+            if let Some(why) = exceeded {
+                recorder.record(chronicle::over_budget(&why));
+                return true;
+            }
+            tokio::time::sleep(self.interval).await;
+        }
+    }
+
+    fn exceeded(&self, bytes: &[(String, u64)], operations: u64) -> Option<String> {
+        let (name, most) = bytes.iter().max_by_key(|(_, bytes)| *bytes)?;
+        let is_too_much = |bytes: u64| bytes > u64::from(self.limit_mib) << 20;
+        let limit = || format!("more than {} MiB (--memory-limit)", self.limit_mib);
+        if is_too_much(bytes.iter().map(|(_, bytes)| bytes).sum()) {
+            return Some(format!(
+                "its processes took {}, {name} alone {} MiB",
+                limit(),
+                most >> 20
+            ));
+        }
+        is_too_much(operations * self.operation_bytes)
+            .then(|| format!("judging its history would take {}", limit()))
+    }
+}
+
+fn measure(nodes: Vec<(Node, u32)>) -> Vec<(String, u64)> {
+    let memory = |(node, pid): (Node, u32)| Some((node.to_string(), memory_of(pid)?));
+    let own = own_memory().map(|bytes| ("rashomon".to_owned(), bytes));
+    own.into_iter().chain(nodes.into_iter().filter_map(memory)).collect()
+}
