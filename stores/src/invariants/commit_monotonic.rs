@@ -3,8 +3,9 @@
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), figure 3.1: `commitIndex`, "increases
 //! monotonically".
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+
+use rustc_hash::FxHashMap;
 
 use crate::raft::log::Index;
 use crate::replica::NodeId;
@@ -13,7 +14,7 @@ use crate::witness::Breach;
 
 /// How far each node's commit index has come in its current incarnation.
 #[derive(Debug, Default)]
-pub(super) struct CommitMonotonic(BTreeMap<NodeId, Index>);
+pub(super) struct CommitMonotonic(FxHashMap<NodeId, Index>);
 
 impl CommitMonotonic {
     /// The indices that a node has committed since it was looked at last.

@@ -233,13 +233,15 @@ impl Paxos {
         out.persist(writes);
         out.note(Note::Configured { configuration: configuration.clone(), anew });
         self.configuration = configuration;
+        self.listed.take();
         self.begin_lines_anew(out);
         self.go_on_with_change(own, out);
     }
 
     /// Gives up all proposals of the earlier configuration; their requests return to the queues.
     fn begin_lines_anew(&mut self, out: &mut Effects<Self>) {
-        let keys: Vec<_> = self.lines.keys().cloned().collect();
+        // Sorted: the order of a hash map must decide nothing.
+        let keys: BTreeSet<_> = self.lines.keys().cloned().collect();
         for key in keys {
             self.give_up_collection(&key, out);
             let Some(line) = self.lines.get_mut(&key) else { continue };

@@ -44,11 +44,12 @@ pub mod settings;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
+use rustc_hash::FxHashMap;
 
 use crate::kv::Key;
 use crate::replica::{
@@ -186,6 +187,8 @@ const BLOCK: u64 = 1000;
 pub struct Paxos {
     id: NodeId,
     configuration: Arc<Configuration>,
+    /// Its voters and learners as lists: while members change, the status is asked for all the time.
+    listed: OnceLock<(Vec<NodeId>, Vec<NodeId>)>,
     /// The change of members that this node carries out.
     change: Option<Change>,
     /// The number of steps that it has begun in such changes.
@@ -201,7 +204,7 @@ pub struct Paxos {
     /// The batch that wrote `reserved`.
     reservation: Ticket,
     age: Age,
-    lines: BTreeMap<Key, Line>,
+    lines: FxHashMap<Key, Line>,
     /// When each other node was heard last.
     heard: BTreeMap<NodeId, Time>,
     /// The lines with something to do later, by time.
@@ -244,6 +247,7 @@ impl Replica for Paxos {
         let mut paxos = Paxos {
             id: setup.id,
             configuration: Arc::new(Configuration::first(first)),
+            listed: OnceLock::new(),
             change: None,
             steps: 0,
             rng: ChaCha8Rng::seed_from_u64(setup.seed),
@@ -254,7 +258,7 @@ impl Replica for Paxos {
             reserved: 0,
             reservation: Ticket::NONE,
             age: 0,
-            lines: BTreeMap::new(),
+            lines: FxHashMap::default(),
             heard: BTreeMap::new(),
             agenda: BTreeSet::new(),
             armed: None,
@@ -332,10 +336,17 @@ impl Replica for Paxos {
         )
     }
 
+    fn leads(&self) -> Option<u64> {
+        None
+    }
+
     fn status(&self) -> Status {
+        let voters = self.configuration.members.nodes.keys().copied();
+        let list = || (voters.collect(), self.configuration.joining().collect());
+        let (voters, learners) = self.listed.get_or_init(list).clone();
         Status {
-            voters: self.configuration.members.nodes.keys().copied().collect(),
-            learners: self.configuration.joining().collect(),
+            voters,
+            learners,
             writes_proposed: self.writes,
             reads_served: self.reads,
             ..Status::of_peer(self.id)

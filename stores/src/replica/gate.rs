@@ -1,6 +1,6 @@
 //! Holds messages back until the writes that they depend on are durable.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use super::{Effect, NodeId, Replica, Ticket};
 
@@ -8,17 +8,19 @@ use super::{Effect, NodeId, Replica, Ticket};
 #[derive(Debug)]
 pub struct Gate<R: Replica> {
     durable: Ticket,
-    held: BTreeMap<Ticket, Vec<Effect<R>>>,
+    /// In the order of tickets, which is nearly always that of arrival.
+    held: VecDeque<(Ticket, Effect<R>)>,
 }
 
 impl<R: Replica> Default for Gate<R> {
     fn default() -> Self {
-        Gate { durable: Ticket::NONE, held: BTreeMap::new() }
+        Gate { durable: Ticket::NONE, held: VecDeque::new() }
     }
 }
 
 impl<R: Replica> Gate<R> {
     /// Returns the effect if it may be carried out now, and keeps it otherwise.
+    #[inline]
     pub fn admit(&mut self, effect: Effect<R>) -> Option<Effect<R>> {
         let after = match &effect {
             Effect::Send { after, .. } | Effect::Reply { after, .. } => *after,
@@ -27,7 +29,7 @@ impl<R: Replica> Gate<R> {
         if after <= self.durable {
             return Some(effect);
         }
-        self.held.entry(after).or_default().push(effect);
+        self.held.insert(self.up_to(after), (after, effect));
         None
     }
 
@@ -35,16 +37,17 @@ impl<R: Replica> Gate<R> {
     /// it, in the order of tickets and, within one ticket, of arrival.
     pub fn stored(&mut self, ticket: Ticket) -> Vec<Effect<R>> {
         self.durable = self.durable.max(ticket);
-        if self.held.is_empty() {
-            return Vec::new();
-        }
-        let later = self.held.split_off(&Ticket(self.durable.0 + 1));
-        std::mem::replace(&mut self.held, later).into_values().flatten().collect()
+        self.held.drain(..self.up_to(self.durable)).map(|(_, effect)| effect).collect()
+    }
+
+    /// How many effects wait for this ticket or an earlier one.
+    fn up_to(&self, ticket: Ticket) -> usize {
+        self.held.partition_point(|(after, _)| *after <= ticket)
     }
 
     /// The messages that wait, each with its receiver.
     pub fn messages(&self) -> impl Iterator<Item = (NodeId, &R::Message)> {
-        self.held.values().flatten().filter_map(|effect| match effect {
+        self.held.iter().filter_map(|(_, effect)| match effect {
             Effect::Send { to, message, .. } => Some((*to, message)),
             _ => None,
         })

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use rustc_hash::FxHashMap;
+
 use crate::kv::Key;
 use crate::paxos::message::{Ballot, Body, Message};
 use crate::replica::NodeId;
@@ -13,7 +15,7 @@ use crate::witness::{Breach, Promise};
 
 /// The highest ballot at which each acceptor has said that it accepted a state, by key.
 #[derive(Debug, Default)]
-pub(super) struct ChosenQuorum(BTreeMap<Key, BTreeMap<NodeId, Ballot>>);
+pub(super) struct ChosenQuorum(FxHashMap<Key, BTreeMap<NodeId, Ballot>>);
 
 impl ChosenQuorum {
     /// A message has left its sender.

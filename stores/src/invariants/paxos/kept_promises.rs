@@ -8,6 +8,8 @@
 
 use std::collections::BTreeMap;
 
+use rustc_hash::FxHashMap;
+
 use crate::kv::Key;
 use crate::paxos::Paxos;
 use crate::paxos::acceptor::{CONFIGURATION, RESERVED, Record, promise_slot, state_slot};
@@ -34,7 +36,7 @@ pub(super) struct KeptPromises {
     /// The latest configuration in which each node has promised anything.
     epochs: BTreeMap<NodeId, Epoch>,
     /// The last tombstone of each key that acceptors began to erase, and their promises with it.
-    collected: BTreeMap<Key, Ballot>,
+    collected: FxHashMap<Key, Ballot>,
 }
 
 /// Whether a message promises what must survive.

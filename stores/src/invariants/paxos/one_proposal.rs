@@ -2,7 +2,7 @@
 //!
 //! Lamport, *The Part-Time Parliament* (1998), condition B1: each ballot has a unique number.
 
-use std::collections::BTreeMap;
+use rustc_hash::FxHashMap;
 
 use crate::kv::Key;
 use crate::paxos::message::Ballot;
@@ -12,7 +12,7 @@ use crate::witness::Breach;
 
 /// Who has proposed at which ballot.
 #[derive(Debug, Default)]
-pub(super) struct OneProposal(BTreeMap<(Key, Ballot), NodeId>);
+pub(super) struct OneProposal(FxHashMap<(Key, Ballot), NodeId>);
 
 impl OneProposal {
     /// A node proposes a state.

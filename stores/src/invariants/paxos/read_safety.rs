@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use rustc_hash::FxHashMap;
+
 use crate::kv::Key;
 use crate::paxos::message::Ballot;
 use crate::replica::{NodeId, RequestId};
@@ -15,7 +17,7 @@ use crate::witness::Breach;
 #[derive(Debug, Default)]
 pub(super) struct ReadSafety {
     /// The last proposal for a key that each node had chosen.
-    chosen: BTreeMap<Key, BTreeMap<NodeId, Ballot>>,
+    chosen: FxHashMap<Key, BTreeMap<NodeId, Ballot>>,
     /// The last one of any node when each read arrived that has no answer yet.
     reads: BTreeMap<RequestId, (Key, Ballot)>,
 }
