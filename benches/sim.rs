@@ -46,6 +46,7 @@ fn settings(store: &str) -> Settings {
         nemesis: "all".parse().expect("there are kinds of fault"),
         schedule: None,
         swarm: false,
+        choices: None,
         nodes: 5,
         concurrency: 10,
         rate: 100.0,

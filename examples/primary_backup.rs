@@ -165,6 +165,7 @@ pub(crate) fn hunt() -> Result<Shrunk, Box<dyn std::error::Error>> {
         nemesis: "all".parse()?,
         schedule: None,
         swarm: false,
+        choices: None,
         nodes: 3,
         concurrency: 6,
         rate: 100.0,

@@ -147,6 +147,7 @@ pub(crate) fn audit(seed: u64, bug: Option<Bug>) -> Result<Audit, AnyError> {
         nemesis: if fair { "none" } else { "partition,kill,pause,link,disk,clock,cpu" }.parse()?,
         schedule: None,
         swarm: false,
+        choices: None,
         nodes: NODES,
         concurrency: 1,
         rate: 1.0,

@@ -35,6 +35,8 @@ pub enum Stream {
     Roaming = 104,
     /// Who begins a snapshot when.
     Snapshots = 105,
+    /// The workload, clients, nodes and values of a scenario, where they are left open.
+    Choices = 106,
     /// What a lab test draws.
     Lab = 200,
 }

@@ -2,6 +2,7 @@
 //! answers that are values instead of HTTP.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_checker::consistency::MISMATCH;
@@ -15,6 +16,7 @@ use rashomon_stores::replica::{Refusal, Request as StoreRequest, RequestId};
 use rashomon_systems::builtin::request::{history_value, request};
 use rashomon_systems::builtin::transactions;
 
+use super::Values;
 use super::scenario::NODES_MAX;
 use super::world::Heard;
 
@@ -35,10 +37,23 @@ pub(super) struct Client {
     pub(super) operation: Option<Operation>,
     /// What it has seen, by key, where the store tells it.
     contexts: BTreeMap<kv::Key, kv::Context>,
-    /// Whether what it cannot be sure of may be sent again.
-    repeats: bool,
+    /// The name of its session.
+    session: Arc<str>,
+    habits: Habits,
+}
+
+/// How a client behaves.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Habits {
+    /// Whether a write that is sent again in a session takes effect once.
+    pub(super) retries_safe: bool,
     /// Whether each operation begins at another node than the one before.
-    roams: bool,
+    pub(super) roams: bool,
+    /// Whether it has no session.
+    pub(super) is_sessionless: bool,
+    /// Whether its session outlives an operation of unknown outcome.
+    pub(super) keeps_session: bool,
+    pub(super) values: Values,
 }
 
 /// An operation under way.
@@ -53,44 +68,41 @@ pub(super) struct Operation {
     /// The request that it waits for, if any.
     pub(super) asked: Option<RequestId>,
     pursuit: Pursuit,
+    values: Values,
     /// What its client has seen by now of the key.
     told: Option<kv::Context>,
 }
 
 impl Client {
-    /// A client that asks this one of so many nodes first; `repeats` says whether what is sent again takes
-    /// effect once.
-    pub(super) fn new(home: Node, nodes: u16, worker: Worker, repeats: bool) -> Self {
+    /// A client that asks this one of so many nodes first.
+    pub(super) fn new(home: Node, nodes: u16, worker: Worker, habits: Habits) -> Self {
         let contexts = BTreeMap::new();
         Client {
             site: home,
             home,
+            session: worker.process().to_string().into(),
             worker,
             nodes,
             sequence: 0,
             age: 0,
             operation: None,
             contexts,
-            repeats,
-            roams: false,
+            habits,
         }
-    }
-
-    /// The same, going from node to node or not.
-    pub(super) fn roaming(self, roams: bool) -> Self {
-        Client { roams, ..self }
     }
 
     /// Goes on as another process: the one before ended in an operation of unknown fate.
     pub(super) fn renew(&mut self) {
-        self.sequence = 0;
+        if !self.habits.keeps_session {
+            (self.session, self.sequence) = (self.worker.process().to_string().into(), 0);
+        }
         self.contexts.clear();
     }
 
     /// Ends the operation under way.
     pub(super) fn finish(&mut self) -> Option<Operation> {
         let operation = self.operation.take()?;
-        if self.roams {
+        if self.habits.roams {
             self.home = Node(self.home.0 % self.nodes + 1);
         }
         if let Some(told) = &operation.told {
@@ -104,17 +116,21 @@ impl Client {
     pub(super) fn begin(&mut self, wanted: Wanted, deadline: u64) {
         self.sequence += 1;
         self.age += 1;
-        let client = self.worker.process().to_string().into();
-        let session = Session { client, sequence: self.sequence };
+        let Habits { retries_safe, is_sessionless, values, .. } = self.habits;
+        let session = Session { client: self.session.clone(), sequence: self.sequence };
         let pursuit = Pursuit::new(self.home, self.nodes, wanted.is_read());
-        let pursuit = pursuit.reaching(NODES_MAX).repeating(self.repeats);
-        let request = request(&wanted, Some(session));
+        let pursuit = pursuit.reaching(NODES_MAX).repeating(retries_safe && !is_sessionless);
+        let request = request(&wanted, (!is_sessionless).then_some(session));
         let mut request = request.expect("workloads suit the store's functions");
-        if let Some(context) = self.contexts.get(&key(&wanted)) {
+        values.encode(&mut request);
+        if !self.contexts.is_empty()
+            && let Some(context) = self.contexts.get(&key(&wanted))
+        {
             request = StoreRequest::Causal { context: context.clone(), request: Box::new(request) };
         }
         let (asked, told) = (None, None);
-        self.operation = Some(Operation { wanted, request, deadline, asked, pursuit, told });
+        self.operation =
+            Some(Operation { wanted, request, deadline, asked, pursuit, values, told });
     }
 }
 
@@ -125,7 +141,10 @@ impl Operation {
     }
 
     /// What to do after hearing of the request.
-    pub(super) fn heard(&mut self, heard: Heard, now: u64) -> Next {
+    pub(super) fn heard(&mut self, mut heard: Heard, now: u64) -> Next {
+        if let Heard::Reply(Ok(output)) = &mut heard {
+            self.values.decode(output);
+        }
         if let Heard::Reply(Ok(Output::Causal { context, .. })) = &heard {
             self.told = Some(context.clone());
         }
@@ -203,7 +222,7 @@ mod tests {
 
     fn client() -> Client {
         let worker = Worker::new(7, 10, "register".parse().expect("a workload"));
-        Client::new(Node(1), 3, worker, true)
+        Client::new(Node(1), 3, worker, Habits { retries_safe: true, ..Habits::default() })
     }
 
     #[test]

@@ -12,6 +12,7 @@
 //! | `run` | the driver in virtual time of the harness's [`Run`](rashomon_harness::run::Run) |
 //! | `world`, `network`, `disk`, `clock` | nodes, and what they run on |
 //! | [`environment`], [`random_faults`], `churn`, `strikes` | the faults that a seed draws |
+//! | [`choices`], `values` | all else that it draws: nodes, workload, clients, values |
 //! | `cuts` | consistent snapshots during a run |
 //! | [`verdict`], [`explore`] | one run with its verdict, and many on all processors |
 //! | [`shrink`] | smaller scenarios with the same violation |
@@ -20,6 +21,8 @@
 //! No clock of the machine, no thread within a run, no order of addresses or hashes, and no
 //! floating-point function that differs between machines has any influence.
 
+mod budget;
+pub mod choices;
 mod churn;
 mod client;
 mod clock;
@@ -41,6 +44,7 @@ mod strikes;
 pub mod system;
 #[cfg(test)]
 mod tests;
+mod values;
 pub mod verdict;
 mod world;
 
@@ -51,11 +55,13 @@ use rashomon_nemesis::{FaultKinds, Schedule};
 use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
 
+pub use choices::Choices;
 pub use cuts::Snapshots;
 pub use network::Traffic;
 pub use run::{RecordOptions, Recorded};
 pub use scenario::Scenario;
 pub use system::{Simulated, Stores, Subject};
+pub use values::Values;
 pub use world::{Hardship, Stretch};
 
 /// What a user asks of the simulator, for any number of seeds: [`Scenario::generate`] makes a
@@ -84,22 +90,25 @@ pub struct Settings {
     pub rate: f64,
     /// How long the clients work, in the world's time.
     pub time_limit: Duration,
+    /// What every seed draws in place of the profile, the workload, the nodes, the clients and their rate.
+    pub choices: Option<Choices>,
 }
 
 impl Settings {
     /// The command that replays a seed, exactly.
     pub fn command(&self, seed: u64) -> String {
-        let mut command = format!(
-            "rashomon sim --store {} --workload {} --nemesis {} --nodes {} --concurrency {} \
-             --rate {} --time-limit {}s --seed {seed}",
-            self.profile.name,
-            self.workload,
-            if self.swarm { "swarm".to_owned() } else { self.nemesis.to_string() },
-            self.nodes,
-            self.concurrency,
-            self.rate,
-            self.time_limit.as_secs_f64(),
-        );
+        let Settings { profile, workload, nodes, concurrency, rate, .. } = self;
+        let faults = if self.swarm { "swarm".to_owned() } else { self.nemesis.to_string() };
+        let options = match &self.choices {
+            Some(choices) => format!("{} --nemesis {faults}", choices.options()),
+            None => format!(
+                "--store {} --workload {workload} --nemesis {faults} --nodes {nodes} \
+                 --concurrency {concurrency} --rate {rate}",
+                profile.name
+            ),
+        };
+        let seconds = self.time_limit.as_secs_f64();
+        let mut command = format!("rashomon sim {options} --time-limit {seconds}s --seed {seed}");
         if let Some(schedule) = &self.schedule {
             let steps: Vec<String> = schedule.steps().iter().map(ToString::to_string).collect();
             let seed = match schedule.seed() {

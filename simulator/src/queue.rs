@@ -43,6 +43,11 @@ impl<E> Queue<E> {
         Queue { heap: BinaryHeap::new(), events: Vec::new(), free: Vec::new(), scheduled: 0 }
     }
 
+    /// How many events are still to happen.
+    pub(super) fn len(&self) -> usize {
+        self.heap.len()
+    }
+
     /// Lets an event happen at a time, after everything else that does so far.
     pub(super) fn push(&mut self, time: u64, event: E) {
         let place = self.free.pop().unwrap_or_else(|| {

@@ -23,7 +23,8 @@ use rashomon_stores::witness::{Breach, Witness};
 use rashomon_systems::builtin::agree::{agree, member, state};
 
 use super::Scenario;
-use super::client::Client;
+use super::budget::Budget;
+use super::client::{Client, Habits};
 use super::cuts::{Cuts, GATHER, Snapshots, Taken};
 use super::guard::guarded;
 use super::network::Traffic;
@@ -110,8 +111,10 @@ pub(super) struct Run<'a, R: Replica, W> {
     inbox: VecDeque<Input>,
     world: World<R, Wake>,
     clients: Vec<Client>,
-    /// Whether an operation that is sent again takes effect once.
-    repeats: bool,
+    /// What all clients have in common.
+    habits: Habits,
+    /// How often a node had no room for a request.
+    refused_as_busy: u64,
     witness: W,
     breach: Option<Breach>,
     events: Vec<Event>,
@@ -155,11 +158,24 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
         let plan = scenario.live_plan(profile);
         let mut run = harness::Run::new(&plan, profile);
         run.set_loudness(if told.story { Loudness::Everything } else { Loudness::Silent });
-        let (count, repeats) = (run.clients(), profile.retries_safe);
+        let count = run.clients();
+        let habits = Habits {
+            retries_safe: profile.retries_safe,
+            // A small table has room for one session of each client.
+            keeps_session: scenario.small_limits,
+            values: scenario.values,
+            ..Habits::default()
+        };
         let client = |number: u64| {
             let home = Node((number % u64::from(scenario.nodes)) as u16 + 1);
             let worker = Worker::new(number, count, scenario.workload);
-            Client::new(home, scenario.nodes, worker, repeats).roaming(scenario.roam)
+            let is_sessionless = number < scenario.sessionless.into();
+            Client::new(
+                home,
+                scenario.nodes,
+                worker,
+                Habits { roams: scenario.roam, is_sessionless, ..habits },
+            )
         };
         Run {
             scenario,
@@ -167,7 +183,8 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
             inbox: VecDeque::new(),
             world,
             clients: (0..count).map(client).collect(),
-            repeats,
+            habits,
+            refused_as_busy: 0,
             witness,
             breach: None,
             events: Vec::new(),
@@ -192,6 +209,9 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
         sightings.extend(self.world.hardship.sightings());
         sightings.extend(self.run.orders());
         sightings.extend(self.cuts.sightings());
+        if self.scenario.small_limits {
+            sightings.push(("requests refused as busy", self.refused_as_busy));
+        }
         Recorded {
             recovery: self.recovery.unwrap_or(Recovery { took_ms: None, missing: None }),
             breach: self.breach,
@@ -221,7 +241,12 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
             self.world.wake_at(0, Wake::Gather);
         }
         self.tell(Input::Begin)?;
+        let budget = Budget::of(self.scenario);
         while self.recovery.is_none() {
+            if let Some(why) = budget.exceeded(self.world.events, self.world.waiting()) {
+                self.record(chronicle::over_budget(&why));
+                return Ok(());
+            }
             self.chronicle();
             if self.world.has_started_nodes() {
                 let seen = self.world.show_started(&mut self.witness);
@@ -279,7 +304,7 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
                 Effect::Invoke { client, operation } => self.begin(client, operation)?,
                 Effect::Reader(node) => {
                     let worker = Worker::reader(node, self.scenario.workload);
-                    self.clients.push(Client::new(node, self.scenario.nodes, worker, self.repeats));
+                    self.clients.push(Client::new(node, self.scenario.nodes, worker, self.habits));
                 }
                 Effect::Ask(query) => self.answer(query),
                 Effect::Apply { action, fault, ends } => {
@@ -597,6 +622,7 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
     /// A client hears of a request.
     fn hear(&mut self, client: usize, id: RequestId, heard: Heard) -> Result<(), Breach> {
         let now = self.world.now();
+        self.refused_as_busy += u64::from(matches!(heard, Heard::Reply(Err(Refusal::Busy))));
         let waits = self.clients[client].operation.as_mut();
         match waits.filter(|operation| operation.asked == Some(id)) {
             Some(operation) => {

@@ -21,7 +21,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::environment::{Environment, draw_kinds, scheduled};
 use super::random_faults::RandomFault;
-use super::{Recorded, Settings, churn, strikes};
+use super::{Recorded, Settings, Values, churn, strikes};
 
 /// A simulated run before it is run. Its text form is TOML; see `docs/sim.md`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -65,6 +65,15 @@ pub struct Scenario {
     /// node exchanges messages with.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub client_links: bool,
+    /// What keys and values look like to the store.
+    #[serde(default, skip_serializing_if = "Values::is_plain")]
+    pub values: Values,
+    /// So many clients, the first ones, have no session, and send no write again.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub sessionless: u16,
+    /// Whether the store's tables and queues are so small that the run fills them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub small_limits: bool,
     /// How unkind the world is all along.
     #[serde(default)]
     pub climate: Environment,
@@ -129,6 +138,9 @@ const OPERATION_TIMEOUTS: [Duration; 4] = [
 impl Scenario {
     /// The scenario of a seed.
     pub fn generate(seed: u64, settings: &Settings) -> Self {
+        if let Some(choices) = &settings.choices {
+            return choices.scenario(seed, settings);
+        }
         let mut rng = stream(seed, Stream::LinkFault);
         let kinds = draw_kinds(&settings.nemesis, &mut rng);
         let profile = &settings.profile;
@@ -181,6 +193,9 @@ impl Scenario {
             // node must hold at the next.
             roam: !leads && stream(seed, Stream::Roaming).random_bool(0.5),
             guarantees: None,
+            values: Values::Integers,
+            sessionless: 0,
+            small_limits: false,
             climate,
         }
     }
@@ -207,6 +222,9 @@ impl Scenario {
             operations: plan.operations.clone().unwrap_or_default(),
             roam: plan.roam,
             client_links: plan.client_links,
+            values: Values::Integers,
+            sessionless: 0,
+            small_limits: false,
             climate: Environment::FAIR,
         }
     }
@@ -304,6 +322,10 @@ impl Scenario {
     pub(crate) fn live_plan(&self, profile: &Profile) -> Plan {
         Plan { operations: Some(self.operations.clone()), ..self.plan(profile) }
     }
+}
+
+fn is_zero(count: &u16) -> bool {
+    *count == 0
 }
 
 fn write_time<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Error> {

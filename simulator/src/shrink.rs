@@ -19,7 +19,7 @@ use super::environment::{Chance, Environment};
 use super::random_faults::RandomFault;
 use super::system::Simulated;
 use super::verdict::{Seed, SeedError, run_scenario};
-use super::{RecordOptions, Scenario};
+use super::{RecordOptions, Scenario, Values};
 use rashomon_harness::guarantees::LINEARIZABLE;
 use rashomon_harness::script::{Planned, Script};
 
@@ -173,6 +173,7 @@ impl Shrinker<'_> {
             self.end_earlier();
             self.begin_earlier();
             self.calm();
+            self.plain();
             self.thin(steps, with_steps);
             self.drop_clients();
             self.thin(operations, with_operations);
@@ -277,6 +278,26 @@ impl Shrinker<'_> {
             let mut candidate = self.best.scenario.clone();
             candidate.climate.every.set(mishap, None);
             self.attempt(candidate);
+        }
+    }
+
+    /// Goes back to the usual values, sessions, limits and settings of the store.
+    fn plain(&mut self) {
+        let changes: [fn(&mut Scenario); 4] = [
+            |scenario| scenario.values = Values::Integers,
+            |scenario| scenario.sessionless = 0,
+            |scenario| scenario.small_limits = false,
+            |scenario| scenario.store.truncate(scenario.store.find(':').unwrap_or(usize::MAX)),
+        ];
+        for change in changes {
+            let mut candidate = self.best.scenario.clone();
+            change(&mut candidate);
+            // Guarantees that were asked for may be some that only these settings give.
+            let is_fair =
+                candidate.guarantees.is_none() || candidate.store == self.best.scenario.store;
+            if is_fair && candidate != self.best.scenario {
+                self.attempt(candidate);
+            }
         }
     }
 

@@ -113,6 +113,8 @@ fn simulate(scenario: &Scenario, told: RecordOptions, watched: bool) -> Result<R
         // A quorum must be left when a minority has lost its disks for good.
         loses_disks: scenario.climate.every.every(RandomFault::BitRot).is_some(),
         timeout: scenario.operation_timeout,
+        bulk: scenario.values.bulk(),
+        small_limits: scenario.small_limits.then(|| scenario.operations.clients().into()),
     };
     let visitor = Simulate { scenario, profile: &profile, told, watched };
     Ok(store.visit(&conditions, &mut stream(scenario.seed, Stream::Tuning), visitor)?)

@@ -1,5 +1,6 @@
 //! Tests of whole simulated runs.
 
+mod choices;
 mod eventual;
 mod mishaps;
 mod snapshots;
@@ -50,6 +51,7 @@ fn settings(workload: WorkloadName, nemesis: &str, bug: Option<&str>) -> Setting
         nemesis: nemesis.parse().expect("there are such kinds"),
         schedule: None,
         swarm: false,
+        choices: None,
         nodes: 5,
         concurrency: 6,
         rate: 60.0,

@@ -117,6 +117,7 @@ fn suspected(breach: &Breach) -> &'static [&'static str] {
         "membership safety" | "one configuration" | "nothing left behind" => &["membership"],
         "kept promises" => &["proposal", "amnesia"],
         "chosen quorum" | "chosen stays" | "one proposal" | "quorums" => &["proposal"],
+        "only tombstones go" => &["tombstones"],
         "dots name changes" => &["amnesia", "merge"],
         _ => &[],
     }

@@ -313,6 +313,11 @@ impl<R: Replica, W> World<R, W> {
         self.now
     }
 
+    /// How many events are on their way.
+    pub(super) fn waiting(&self) -> usize {
+        self.queue.len()
+    }
+
     /// Every node, up or down.
     pub(super) fn ids(&self) -> impl ExactSizeIterator<Item = NodeId> + use<R, W> {
         (1..=self.nodes.len() as u16).map(NodeId)

@@ -18,6 +18,7 @@ fn recorded(store: &str, seed: u64, told: RecordOptions) -> Recorded {
         nemesis: "all".parse().expect("there are such kinds"),
         schedule: None,
         swarm: false,
+        choices: None,
         nodes: 3,
         concurrency: 3,
         rate: 20.0,

@@ -360,6 +360,7 @@ mod tests {
             nemesis: "kill".parse().expect("a kind of fault"),
             schedule: None,
             swarm: false,
+            choices: None,
             nodes: 1,
             concurrency: 2,
             rate: 20.0,

@@ -19,6 +19,7 @@ use rashomon_harness::cause::Cause;
 use rashomon_harness::guarantees::{Kept, Row};
 use rashomon_harness::results::VerdictWord;
 use rashomon_nemesis::ParseError;
+use rashomon_simulator::choices::{ANY, Choices};
 use rashomon_simulator::environment::suiting;
 use rashomon_simulator::system::{Simulated, Stores, Unwatched};
 use rashomon_simulator::verdict::{Seed, SeedError, run_scenario};
@@ -133,9 +134,15 @@ pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
     let hunt = mutant.hunt;
     let profile = builtin::profile(store.hunted_with(mutant), hunt.nodes);
     let profile = profile.expect("the catalogue names as many nodes as the store can have");
+    let is_open = hunt.workload == ANY;
     Settings {
         bug: Some(mutant.name.to_owned()),
-        workload: hunt.workload.parse().expect("it names workloads"),
+        workload: if is_open {
+            Default::default()
+        } else {
+            hunt.workload.parse().expect("it names workloads")
+        },
+        choices: Choices::new(&profile.name, Some(hunt.nodes), None, None).filter(|_| is_open),
         nemesis: hunt
             .nemesis
             .parse()

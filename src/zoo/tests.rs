@@ -62,6 +62,7 @@ const RARE: &[&str] = &[
     "old-round-read",
     "sessions-not-in-snapshot",
     "stale-snapshot",
+    "cut-in-character",
     "snapshot-drops-log",
     "lease-without-margin",
     "lease-unprotected",

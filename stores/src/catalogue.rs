@@ -41,6 +41,35 @@ impl Store {
         }
     }
 
+    /// The same store with the settings that run other code. Those that are to be drawn more often stand twice.
+    pub fn variants(self) -> Vec<Store> {
+        let settings: &[&str] = match self {
+            Store::Raft(_) => &[
+                "reads=read-index",
+                "reads=lease",
+                "reads=lease",
+                "reads=local",
+                "isolation=read-committed",
+                "isolation=snapshot",
+                "isolation=serializable",
+            ],
+            Store::Eventual(_) => &[
+                "siblings",
+                "sessions",
+                "handoff=off",
+                "r=2,w=2",
+                "siblings,r=2,w=2",
+                "siblings,sessions",
+                "w=2,sessions",
+                "r=3",
+            ],
+            // Quorums of Paxos are part of its tuning.
+            Store::Paxos(_) | Store::Single => &[],
+        };
+        let with = |settings| format!("{}:{settings}", self.name()).parse().expect("it has these");
+        settings.iter().map(with).chain([self]).collect()
+    }
+
     /// Whether it always has exactly one node.
     pub fn is_alone(self) -> bool {
         match self {
@@ -328,7 +357,7 @@ pub enum Shows {
 /// The setting in which to look for a mutant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Hunt {
-    /// The name of the workload.
+    /// The name of the workload; with `any` every seed draws it, and its clients and values.
     pub workload: &'static str,
     /// The kinds of fault, separated by commas.
     pub nemesis: &'static str,

@@ -32,6 +32,10 @@ pub struct Conditions<'a> {
     pub loses_disks: bool,
     /// How long clients wait for an operation.
     pub timeout: Duration,
+    /// About how many times as large as an integer a value is.
+    pub bulk: usize,
+    /// If tables and queues are to be so small that the run fills them: how many sessions its clients have.
+    pub small_limits: Option<usize>,
 }
 
 /// Does something with a core, whichever it is.
@@ -66,6 +70,7 @@ impl Store {
         visitor: V,
     ) -> Result<V::Output, TuningError> {
         let Conditions { bug, changes_members, drift_ppm, loses_disks, timeout, .. } = *conditions;
+        let Conditions { bulk, small_limits, .. } = *conditions;
         let nodes = usize::from(conditions.nodes);
         self.check_nodes(nodes)?;
         self.check_bug(bug)?;
@@ -73,7 +78,12 @@ impl Store {
             Store::Raft(settings) => {
                 let bug = bug.map(str::parse).transpose()?;
                 let options = raft(bug, settings.reads, changes_members, drift_ppm, rng);
-                let options = Options { isolation: settings.isolation, ..options };
+                let options = Options {
+                    isolation: settings.isolation,
+                    snapshot_chunk_bytes: options.snapshot_chunk_bytes * bulk,
+                    sessions_max: small_limits,
+                    ..options
+                };
                 let witness = RaftWitness::new(options.reads);
                 visitor.visit::<Raft, _>(options, witness)
             }
@@ -87,13 +97,20 @@ impl Store {
                 if settings.competes {
                     options.trust = Duration::ZERO;
                 }
+                if small_limits.is_some() {
+                    options.requests_max = rng.random_range(1..=4);
+                }
                 visitor.visit::<Paxos, _>(options, PaxosWitness::default())
             }
             // What clients see is all there is: the node has no peers to keep its word to.
             Store::Single => visitor.visit::<Single, _>(single(rng), NoWitness),
             Store::Eventual(settings) => {
                 let bug = bug.map(str::parse).transpose()?;
-                let options = eventual(settings, bug, timeout, rng);
+                let mut options = eventual(settings, bug, timeout, rng);
+                if small_limits.is_some() {
+                    options.requests_max = rng.random_range(1..=4);
+                    options.hints_max = rng.random_range(1..=4);
+                }
                 visitor.visit::<Eventual, _>(options, EventualWitness::new(settings))
             }
         })

@@ -48,6 +48,7 @@ fn here(jobs: usize) -> Traces {
         nemesis: "all".parse().expect("there are kinds of fault"),
         schedule: None,
         swarm: false,
+        choices: rashomon_simulator::Choices::new("raft", None, Some(4), Some(40.0)),
         nodes: 5,
         concurrency: 4,
         rate: 40.0,

@@ -25,7 +25,7 @@ fn many_seeds_of_a_sound_store_are_valid() {
 #[test]
 fn a_violation_is_drawn_replayed_and_kept() {
     let bench = Bench::new();
-    let bug = ["--bug", "stale-read", "--nemesis", "partition"];
+    let bug = ["--bug", "stale-read", "--nemesis", "partition", "--workload", "register"];
     let many = sim(&bench, &[&bug[..], &["--seeds", "1..40"]].concat());
     assert_eq!(many.code(), Some(1), "{}", many.everything());
     assert!(many.stdout.contains("cannot be placed"), "{}", many.everything());
@@ -238,5 +238,25 @@ fn parts_of_the_seeds_add_up() {
     let merged = json(bench.rashomon(&["merge", "parts", "--json"]));
     for part in ["verdict", "coverage", "violations", "unknown", "replay"] {
         assert_eq!(merged[part], whole[part], "{part}");
+    }
+}
+
+/// None of these shows with registers, integers, sessions and the usual settings of its store.
+#[test]
+fn bugs_that_need_more_than_faults_are_found_without_options_and_replayed() {
+    let bench = Bench::new();
+    for (store, bug) in [
+        ("raft", "cut-in-character"),
+        ("raft", "sessionless-twice"),
+        ("raft", "newest-session-dropped"),
+        ("eventual", "older-repaired"),
+    ] {
+        let many = sim(&bench, &["--store", store, "--bug", bug, "--jobs", "1", "--json"]);
+        assert_eq!(many.code(), Some(1), "{bug}: {}", many.everything());
+        let first = &serde_json::from_str::<Value>(&many.stdout).expect("it is JSON")["first"];
+        let replay = first["reproduce"].as_str().expect("a command").split(' ').skip(1);
+        let again = bench.rashomon(&replay.chain(["--json"]).collect::<Vec<_>>());
+        let again: Value = serde_json::from_str(&again.stdout).expect("it is JSON");
+        assert_eq!((&again["why"], &again["plan"]), (&first["why"], &first["plan"]));
     }
 }

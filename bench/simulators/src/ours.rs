@@ -33,6 +33,7 @@ pub(crate) fn simulate(time: Duration) -> Result<u64, Box<dyn Error>> {
         nemesis: Default::default(),
         schedule: None,
         swarm: false,
+        choices: None,
         nodes: NODES,
         concurrency: 1,
         // Next to nothing beside the heartbeats.

@@ -111,15 +111,18 @@ mod tests {
     use std::process::Command;
     use std::{env, thread};
 
+    use rashomon_harness::results::VerdictWord;
     use rashomon_stores::kv;
     use rashomon_stores::replica::{
         RecoverError, Request, RequestId, Role, Setup, Slot, Status, Time,
     };
+    use rashomon_stores::witness::NoWitness;
 
     use super::*;
     use crate::environment::Environment;
-    use crate::guard;
+    use crate::verdict::run_scenario;
     use crate::world::{Happening, World};
+    use crate::{RecordOptions, Subject, guard};
 
     /// How a core loops when a client asks for something.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -209,6 +212,31 @@ mod tests {
             assert!(breach.what.contains(words), "{breach}");
         }
         assert!(ends(Loop::Sends).what.contains("message: 7"), "the effect is shown");
+    }
+
+    impl Subject for Loop {
+        type Core = Looping;
+        type Witness = NoWitness;
+
+        fn options(&self) -> Loop {
+            *self
+        }
+
+        fn witness(&self) -> NoWitness {
+            NoWitness
+        }
+    }
+
+    /// On slow links a storm takes its time, and is no livelock.
+    #[test]
+    fn a_run_that_takes_ever_more_memory_is_ended_as_unknown() {
+        let scenario = "store = 'storm'\nworkload = 'register'\nnodes = 2\nseed = 1\ntime_limit = '60s'\n\
+                        operation_timeout = '1s'\noperations = 'at 0s client 0 read x'\nclimate.latency = '1s..2s'";
+        let scenario = toml::from_str(scenario).expect("a scenario");
+        let run = run_scenario(&Loop::Storm, scenario, RecordOptions::NOTHING).expect("it runs");
+        let results = run.judged.results;
+        assert_eq!((results.verdict, results.untested), (VerdictWord::Unknown, false));
+        assert!(results.why.contains("messages and timers were waiting"), "{}", results.why);
     }
 
     /// The test calls itself in a process of its own, which hangs until the watchdog ends it.

@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_harness::workload::WorkloadName;
+use rashomon_harness::workload::{UnknownWorkload, WorkloadName};
 use rashomon_nemesis::Schedule;
 use rashomon_stores::catalogue::{Store, UnknownName};
 
@@ -13,29 +13,30 @@ use crate::cli::system;
 use crate::cli::test::rate;
 use rashomon_nemesis::{FaultKinds, ParseError};
 use rashomon_simulator::Settings;
+use rashomon_simulator::choices::{ANY, Choices};
 use rashomon_simulator::environment::suiting;
 
 /// What a seed's scenario is drawn from.
 #[derive(Clone, Debug, Args)]
 pub(super) struct SettingsArguments {
     /// The built-in store to test, with its settings, as in eventual:r=2,w=2; see `rashomon list stores`
-    #[arg(long, default_value_t = Store::default(), value_parser = simulated, help_heading = "Store")]
-    store: Store,
-    /// Number of nodes; if not given, the store's usual number
+    #[arg(long, default_value = "raft", value_parser = simulated, help_heading = "Store")]
+    store: String,
+    /// Number of nodes; if not given, drawn, or with a workload the store's usual number
     #[arg(long, value_parser = system::count, help_heading = "Store")]
     nodes: Option<u16>,
     /// A bug to plant in the store, such as stale-read; see `rashomon list bugs`
     #[arg(long, value_name = "NAME", help_heading = "Store")]
     bug: Option<String>,
-    /// What the clients do
-    #[arg(long, value_parser = system::workload(), default_value = "register", help_heading = "Workload")]
-    workload: WorkloadName,
-    /// Number of clients that work at the same time
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
-    concurrency: u16,
-    /// Operations per second, all clients together
-    #[arg(long, default_value_t = 100.0, value_parser = rate, help_heading = "Workload")]
-    rate: f64,
+    /// What the clients do; with any, every seed draws it, and all else that is not given; see `rashomon list workloads`
+    #[arg(long, default_value = ANY, help_heading = "Workload")]
+    workload: Work,
+    /// Number of clients that work at the same time; if not given, drawn, or with a workload 10
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
+    concurrency: Option<u16>,
+    /// Operations per second, all clients together; if not given, drawn, or with a workload 100
+    #[arg(long, value_parser = rate, help_heading = "Workload")]
+    rate: Option<f64>,
     /// How long the clients work, in virtual time
     #[arg(long, default_value = "20s", value_parser = duration::parse, help_heading = "Workload")]
     time_limit: Duration,
@@ -50,14 +51,28 @@ pub(super) struct SettingsArguments {
 }
 
 /// Reads a store that can be simulated.
-fn simulated(text: &str) -> Result<Store, String> {
-    text.parse().map_err(|error: UnknownName| match rashomon_systems::find(text) {
-        Ok(system) => {
-            let names: Vec<&str> = Store::ALL.iter().map(|store| store.name()).collect();
-            format!("{} cannot be simulated; choose one of {}", system.name(), names.join(", "))
+fn simulated(text: &str) -> Result<String, String> {
+    text.parse().map(|_: Store| text.to_owned()).map_err(|error: UnknownName| {
+        match rashomon_systems::find(text) {
+            Ok(system) => {
+                let names: Vec<&str> = Store::ALL.iter().map(|store| store.name()).collect();
+                format!("{} cannot be simulated; choose one of {}", system.name(), names.join(", "))
+            }
+            Err(_) => error.to_string(),
         }
-        Err(_) => error.to_string(),
     })
+}
+
+/// A workload, or none if every seed draws its own.
+#[derive(Clone, Copy, Debug)]
+struct Work(Option<WorkloadName>);
+
+impl FromStr for Work {
+    type Err = UnknownWorkload;
+
+    fn from_str(name: &str) -> Result<Self, UnknownWorkload> {
+        (name != ANY).then(|| name.parse()).transpose().map(Work)
+    }
 }
 
 /// Which kinds of fault seeds may have, and how their schedules come about.
@@ -83,11 +98,10 @@ const TIME_LIMIT_MAX: Duration = Duration::from_secs(3600);
 impl SettingsArguments {
     /// The settings asked for.
     pub(super) fn settings(&self) -> Result<Settings, String> {
-        let chosen: system::Chosen =
-            self.store.to_string().parse().map_err(|error| format!("{error}"))?;
+        let chosen: system::Chosen = self.store.parse().map_err(|error| format!("{error}"))?;
         chosen.check_bug(self.bug.as_deref())?;
         let (nodes, profile) = chosen.on(self.nodes)?;
-        profile.check_workload(self.workload).map_err(|error| error.to_string())?;
+        let workload = profile.workload(self.workload.0).map_err(|error| error.to_string())?;
         if !(Duration::from_secs(1)..=TIME_LIMIT_MAX).contains(&self.time_limit) {
             return Err("--time-limit must be from a second to an hour".into());
         }
@@ -97,17 +111,21 @@ impl SettingsArguments {
         if let Some(schedule) = &self.schedule {
             system::check_schedule(schedule, &profile, nodes, self.time_limit)?;
         }
+        // A schedule names nodes.
+        let given = self.nodes.or(self.schedule.as_ref().map(|_| nodes));
+        let choices = Choices::new(&self.store, given, self.concurrency, self.rate);
         Ok(Settings {
+            choices: choices.filter(|_| self.workload.0.is_none()),
             bug: self.bug.clone(),
-            workload: self.workload,
+            workload,
             nemesis: suiting(self.nemesis.kinds.clone(), &profile)
                 .map_err(|error| format!("--nemesis: {error}"))?,
             profile,
             schedule: self.schedule.clone(),
             swarm: self.nemesis.swarm,
             nodes,
-            concurrency: self.concurrency,
-            rate: self.rate,
+            concurrency: self.concurrency.unwrap_or(10),
+            rate: self.rate.unwrap_or(100.0),
             time_limit: self.time_limit,
         })
     }

@@ -76,10 +76,14 @@ fn verdict(coverage: &Coverage) -> VerdictWord {
 
 /// What a scenario holds, in a few lines.
 pub(super) fn of_scenario(scenario: &Scenario) -> String {
-    let Scenario { seed, nodes, climate, .. } = scenario;
+    let Scenario { seed, nodes, climate, store, workload, sessionless, .. } = scenario;
     let operations = &scenario.operations;
+    let values = format!("{:?}", scenario.values).to_lowercase();
+    let limits = if scenario.small_limits { "small" } else { "usual" };
     format!(
         "scenario   seed {seed}: {} operations of {} clients on {nodes} nodes, {} steps of faults\n\
+         store      {store} with {limits} limits\n\
+         clients    {workload}; values: {values}; {sessionless} without a session\n\
          climate    {climate}\n",
         operations.operations().len(),
         operations.clients(),
@@ -154,11 +158,16 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
     write_rarest(out, &coverage.sometimes)
 }
 
-/// What was looked out for and was seen least: that may not have been tested enough. All of it is in the data.
+/// What was looked out for and was seen never or least: that may not have been tested enough. All of it is in the data.
 fn write_rarest(out: &mut String, seen: &BTreeMap<Cow<'static, str>, u64>) -> std::fmt::Result {
     const SHOWN: usize = 5;
     let mut seen: Vec<(u64, &str)> = seen.iter().map(|(what, count)| (*count, &**what)).collect();
     seen.sort_unstable();
+    let never: Vec<&str> =
+        seen.extract_if(.., |(count, _)| *count == 0).map(|(_, what)| what).collect();
+    if !never.is_empty() {
+        writeln!(out, "never      {}", never.join(", "))?;
+    }
     let rarest = seen.iter().take(SHOWN).map(|(count, what)| format!("{count} {what}"));
     let rarest = rarest.collect::<Vec<_>>().join(", ");
     match seen.len().saturating_sub(SHOWN) {
@@ -221,8 +230,11 @@ mod tests {
             text
         };
         assert_eq!(told(&[]), "");
-        assert_eq!(told(&[("leases", 9), ("votes", 0)]), "rarest     0 votes, 9 leases\n");
+        assert_eq!(told(&[("leases", 9), ("votes", 0)]), "never      votes\nrarest     9 leases\n");
         let many = [("a", 6), ("b", 5), ("c", 4), ("d", 3), ("e", 2), ("f", 1), ("g", 0)];
-        assert_eq!(told(&many), "rarest     0 g, 1 f, 2 e, 3 d, 4 c; 2 more with --json\n");
+        assert_eq!(
+            told(&many),
+            "never      g\nrarest     1 f, 2 e, 3 d, 4 c, 5 b; 1 more with --json\n"
+        );
     }
 }

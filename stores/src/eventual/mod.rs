@@ -236,6 +236,10 @@ impl Replica for Eventual {
         }
     }
 
+    fn leads(&self) -> Option<u64> {
+        None
+    }
+
     fn status(&self) -> Status {
         let mut voters = self.others.clone();
         voters.push(self.id);
@@ -320,7 +324,7 @@ impl Eventual {
             }
             Body::IsDead { key, digest } => self.on_is_dead(from, &key, digest),
             Body::Collect { key, digest } => {
-                if self.digest(&key) == digest {
+                if self.digest(&key) == digest || self.bug(Bug::CollectedAnyway) {
                     self.forget(&key, out);
                 }
             }
@@ -389,13 +393,14 @@ impl Eventual {
     /// Removes a deleted key.
     fn forget(&mut self, key: &Key, out: &mut Effects<Self>) {
         let seen = self.held(key).map(|object| object.seen.clone()).unwrap_or_default();
+        let had_value = self.held(key).is_some_and(|object| !object.is_dead());
         self.drop_object(key);
         let slot = slot(key);
         // With the time, so that messages that are too old now are too old after a restart.
         let at = self.clock.tick(self.time());
         let node = Record::Node { count: self.count, at };
         out.persist(vec![Write::Put(NODE, node), Write::Erase(slot.clone(), slot)]);
-        out.note(Note::Collected { key: key.clone(), seen });
+        out.note(Note::Collected { key: key.clone(), seen, had_value });
     }
 
     fn hold(&mut self, key: &Key, object: Object, ticket: Ticket) {

@@ -53,6 +53,8 @@ pub enum Note {
         key: Key,
         /// The changes in its state.
         seen: Dotted,
+        /// Whether it had a value after all.
+        had_value: bool,
     },
     /// A peer has sent an invalid message.
     Nonsense {

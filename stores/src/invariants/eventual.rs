@@ -4,6 +4,7 @@
 //!   for ever, and a state has seen all that it consists of.
 //! - *Told from the disk*: what a node has confirmed to another is on its disk (Dynamo, §4.5: a
 //!   write counts the nodes that have it).
+//! - *Only tombstones go*: a key that is collected has no value at that moment.
 
 use std::collections::BTreeMap;
 
@@ -95,7 +96,13 @@ impl Witness<Eventual> for EventualWitness {
             Note::Repaired { .. } => seen.repaired += 1,
             Note::HandedOff { keys, .. } => seen.handed_off += *keys as u64,
             Note::Differs { keys, .. } => seen.differences += *keys as u64,
-            Note::Collected { key, seen: changes } => {
+            Note::Collected { key, had_value: true, .. } => {
+                return Err(Breach::new(
+                    "only tombstones go",
+                    format!("{node} collects {key}, which has a value"),
+                ));
+            }
+            Note::Collected { key, seen: changes, .. } => {
                 seen.collected += 1;
                 self.collected.entry((node, key.clone())).or_default().merge(changes);
             }
@@ -239,7 +246,7 @@ mod tests {
     #[test]
     fn what_was_collected_since_it_was_confirmed_need_not_be_on_the_disk() {
         let mut witness = EventualWitness::new(Settings::DEFAULT);
-        let collected = Note::Collected { key: KEY.into(), seen: seen(2) };
+        let collected = Note::Collected { key: KEY.into(), seen: seen(2), had_value: false };
         let core = core(1, disk(5, true));
         assert_eq!(witness.noted(NodeId(1), &collected, &core), Ok(()));
         for disk in [Records::<Eventual>::new(), disk(5, false)] {

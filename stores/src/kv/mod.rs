@@ -196,6 +196,9 @@ pub struct Store {
     /// When keys were changed, where transactions need to be validated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     versions: Option<Versions>,
+    /// The greatest number of sessions, if not [`SESSIONS_MAX`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sessions_max: Option<usize>,
 }
 
 impl Store {
@@ -206,7 +209,30 @@ impl Store {
 
     /// An empty state that can do what this one can.
     pub fn emptied(&self) -> Self {
-        if self.versions.is_some() { Store::validating() } else { Store::default() }
+        let empty = if self.versions.is_some() { Store::validating() } else { Store::default() };
+        empty.crowded(self.sessions_max)
+    }
+
+    /// The same with room for so many sessions, all of it taken by clients that are gone, as after a long life.
+    pub fn crowded(mut self, sessions_max: Option<usize>) -> Self {
+        for number in 0..sessions_max.unwrap_or(0) {
+            let session = Session { client: format!("gone {number}").into(), sequence: 1 };
+            self.sessions.remember(&session, Output::Done);
+        }
+        Store { sessions_max, ..self }
+    }
+
+    /// The table of sessions.
+    pub(crate) fn sessions(&self) -> &Sessions {
+        &self.sessions
+    }
+
+    /// Takes back the table as it was before a command, if its new session has pushed out another one.
+    pub(crate) fn drop_new_session(&mut self, before: Sessions) {
+        let is_kept = |(session, _): (Session, _)| self.sessions.look_up(&session) != Lookup::New;
+        if !before.iter().next().is_none_or(is_kept) {
+            self.sessions = before;
+        }
     }
 
     /// The number of the latest change, where transactions are validated.
@@ -240,7 +266,11 @@ impl Store {
             return answer;
         }
         let output = execute(self);
-        self.sessions.remember(session, output.clone());
+        self.sessions.remember_at_most(
+            session,
+            output.clone(),
+            self.sessions_max.unwrap_or(SESSIONS_MAX),
+        );
         output
     }
 

@@ -183,7 +183,9 @@ impl Raft {
     /// that all entries before it are (§3.6.2, §6.4).
     fn become_leader(&mut self, now: Time, out: &mut Effects<Self>) {
         let (term, last_index) = (self.hard.term, self.log.last_index());
-        self.state = State::Leader(Box::new(Leader::new(&self.others, last_index, now)));
+        let mut leader = Leader::new(&self.others, last_index, now);
+        self.recall_leadership(&mut leader);
+        self.state = State::Leader(Box::new(leader));
         self.counters.elections_won += 1;
         self.learn_leader(self.id);
         out.note(Note::BecameLeader { term, last_index });

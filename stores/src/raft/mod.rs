@@ -98,6 +98,8 @@ pub struct Options {
     pub bare_probes: bool,
     /// How many writes, and how many reads, may be pending at once.
     pub requests_max: usize,
+    /// The size of a small table of sessions that is full from the start; see [`kv::Store::crowded`].
+    pub sessions_max: Option<usize>,
     /// After how many applied entries a snapshot takes their place (§5.1).
     pub snapshot_every: u64,
     /// The size of one chunk of a snapshot on its way to a follower, in bytes (§5.3).
@@ -123,6 +125,7 @@ impl Default for Options {
             append_window: 1024,
             bare_probes: false,
             requests_max: 4096,
+            sessions_max: None,
             snapshot_every: 10_000,
             snapshot_chunk_bytes: 64 << 10,
             bug: None,
@@ -239,8 +242,10 @@ impl Replica for Raft {
         let Recovered { hard, snapshot, log } = found;
         let store = match &snapshot {
             Some(snapshot) => snapshot.state.clone(),
-            None if options.isolation.is_some() => kv::Store::validating(),
-            None => kv::Store::default(),
+            None if options.isolation.is_some() => {
+                kv::Store::validating().crowded(options.sessions_max)
+            }
+            None => kv::Store::default().crowded(options.sessions_max),
         };
         let skipped = options.bug == Some(Bug::EntrySkipped) && log.last_index() > log.base().index;
         let applied = log.base().index + Index::from(skipped);

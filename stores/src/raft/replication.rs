@@ -93,7 +93,7 @@ impl Raft {
         if let Some(rest) = rest {
             self.append_own(rest, out);
         }
-        if self.bug(Bug::ProposedTwice) {
+        if self.bug(Bug::ProposedTwice) && mutants::has_session(&payload) {
             self.append_own(payload, out);
         }
         self.counters.writes_proposed += 1;
@@ -382,7 +382,15 @@ impl Raft {
         {
             self.applied = entry.index;
             let payload = self.applied(entry);
+            let sessions =
+                self.bug(Bug::NewestSessionDropped).then(|| self.store.sessions().clone());
             let Some(output) = payload.execute(&mut self.store) else { continue };
+            if let Some(before) = sessions {
+                self.store.drop_new_session(before);
+            }
+            if self.bug(Bug::SessionlessTwice) && !mutants::has_session(&payload) {
+                payload.execute(&mut self.store);
+            }
             if self.bug(Bug::ConflictWritten) {
                 mutants::write_anyway(&payload, &output, &mut self.store);
             }

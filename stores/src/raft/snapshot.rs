@@ -140,7 +140,14 @@ impl Raft {
         }
         let Mode::Snapshot(transfer) = &mut progress.mode else { return };
         transfer.sent = true;
-        let chunk = transfer.chunk(self.options.snapshot_chunk_bytes);
+        let mut chunk = transfer.chunk(self.options.snapshot_chunk_bytes);
+        if self.options.bug == Some(Bug::CutInCharacter)
+            && chunk.text.len() > self.options.snapshot_chunk_bytes
+        {
+            // The bytes of the last character arrive in two chunks, and none of them can be read.
+            let whole = chunk.text.char_indices().last().map_or(0, |(place, _)| place);
+            chunk.text = chunk.text[..whole].to_owned() + &"?".repeat(chunk.text.len() - whole);
+        }
         let body = Body::InstallSnapshot { chunk, round: leader.contact.round };
         // The entries were committed before the snapshot was made, so this waits for no write.
         self.send_at_once(to, body, out);

@@ -44,6 +44,8 @@ pub enum Bug {
     NoTombstones,
     /// Removes tombstones after a time, also if other nodes have not seen them.
     HastyGrave,
+    /// A deleted key is collected although it was written since.
+    CollectedAnyway,
     /// Forgets in a crash how far its clock was.
     ClockForgotten,
     /// Keeps only three nodes in its version vectors.

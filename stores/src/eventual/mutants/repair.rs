@@ -79,4 +79,17 @@ pub(super) const TABLE: &[Entry] = &[
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
+    (
+        Bug::CollectedAnyway,
+        LWW,
+        Mutant {
+            name: "collected-anyway",
+            area: Area::Deletion,
+            broken: "a deleted key is collected although it was written since",
+            wild: "a check and a removal that are not one step",
+            shows: Shows::Invariant("a node collects a key that has a value"),
+            fault: "a write while the collection is on its way",
+            hunt: Hunt { workload: "delete", nemesis: "link", nodes: 5, reads: "read-index" },
+        },
+    ),
 ];

@@ -8,7 +8,7 @@ use super::Bug;
 use crate::kv;
 use crate::raft::log::Index;
 use crate::raft::{Leader, Raft};
-use crate::replica::{Effects, RequestId, Time};
+use crate::replica::{Effects, NodeId, RequestId, Time};
 
 /// It is empty unless a bug is planted.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +17,8 @@ pub(in crate::raft) struct Memory {
     waiting: BTreeMap<Index, RequestId>,
     /// When this leader last checked that it has a majority.
     checked: Time,
+    /// What followers had matched when this node last led.
+    matched: BTreeMap<NodeId, Index>,
 }
 
 impl Raft {
@@ -24,6 +26,17 @@ impl Raft {
     pub(in crate::raft) fn remember_leadership(&mut self, leader: &mut Leader) {
         if self.bug(Bug::AnsweredByIndex) {
             self.memory.waiting.append(&mut mem::take(&mut leader.writes));
+        }
+        if self.bug(Bug::MatchRemembered) {
+            self.memory.matched =
+                leader.followers.iter().map(|(id, it)| (*id, it.matched)).collect();
+        }
+    }
+
+    /// A leadership begins.
+    pub(in crate::raft) fn recall_leadership(&self, leader: &mut Leader) {
+        for (id, progress) in &mut leader.followers {
+            progress.matched = self.memory.matched.get(id).copied().unwrap_or(0);
         }
     }
 

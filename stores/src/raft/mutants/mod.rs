@@ -99,6 +99,14 @@ pub enum Bug {
     BusyButLogged,
     /// Recognises repetitions by what a command does.
     RepetitionByContent,
+    /// A full table of sessions drops the newest.
+    NewestSessionDropped,
+    /// A write without a session is executed twice.
+    SessionlessTwice,
+    /// A chunk of a snapshot ends within a character.
+    CutInCharacter,
+    /// A leader that is elected again keeps what followers had matched.
+    MatchRemembered,
     /// Reports a write as failed that is in its log.
     CertainFailure,
     /// Decides a compare-and-set before it is in the log.
@@ -285,6 +293,15 @@ pub(super) fn recalled(
         _ => {}
     }
     found
+}
+
+/// Whether an entry takes effect once, however often it is in the log.
+pub(super) fn has_session(payload: &Payload) -> bool {
+    match payload {
+        Payload::Command(command) => command.session.is_some(),
+        Payload::Transaction(transaction) => transaction.session.is_some(),
+        _ => false,
+    }
 }
 
 impl Raft {

@@ -181,4 +181,16 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
+    (
+        Bug::MatchRemembered,
+        Mutant {
+            name: "match-remembered",
+            area: Area::Replication,
+            broken: "a leader that is elected again keeps what followers had matched before",
+            wild: "Ongaro, figure 3.1: matchIndex is reinitialized after election",
+            shows: Shows::Invariant("an entry is committed that no majority has"),
+            fault: "a leader whose log is cut, and that is elected again",
+            hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
+        },
+    ),
 ];

@@ -120,4 +120,28 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             hunt: Hunt { workload: "delete", nemesis: "partition", nodes: 5, reads: "read-index" },
         },
     ),
+    (
+        Bug::NewestSessionDropped,
+        Mutant {
+            name: "newest-session-dropped",
+            area: Area::Sessions,
+            broken: "a full table of sessions drops the newest, not the one unused for longest",
+            wild: "Ongaro §6.3: sessions expire by least recent use",
+            shows: Shows::Anomaly("a write that is sent again takes effect twice"),
+            fault: "a full table; crash the leader while it works on writes",
+            hunt: Hunt { workload: "any", nemesis: "kill", nodes: 3, reads: "read-index" },
+        },
+    ),
+    (
+        Bug::SessionlessTwice,
+        Mutant {
+            name: "sessionless-twice",
+            area: Area::Sessions,
+            broken: "a write without a session is executed twice",
+            wild: "a branch that tests never take, because all their clients have sessions",
+            shows: Shows::Anomaly("an append takes effect twice"),
+            fault: "none is needed; a client without a session",
+            hunt: Hunt { workload: "any", nemesis: "kill", nodes: 3, reads: "read-index" },
+        },
+    ),
 ];

@@ -115,4 +115,16 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
+    (
+        Bug::CutInCharacter,
+        Mutant {
+            name: "cut-in-character",
+            area: Area::Snapshots,
+            broken: "a chunk of a snapshot ends within a character, which is lost",
+            wild: "text that is split by bytes, and decoded part by part",
+            shows: Shows::Anomaly("a key is lost, or a value is read that nobody wrote"),
+            fault: "keep a follower away for long; text that is not ASCII",
+            hunt: Hunt { workload: "any", nemesis: "partition", nodes: 3, reads: "read-index" },
+        },
+    ),
 ];
