@@ -9,7 +9,7 @@
 //! what an operation takes: processor time of the nodes, and of the clients with the proxies; messages
 //! between nodes; transactions on disks. Answers that are no success are counted, and fail the run if
 //! they are more than one in a hundred. Databases run on hosts of their own inside a sandbox, as in a test, and tell
-//! nothing of messages and disks. Beside them, all have their data in memory.
+//! nothing of messages and disks. Their data are on the same disk.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -115,13 +115,23 @@ const HEAD: &str = "\
 | store | clients | op/s | p50 | p99 | max | nodes' CPU | clients' CPU | messages | commits |
 |---|---:|---:|---:|---:|---:|---:|---:|---:|---:|";
 
+/// Where nodes have their data: beside what was compiled, because directories for temporary files are often in memory.
+fn on_disk() -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join("bench")
+}
+
 /// Set for this program inside the sandbox.
+#[cfg(target_os = "linux")]
 const INSIDE: &str = "RASHOMON_SANDBOX";
 
 /// Runs everything again in a sandbox, where nodes can have hosts. `None` if this is inside.
 #[cfg(target_os = "linux")]
 fn sandboxed() -> Result<Option<ExitCode>, Box<dyn Error>> {
     if std::env::var_os(INSIDE).is_some() {
+        // In a test databases have their data in memory, where a sync costs nothing.
+        let data = on_disk().join("databases");
+        fs::create_dir_all(&data)?;
+        std::os::unix::fs::symlink(data, "/run/rashomon")?;
         return Ok(None);
     }
     let mut command = rashomon_nemesis::hosts::sandbox(&std::env::current_exe()?)?;
@@ -184,13 +194,7 @@ impl Setting<'_> {
     fn measure(self, arguments: &Arguments, runtime: &Runtime) -> Result<String, Box<dyn Error>> {
         let Setting { store, clients, .. } = self;
         let nodes = arguments.nodes.min(*store.nodes().0.end());
-        // Databases have their data in the memory of the sandbox, so beside them all have. Otherwise it is beside what
-        // was compiled: directories for temporary files are often in memory.
-        let parent = match std::env::var_os(INSIDE) {
-            Some(_) => Path::new("/run/rashomon-bench").to_owned(),
-            None => Path::new(env!("CARGO_TARGET_TMPDIR")).join("bench"),
-        };
-        let directory = RunDir::create(&parent, "stores", SystemTime::now())?;
+        let directory = RunDir::create(&on_disk(), "stores", SystemTime::now())?;
         let before = processor_time();
         let measured = runtime.block_on(async {
             let plan = self.plan(nodes)?;
