@@ -109,7 +109,8 @@ fn members_come_and_go_by_the_steps_of_the_file() {
     let store = read(&bench, "store.toml").replace("python3", &python) + members;
     bench.write("store.toml", store);
     let schedule = "at 0.5s add; at 1.5s retire n2; at 2.5s transfer to n3";
-    let arguments = ["test", "--store", "store.toml", "--time-limit", "3s", "--schedule", schedule];
+    // On a busy machine a new node takes seconds to start, and steps that are due after the end are left out.
+    let arguments = ["test", "--store", "store.toml", "--time-limit", "8s", "--schedule", schedule];
     let run = bench.rashomon(&arguments);
     let missing = ["not installed", "no sandbox", "not permitted", "unshare"];
     if run.code() == Some(4) && missing.iter().any(|word| run.stderr.contains(word)) {
