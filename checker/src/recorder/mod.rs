@@ -8,6 +8,7 @@
 //! operation that nobody ended is *unknown*, and so is one whose future was dropped.
 
 mod evidence;
+mod finished;
 mod guarantees;
 mod json;
 mod typed;
@@ -22,6 +23,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Serialize;
 
 use crate::model::SequentialModel;
+use finished::Finished;
 
 pub use evidence::Tested;
 pub use guarantees::Words;
@@ -120,13 +122,14 @@ impl<Op, Ret> Recorder<Op, Ret> {
         Client { log: Arc::clone(&self.log), id }
     }
 
-    /// What was recorded so far. Operations that are under way are unknown in it.
+    /// What was recorded so far, without [finished keys](Self::finish_keys). Operations that are under way are
+    /// unknown in it.
     pub fn history(&self) -> TypedHistory<Op, Ret>
     where
         Op: Clone,
         Ret: Clone,
     {
-        lock(&self.log).history()
+        TypedHistory::of(&lock(&self.log).operations)
     }
 
     /// Panics unless one order of the operations explains what all clients saw, beginning with this
@@ -143,8 +146,10 @@ impl<Op, Ret> Recorder<Op, Ret> {
         Op: Clone,
         Ret: Clone,
     {
-        let history = self.history();
-        match history.judge(start, &Default::default()) {
+        let mut log = lock(&self.log);
+        let history = TypedHistory::of(&log.operations);
+        log.finished.assert_sound::<M>(&history);
+        match log.finished.and(history.judge(start, &Default::default())) {
             Ok(tested) => tested,
             Err(failure) => panic!("{failure}{}", self.traces(&history)),
         }
@@ -188,8 +193,8 @@ impl<Op, Ret> Debug for Client<Op, Ret> {
 impl<Op, Ret> Client<Op, Ret> {
     /// Records that an operation begins. Call it before the request is sent.
     pub fn invoke(&self, op: Op) -> Invocation<Op, Ret> {
-        let operation = lock(&self.log).invoke(self.id, op);
-        Invocation { log: Arc::clone(&self.log), client: self.id, operation, is_over: false }
+        let call = lock(&self.log).invoke(self.id, op);
+        Invocation { log: Arc::clone(&self.log), client: self.id, call, is_over: false }
     }
 }
 
@@ -198,16 +203,16 @@ impl<Op, Ret> Client<Op, Ret> {
 pub struct Invocation<Op, Ret> {
     log: Arc<Mutex<Log<Op, Ret>>>,
     client: u64,
-    operation: usize,
+    call: u64,
     is_over: bool,
 }
 
 impl<Op, Ret> Debug for Invocation<Op, Ret> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (client, operation) = (self.client, self.operation);
+        let (client, call) = (self.client, self.call);
         f.debug_struct("Invocation")
             .field("client", &client)
-            .field("operation", &operation)
+            .field("call", &call)
             .finish_non_exhaustive()
     }
 }
@@ -231,14 +236,14 @@ impl<Op, Ret> Invocation<Op, Ret> {
 
     fn end(mut self, end: End<Ret>) {
         self.is_over = true;
-        lock(&self.log).end(self.client, self.operation, end);
+        lock(&self.log).end(self.client, self.call, end);
     }
 }
 
 impl<Op, Ret> Drop for Invocation<Op, Ret> {
     fn drop(&mut self) {
         if !self.is_over {
-            lock(&self.log).end(self.client, self.operation, End::Unknown);
+            lock(&self.log).end(self.client, self.call, End::Unknown);
         }
     }
 }
@@ -261,17 +266,19 @@ enum End<Ret> {
 struct Recorded<Op, Ret> {
     process: u64,
     op: Op,
-    call: u32,
-    end: Option<(u32, End<Ret>)>,
+    call: u64,
+    end: Option<(u64, End<Ret>)>,
 }
 
 /// Everything that was recorded.
 struct Log<Op, Ret> {
-    events: u32,
+    events: u64,
+    /// In the order of their calls.
     operations: Vec<Recorded<Op, Ret>>,
     /// The processes of each client that can begin something.
     idle: FxHashMap<u64, Vec<u64>>,
     processes: FxHashSet<u64>,
+    finished: Finished,
 }
 
 /// By how much the processes of one client differ.
@@ -280,21 +287,21 @@ const NEXT_PROCESS: u64 = 1000;
 impl<Op, Ret> Default for Log<Op, Ret> {
     fn default() -> Self {
         let (idle, processes) = (FxHashMap::default(), FxHashSet::default());
-        Log { events: 0, operations: Vec::new(), idle, processes }
+        Log { events: 0, operations: Vec::new(), idle, processes, finished: Finished::default() }
     }
 }
 
 impl<Op, Ret> Log<Op, Ret> {
-    fn event(&mut self) -> u32 {
+    fn event(&mut self) -> u64 {
         self.events += 1;
         self.events - 1
     }
 
-    fn invoke(&mut self, client: u64, op: Op) -> usize {
+    fn invoke(&mut self, client: u64, op: Op) -> u64 {
         let process = self.process(client);
         let call = self.event();
         self.operations.push(Recorded { process, op, call, end: None });
-        self.operations.len() - 1
+        call
     }
 
     /// A process for the next operation of a client. That of an unknown outcome is never used again,
@@ -310,9 +317,10 @@ impl<Op, Ret> Log<Op, Ret> {
         process
     }
 
-    fn end(&mut self, client: u64, operation: usize, end: End<Ret>) {
+    fn end(&mut self, client: u64, call: u64, end: End<Ret>) {
         let event = self.event();
-        let recorded = &mut self.operations[operation];
+        let place = self.operations.binary_search_by_key(&call, |recorded| recorded.call);
+        let recorded = &mut self.operations[place.expect("what is under way is not forgotten")];
         if !matches!(end, End::Unknown) {
             self.idle.entry(client).or_default().push(recorded.process);
         }

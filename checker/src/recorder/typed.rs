@@ -9,7 +9,7 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::evidence::{Replay, Tested};
-use super::{End, Log};
+use super::{End, Recorded};
 use crate::explain::Explanation;
 use crate::history::{Event, EventType, History, NEVER, OpId, Outcome, Process, Value};
 use crate::linearizability::{
@@ -64,30 +64,28 @@ impl Display for Failure {
 
 impl std::error::Error for Failure {}
 
-impl<Op: Clone, Ret: Clone> Log<Op, Ret> {
-    pub(super) fn history(&self) -> TypedHistory<Op, Ret> {
-        let mut events: Vec<Option<Event>> = vec![None; self.events as usize];
-        let f: Arc<str> = Arc::from("op");
-        let mut operations = Vec::with_capacity(self.operations.len());
-        for recorded in &self.operations {
-            let event = |index: u32, kind| {
-                let process = Process::Client(recorded.process);
-                Some(event(index, process, kind, &f, Value::Nil))
-            };
-            events[recorded.call as usize] = event(recorded.call, EventType::Invoke);
-            let (end, ret) = match &recorded.end {
-                Some((end, End::Ok(ret))) => (event(*end, EventType::Ok), Some(ret.clone())),
-                Some((end, End::Fail)) => (event(*end, EventType::Fail), None),
-                Some((end, End::Unknown)) => (event(*end, EventType::Info), None),
+impl<Op: Clone, Ret: Clone> TypedHistory<Op, Ret> {
+    /// These operations, which are in the order of their calls. Their events are numbered anew.
+    pub(super) fn of(all: &[Recorded<Op, Ret>]) -> Self {
+        let mut moments = Vec::with_capacity(2 * all.len());
+        let mut operations = Vec::with_capacity(all.len());
+        for Recorded { process, op, call, end } in all {
+            let (end, ret) = match end {
+                Some((end, End::Ok(ret))) => (Some((*end, EventType::Ok)), Some(ret.clone())),
+                Some((end, End::Fail)) => (Some((*end, EventType::Fail)), None),
+                Some((end, End::Unknown)) => (Some((*end, EventType::Info)), None),
                 None => (None, None),
             };
-            if let Some(event) = end {
-                let index = event.index as usize;
-                events[index] = Some(event);
-            }
-            operations.push((recorded.op.clone(), ret));
+            moments.push((*call, EventType::Invoke, *process));
+            moments.extend(end.map(|(end, kind)| (end, kind, *process)));
+            operations.push((op.clone(), ret));
         }
-        let events: Vec<Event> = events.into_iter().flatten().collect();
+        moments.sort_by_key(|(at, ..)| *at);
+        let f: Arc<str> = Arc::from("op");
+        let event = |(index, (_, kind, process))| {
+            event(index, Process::Client(process), kind, &f, Value::Nil)
+        };
+        let events: Vec<Event> = (0..).zip(moments).map(event).collect();
         let history = History::from_events(&events).expect("processes do one thing at a time");
         TypedHistory { history, operations }
     }
