@@ -302,6 +302,23 @@ fn a_list_that_forgets_repeats_and_reorders() {
 }
 
 #[test]
+fn a_set_that_lacks_an_element_or_has_one_too_many() {
+    let add = |end: &str| format!("0 invoke add 1\n0 {end} add 1\n");
+    let read = |all: &str| format!("1 invoke read\n1 ok read {all}\n");
+    for (lines, cause, first) in [
+        (vec![add("ok"), read("[1]"), read("[]")], Cause::LostUpdate, (0, Role::Missed)),
+        (vec![add("ok"), read("[]"), read("[1]")], Cause::StaleRead, (0, Role::Missed)),
+        (vec![add("info"), read("[1]"), read("[]")], Cause::LostUpdate, (1, Role::Newer)),
+        (vec![add("fail"), read("[1]")], Cause::ReadOfFailedWrite, (0, Role::Failed)),
+        (vec![read("[1]"), add("ok")], Cause::ValueFromTheFuture, (1, Role::Later)),
+        (vec![add("ok"), read("[1,2]")], Cause::ValueFromNowhere, (1, Role::Unplaced)),
+    ] {
+        let explanation = explain("grow-only-set", &lines.concat());
+        assert_eq!((explanation.cause, roles(&explanation)[0]), (cause, first), "{lines:?}");
+    }
+}
+
+#[test]
 fn one_register_of_several() {
     let explanation = explain(
         "multi-register",

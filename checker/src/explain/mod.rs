@@ -15,6 +15,7 @@ mod order;
 mod record;
 mod register;
 mod sentence;
+mod set;
 
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,7 @@ use record::shortened;
 pub(crate) use kv::diagnose as diagnose_kv;
 pub(crate) use mutex::diagnose as diagnose_mutex;
 pub(crate) use register::diagnose as diagnose_register;
+pub(crate) use set::diagnose as diagnose_set;
 
 /// How many states an explanation lists.
 const MAX_STATES: usize = 32;

@@ -12,6 +12,7 @@
 use std::sync::Arc;
 
 use super::{Call, ModelError, Part, Specification, bad_output, by_key, part, unknown};
+use crate::explain::{self, Case, Finding};
 use crate::history::{History, NEVER, Operation, Outcome, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_grow_only_set};
 
@@ -109,6 +110,10 @@ impl Specification for GrowOnlySet {
         budget: &Budget,
     ) -> Option<linearizability::Outcome<Self::State>> {
         decide_grow_only_set(problem, budget)
+    }
+
+    fn diagnose(&self, case: &Case<'_, Self::Operation>) -> Option<Finding> {
+        explain::diagnose_set(case)
     }
 
     fn size(&self, elements: &Self::State) -> usize {
