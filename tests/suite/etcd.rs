@@ -97,6 +97,26 @@ fn etcd_can_be_tested_by_a_file() {
     assert!(run.stdout.contains("1 after the first"), "{}", run.everything());
 }
 
+/// etcd refuses with the status 200. A file that does not say so must not make that a violation.
+#[test]
+fn a_refusal_by_version_that_the_file_takes_for_success_is_told_before_the_run() {
+    let bench = Bench::new();
+    let right = include_str!("../../examples/etcd.toml")
+        .replace(r#""VALUE","value":"{old|base64}""#, r#""MOD","mod_revision":"{version}""#)
+        .replace("[read]\n", "[read]\nversion = \"/kvs/0/mod_revision\"\n");
+    assert!(right.contains("{version}"));
+    let wrong =
+        right.lines().filter(|line| !line.contains("/succeeded")).collect::<Vec<_>>().join("\n");
+    bench.write("right.toml", right);
+    bench.write("wrong.toml", wrong);
+    let arguments = ["--nemesis", "none", "--time-limit", "1s"];
+    let Some(run) = test(&bench, "right.toml", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let run = bench.rashomon(&[&["test", "--store", "wrong.toml"], &arguments[..]].concat());
+    assert_eq!(run.code(), Some(4), "{}", run.everything());
+    assert!(run.stderr.contains("`fail` in `[cas]`"), "{}", run.everything());
+}
+
 #[test]
 fn transactions_of_etcd_are_strictly_serializable() {
     let bench = Bench::new();

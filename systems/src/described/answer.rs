@@ -101,7 +101,8 @@ enum Test {
 
 /// What a condition looks like.
 const EXAMPLES: &str = "write a status as in `409` or `5xx`, something that the answer has as in `/error`, \
-                        does not have as in `no /error`, or says as in `/error = not leader`";
+                        does not have as in `no /error`, or says as in `/error = not leader`; \
+                        `= false` is about the whole answer";
 
 impl Condition {
     pub(super) fn parse(text: &str) -> Result<Self, String> {

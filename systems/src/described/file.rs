@@ -412,7 +412,7 @@ request = "PUT /{key}"
         assert_eq!(target(&parse("stale", "true").expect("a setting")), "/x?stale=true");
         assert!(parse("client", "./client.py {address}").expect("always").client.is_some());
         let fault = parse("stael", "true").unwrap_err();
-        assert_eq!(fault.why, "there is no setting \"stael\"; there are stale, client");
+        assert_eq!(fault.why, "there is no setting \"stael\"; known: stale, client");
     }
 
     #[test]

@@ -80,21 +80,24 @@ pub(super) struct Requests {
     /// Numbers for operations, so that the store can know one again.
     numbers: Arc<AtomicU64>,
     number: u64,
+    /// The value that the rehearsal has replaced, and its version.
+    rehearsed: Option<(Value, String)>,
 }
 
 impl Requests {
     pub(super) fn new(http: Http, places: Places, numbers: Arc<AtomicU64>) -> Self {
-        Requests { http, places, numbers, number: 0 }
+        Requests { http, places, numbers, number: 0, rehearsed: None }
     }
 
-    async fn perform(&self, place: Place, operation: &Operation, within: Duration) -> Attempt {
-        let Some(request) = self.http.file.request(operation) else {
+    async fn perform(&mut self, place: Place, operation: &Operation, within: Duration) -> Attempt {
+        let file = Arc::clone(&self.http.file);
+        let Some(request) = file.request(operation) else {
             return Attempt::Refused(format!("the store's file has no [{}]", operation.f));
         };
         let began = Instant::now();
         let mut version = String::new();
         if request.has("version") {
-            match self.version(place, operation, within).await {
+            match self.version_to_send(place, operation, within).await {
                 Ok(found) => version = found,
                 Err(attempt) => return attempt,
             }
@@ -116,6 +119,23 @@ impl Requests {
             }
             Err(attempt) => attempt,
         }
+    }
+
+    /// The rehearsal expects a value twice, and sends the same version twice: only so does it see the store refuse.
+    async fn version_to_send(
+        &mut self,
+        place: Place,
+        operation: &Operation,
+        within: Duration,
+    ) -> Result<String, Attempt> {
+        let is_rehearsed = operation.key_name().ends_with(super::rehearsal::KEY);
+        let old = operation.expected_and_new().filter(|_| is_rehearsed).map(|(old, _)| old);
+        if let Some((_, version)) = self.rehearsed.as_ref().filter(|it| Some(&it.0) == old) {
+            return Ok(version.clone());
+        }
+        let version = self.version(place, operation, within).await?;
+        self.rehearsed = old.map(|old| (old.clone(), version.clone()));
+        Ok(version)
     }
 
     /// The version of what a key has now, for a write that depends on it. Until then nothing is written, so

@@ -73,7 +73,7 @@ pub(super) fn apply<'a>(
             None => {
                 let known: Vec<&str> = values.keys().map(String::as_str).chain([CLIENT]).collect();
                 let known = known.join(", ");
-                return Err(format!("there is no setting {name:?}; there are {known}").into());
+                return Err(format!("there is no setting {name:?}; known: {known}").into());
             }
         }
     }
