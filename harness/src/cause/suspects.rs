@@ -200,8 +200,12 @@ fn apart(symptom: Symptom, so: &Circumstances) -> Vec<Suspect> {
 /// What was seen was old, and newer values were there.
 fn stale(so: &Circumstances) -> Vec<Suspect> {
     match so {
+        Circumstances { has_leader: false, restarted: true, .. } => vec![COPY_READ, UNSYNCED],
         Circumstances { has_leader: false, .. } => vec![COPY_READ, PROPOSAL],
         Circumstances { leases: true, .. } => vec![LEASE, UNCONFIRMED_READ],
+        Circumstances { at_one_node: true, follows: true, .. } => {
+            vec![FOLLOWER_READ, EARLY_CONFIRMATION]
+        }
         Circumstances { at_one_node: true, .. } => vec![EARLY_CONFIRMATION, CHECK_THEN_ACT],
         Circumstances { new_leader: true, .. } => vec![NEW_LEADER_READ, ELECTION],
         Circumstances { deposed: true, .. } => vec![UNCONFIRMED_READ, ELECTION],
