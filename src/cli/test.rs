@@ -140,9 +140,10 @@ impl TestArguments {
     /// The store with the settings that options stand for.
     fn store(&self) -> Result<Chosen, Box<dyn std::error::Error>> {
         let mut store = self.store.clone();
-        for (option, name, path) in
-            [("--config", "config", &self.config), ("--version", "program", &self.program)]
-        {
+        for (option, name, path) in [
+            ("--config takes the file of a database", "config", &self.config),
+            ("--version takes the path of a database's program", "program", &self.program),
+        ] {
             if let Some(path) = path {
                 store = store
                     .with(&format!("{name}={path}"))
