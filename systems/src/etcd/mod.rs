@@ -435,7 +435,7 @@ fn decode(answer: &Json) -> Option<Value> {
     serde_json::from_slice(&STANDARD.decode(value).ok()?).ok()
 }
 
-/// The value of a key that is to be changed.
+/// Decodes what was read before a write. If no client wrote it, the write is refused.
 fn value_of(key: &str, found: &Json) -> Result<Value, Attempt> {
     let why = || format!("{key} has a value that no client wrote: {found}");
     decode(found).ok_or_else(|| Attempt::Refused(why()))
