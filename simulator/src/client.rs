@@ -13,7 +13,7 @@ use rashomon_harness::run::Worker;
 use rashomon_nemesis::Node;
 use rashomon_stores::kv::{self, Output, Rejection, Session};
 use rashomon_stores::replica::{Refusal, Request as StoreRequest, RequestId};
-use rashomon_systems::builtin::request::{history_value, request};
+use rashomon_systems::builtin::request::{history_value, key, request};
 use rashomon_systems::builtin::transactions;
 
 use super::Values;
@@ -161,10 +161,6 @@ impl Operation {
         self.asked = None;
         self.pursuit.after(attempt, Duration::from_nanos(self.deadline.saturating_sub(now)))
     }
-}
-
-fn key(wanted: &Wanted) -> kv::Key {
-    wanted.key_name().as_str().into()
 }
 
 /// What was heard means what the same answer means over HTTP; see `rashomon_stores::node::server`.

@@ -40,7 +40,11 @@ impl Clock {
     /// The first time of the world, from its latest change on, at which it shows this or more.
     pub(super) fn when(self, shown: Time) -> u64 {
         let left = shown.as_nanos() as i128 - i128::from(self.shown);
-        let guess = (left * MILLION / (MILLION + i128::from(self.ppm))).max(0) as u64;
+        let guess = match u64::try_from(left * MILLION) {
+            Ok(product) => product / (MILLION as i64 + self.ppm) as u64,
+            // What is past, or hours away.
+            Err(_) => (left * MILLION / (MILLION + i128::from(self.ppm))).max(0) as u64,
+        };
         // Rounding is off by one at most, either way.
         let mut world = self.since + guess.saturating_sub(1);
         while self.shows(world) < shown {

@@ -5,19 +5,20 @@
 //! batch that a crash tore is one that is gone. So what a crash leaves is a prefix of the batches,
 //! however long, from what is synced on; the same goes for an fsync that failed.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use rand::RngExt;
 use rand::seq::IteratorRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_stores::replica::{Slot, Ticket, Write};
+use rustc_hash::FxHashMap;
 
 /// One node's disk.
 #[derive(Debug)]
 pub(super) struct Disk<Record> {
-    synced: BTreeMap<Slot, Record>,
+    synced: FxHashMap<Slot, Record>,
     /// A copy of what it held once, if one was made.
-    saved: Option<BTreeMap<Slot, Record>>,
+    saved: Option<FxHashMap<Slot, Record>>,
     /// Batches that are written but not synced, oldest first.
     written: VecDeque<(Ticket, Vec<Write<Record>>)>,
     /// Whether an fsync is under way.
@@ -27,7 +28,7 @@ pub(super) struct Disk<Record> {
 impl<Record: Clone> Disk<Record> {
     /// An empty disk.
     pub(super) fn new() -> Self {
-        Disk { synced: BTreeMap::new(), saved: None, written: VecDeque::new(), syncing: false }
+        Disk { synced: FxHashMap::default(), saved: None, written: VecDeque::new(), syncing: false }
     }
 
     /// Writes a batch.
@@ -87,16 +88,23 @@ impl<Record: Clone> Disk<Record> {
 
     /// What a new incarnation finds, in the order of slots.
     pub(super) fn read(&self) -> Vec<(Slot, Record)> {
-        self.synced.iter().map(|(slot, record)| (slot.clone(), record.clone())).collect()
+        self.slots().map(|slot| (slot.clone(), self.synced[slot].clone())).collect()
+    }
+
+    /// The slots of the records that survive a crash, in order.
+    fn slots(&self) -> impl Iterator<Item = &Slot> {
+        let mut slots: Vec<&Slot> = self.synced.keys().collect();
+        slots.sort_unstable();
+        slots.into_iter()
     }
 
     /// The slot of one of the records that survive a crash, drawn evenly; none if there is none.
     pub(super) fn some_slot(&self, rng: &mut ChaCha8Rng) -> Option<&Slot> {
-        self.synced.keys().choose(rng)
+        self.slots().choose(rng)
     }
 
     /// What survives a crash for sure.
-    pub(super) fn synced(&self) -> &BTreeMap<Slot, Record> {
+    pub(super) fn synced(&self) -> &FxHashMap<Slot, Record> {
         &self.synced
     }
 
@@ -107,13 +115,8 @@ impl<Record: Clone> Disk<Record> {
                 Write::Put(slot, record) => {
                     self.synced.insert(slot, record);
                 }
-                Write::Erase(from, to) => {
-                    let gone: Vec<Slot> =
-                        self.synced.range(from..=to).map(|(slot, _)| slot.clone()).collect();
-                    for slot in gone {
-                        self.synced.remove(&slot);
-                    }
-                }
+                Write::Erase(from, to) if from == to => drop(self.synced.remove(&from)),
+                Write::Erase(from, to) => self.synced.retain(|slot, _| *slot < from || *slot > to),
             }
         }
     }

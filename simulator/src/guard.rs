@@ -56,6 +56,7 @@ impl Post {
     fn new() -> Arc<Self> {
         static WATCHDOG: Once = Once::new();
         WATCHDOG.call_once(|| drop(thread::spawn(watch)));
+        keep_what_is_said();
         let post = Arc::default();
         let mut posts = POSTS.lock().expect("no thread panics with the lock held");
         posts.retain(|post| post.strong_count() > 0);
@@ -109,32 +110,29 @@ pub(super) fn runs(seed: u64) {
 }
 
 /// [`guarded`] for a call of a node's core.
+#[inline(always)]
 pub(super) fn guarded_at<T>(node: NodeId, call: impl FnOnce() -> T) -> Result<T, String> {
-    POST.with(|post| {
-        post.node.store(node.0.into(), Ordering::Relaxed);
-        post.guard(call)
-    })
+    POST.with(|post| post.node.store(node.0.into(), Ordering::Relaxed));
+    guarded(call)
 }
 
 /// Makes the call; if it panics, says where and why.
 ///
 /// What it was working on is in no known state then, and must not be used again.
+#[inline(always)]
 pub(super) fn guarded<T>(call: impl FnOnce() -> T) -> Result<T, String> {
-    POST.with(|post| post.guard(call))
+    turn();
+    let result = panic::catch_unwind(AssertUnwindSafe(call));
+    turn();
+    result.map_err(|_| SAID.take().replace('\n', " "))
 }
 
-impl Post {
-    fn guard<T>(&self, call: impl FnOnce() -> T) -> Result<T, String> {
-        keep_what_is_said();
-        // Only this thread writes it.
-        let turn = self.turns.load(Ordering::Relaxed);
-        self.turns.store(turn + 1, Ordering::Relaxed);
-        GUARDED.set(true);
-        let result = panic::catch_unwind(AssertUnwindSafe(call));
-        GUARDED.set(false);
-        self.turns.store(turn + 2, Ordering::Relaxed);
-        result.map_err(|_| SAID.take().replace('\n', " "))
-    }
+/// A guarded call begins or ends.
+#[inline]
+fn turn() {
+    // Only this thread writes it.
+    POST.with(|post| post.turns.store(post.turns.load(Ordering::Relaxed) + 1, Ordering::Relaxed));
+    GUARDED.set(!GUARDED.get());
 }
 
 /// Lets panics of guarded calls be kept instead of printed.

@@ -105,6 +105,7 @@ pub(super) enum Wake {
 /// A run under way.
 pub(super) struct Run<'a, R: Replica, W> {
     scenario: &'a Scenario,
+    has_leader: bool,
     /// What decides.
     run: harness::Run,
     /// What it is to be told, in order.
@@ -179,6 +180,7 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
         };
         Run {
             scenario,
+            has_leader: profile.has_leader,
             run,
             inbox: VecDeque::new(),
             world,
@@ -187,7 +189,7 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
             refused_as_busy: 0,
             witness,
             breach: None,
-            events: Vec::new(),
+            events: Vec::with_capacity(2 * scenario.operations.operations().len()),
             names: Vec::new(),
             requests: 0,
             next_look: 0,
@@ -247,7 +249,9 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
                 self.record(chronicle::over_budget(&why));
                 return Ok(());
             }
-            self.chronicle();
+            if !self.world.incidents.is_empty() {
+                self.chronicle();
+            }
             if self.world.has_started_nodes() {
                 let seen = self.world.show_started(&mut self.witness);
                 self.report(seen);
@@ -288,10 +292,11 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
 
     /// Tells the run what happened, and carries out what it asks for.
     fn tell(&mut self, input: Input) -> Result<(), Breach> {
-        self.inbox.push_back(input);
-        while let Some(input) = self.inbox.pop_front() {
+        let mut next = Some(input);
+        while let Some(input) = next {
             self.run.step(self.world.now(), input);
             self.carry_out()?;
+            next = self.inbox.pop_front();
         }
         Ok(())
     }
@@ -340,8 +345,8 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
                 let (leader, took_effect) = (self.leader(), self.took_effect());
                 self.inbox.push_back(Input::Leader { query, leader, took_effect });
             }
-            Query::Members { order, age } => {
-                let members = self.members();
+            Query::Members { order, age, hint } => {
+                let members = self.members(hint);
                 self.inbox.push_back(Input::Members { order, age, members });
             }
             Query::Settled { thorough: false } => {
@@ -370,18 +375,19 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
         traffic.stopped + traffic.waited + traffic.slowed
     }
 
-    fn members(&self) -> Vec<Member> {
+    /// What the nodes say of the members. Orders ask for that all the time, so followers are left out.
+    fn members(&self, hint: Option<Node>) -> Vec<Member> {
         let said = |id: NodeId| {
             let damaged = self.world.is_damaged(id);
+            let matters = !self.has_leader || damaged || hint == Some(Node(id.0));
             match self.world.core(id) {
+                Some(core) if !matters && core.leads().is_none() => None,
                 Some(core) => Some(member(core.status(), damaged)),
                 // A node that is down says nothing, but its data is known to be damaged.
                 None => damaged.then(|| Member::damaged(Node(id.0))),
             }
         };
-        let mut members = Vec::with_capacity(self.world.ids().len());
-        members.extend(self.world.ids().filter_map(said));
-        members
+        self.world.ids().filter_map(said).collect()
     }
 
     fn statuses(&self) -> Vec<(Node, Option<Status>)> {
@@ -478,9 +484,6 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
 
     /// Writes down which mishaps began and ended.
     fn chronicle(&mut self) {
-        if self.world.incidents.is_empty() {
-            return;
-        }
         let now = self.world.now();
         for Incident { node, mishap, turn } in std::mem::take(&mut self.world.incidents) {
             match turn {

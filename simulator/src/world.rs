@@ -32,7 +32,7 @@ use super::disk::Disk;
 use super::environment::{Chance, Environment};
 use super::guard::{self, guarded_at};
 use super::network::{Fate, Letter, Network, Traffic};
-use super::queue::Queue;
+use super::queue::{Place, Queue};
 use super::random_faults::RandomFault;
 use super::story::Story;
 use broken::{Pace, Prompt};
@@ -74,6 +74,8 @@ pub(super) enum Happening<W> {
     Nothing,
 }
 
+// With a tag of a whole word, it is matched and moved faster.
+#[repr(u64)]
 #[derive(Debug)]
 enum Event<R: Replica, W> {
     Deliver { from: NodeId, to: NodeId, letter: Letter<R::Message> },
@@ -121,14 +123,14 @@ impl<R: Replica, W> Event<R, W> {
 }
 
 #[derive(Debug)]
-struct Node<R: Replica, W> {
+struct Node<R: Replica> {
     disk: Disk<R::Record>,
     clock: Clock,
     incarnations: u64,
     /// Until when the node takes no input.
     busy_until: u64,
     /// Inputs that wait until then, and for those before them, in the order of their arrival.
-    backlog: VecDeque<Event<R, W>>,
+    backlog: VecDeque<Place>,
     /// How many ever had to.
     waited: u64,
     /// Which mishaps are under way, each with what it is measured against in the end.
@@ -160,7 +162,7 @@ enum Rot {
     Found,
 }
 
-impl<R: Replica, W> Node<R, W> {
+impl<R: Replica> Node<R> {
     /// A node that has never run.
     fn new(climate: &Environment, seeds: &mut ChaCha8Rng) -> Self {
         let drift = i64::from(climate.drift_ppm);
@@ -245,7 +247,7 @@ pub(super) struct World<R: Replica, W> {
     now: u64,
     queue: Queue<Event<R, W>>,
     network: Network<R::Message>,
-    nodes: Vec<Node<R, W>>,
+    nodes: Vec<Node<R>>,
     /// How many nodes there were at first.
     founders: u16,
     options: R::Options,
@@ -406,11 +408,11 @@ impl<R: Replica, W> World<R, W> {
         self.hardship.lost_batches += lost;
         self.tell(|| format!("{id} crashes and loses {lost} batches that were not synced"));
         self.pass(id, RandomFault::Pause);
-        let waiting = waiting.into_iter().filter_map(|event| match event {
+        let waiting = waiting.into_iter().filter_map(|place| match self.queue.take(place) {
             Event::Request { id, .. } => Some(id),
             _ => None,
         });
-        for request in running.requests.into_iter().chain(waiting) {
+        for request in running.requests.into_iter().chain(waiting).collect::<Vec<_>>() {
             self.answer(request, Heard::ConnectionLost);
         }
         true
@@ -459,42 +461,48 @@ impl<R: Replica, W> World<R, W> {
     }
 
     /// Lets the next thing happen, if it does before a time; otherwise it becomes that time.
+    #[inline(always)]
     pub(super) fn advance(&mut self, until: u64) -> Option<Happening<W>> {
-        let Some((at, event)) = self.queue.pop_before(until) else {
+        let Some(place) = self.queue.pop_before(until) else {
             self.now = self.now.max(until);
             return None;
         };
+        let (at, node) = (self.queue.now(), self.queue.get(place).node());
         self.now = at;
-        if let Err(rushes) = self.pace.keep(self.events, at, event.node()) {
+        if self.pace.is_due(self.events)
+            && let Err(rushes) = self.pace.keep(self.events, at, node)
+        {
             return Some(Happening::Broken(rushes));
         }
-        if let Some(id) = event.node()
+        if let Some(id) = node
             && self.nodes.get(index(id)).is_some_and(|node| node.is_busy(at))
         {
-            self.put_off(id, event);
+            self.put_off(id, place);
             return Some(Happening::Nothing);
         }
-        Some(self.happen(event))
+        Some(self.happen(place))
     }
 
     /// Keeps an input until its node is awake, in the order in which inputs come.
-    fn put_off(&mut self, id: NodeId, event: Event<R, W>) {
+    #[inline(never)]
+    fn put_off(&mut self, id: NodeId, place: Place) {
         let node = &mut self.nodes[index(id)];
         if node.backlog.is_empty() && !node.condition.stopped {
             self.queue.push(node.busy_until, Event::Resume { node: id });
         }
         node.waited += 1;
-        node.backlog.push_back(event);
+        node.backlog.push_back(place);
     }
 
     /// Lets a node take the first of its inputs that waited, if it is awake.
+    #[inline(never)]
     fn resume(&mut self, id: NodeId) -> Happening<W> {
         let node = &mut self.nodes[index(id)];
         if node.condition.stopped {
             return Happening::Nothing;
         }
         let first = (node.busy_until <= self.now).then(|| node.backlog.pop_front()).flatten();
-        let happening = first.map_or(Happening::Nothing, |event| self.happen(event));
+        let happening = first.map_or(Happening::Nothing, |place| self.happen(place));
         let node = &self.nodes[index(id)];
         if !node.backlog.is_empty() {
             self.queue.push(node.busy_until.max(self.now), Event::Resume { node: id });
@@ -502,9 +510,9 @@ impl<R: Replica, W> World<R, W> {
         happening
     }
 
-    fn happen(&mut self, event: Event<R, W>) -> Happening<W> {
+    fn happen(&mut self, place: Place) -> Happening<W> {
         self.events += 1;
-        match event {
+        match self.queue.take(place) {
             Event::Deliver { from, to, letter } => self.deliver(from, to, letter),
             Event::Timer { node, incarnation, timer } => self.fire(node, incarnation, timer),
             Event::Synced { node, incarnation, last } => self.synced(node, incarnation, last),
@@ -541,6 +549,7 @@ impl<R: Replica, W> World<R, W> {
         }
     }
 
+    #[inline(always)]
     fn deliver(&mut self, from: NodeId, to: NodeId, letter: Letter<R::Message>) -> Happening<W> {
         let message = &letter.message;
         if !self.network.lets_in(from, to) {
@@ -557,11 +566,12 @@ impl<R: Replica, W> World<R, W> {
         }
         self.network.delivered(to, message);
         self.tell_message((from, to), MessageFate::Arrived, message);
-        let Letter { message, envelope, .. } = letter;
-        self.look(to, |observer, now, view| {
-            observer.received(now, from, envelope.as_deref(), &message, view);
-        });
-        self.step(to, Input::Message { from, message })
+        if self.observed.is_some() {
+            self.look(to, |observer, now, view| {
+                observer.received(now, from, letter.envelope.as_deref(), message, view);
+            });
+        }
+        self.step(to, Input::Message { from, message: letter.message })
     }
 
     /// Lets a client's request arrive at a node now; the client hears of it under this id.
@@ -583,6 +593,7 @@ impl<R: Replica, W> World<R, W> {
         }
     }
 
+    #[inline(never)]
     fn fire(&mut self, id: NodeId, incarnation: u64, timer: R::Timer) -> Happening<W> {
         let node = &mut self.nodes[index(id)];
         let Some(running) = node.running.as_mut().filter(|_| node.incarnations == incarnation)
@@ -617,6 +628,9 @@ impl<R: Replica, W> World<R, W> {
         });
         let alarm = &mut running.timers[position].1;
         alarm.deadline = Some(deadline);
+        if alarm.queued.is_some_and(|at| at <= self.now || node.clock.shows(at) < deadline) {
+            return;
+        }
         let at = node.clock.when(deadline).max(self.now);
         if alarm.queued.is_none_or(|queued| queued > at) {
             alarm.queued = Some(at);
@@ -625,6 +639,7 @@ impl<R: Replica, W> World<R, W> {
         }
     }
 
+    #[inline(never)]
     fn synced(&mut self, id: NodeId, incarnation: u64, last: Ticket) -> Happening<W> {
         let node = &mut self.nodes[index(id)];
         if node.running.is_none() || node.incarnations != incarnation {
@@ -640,9 +655,8 @@ impl<R: Replica, W> World<R, W> {
         node.disk.end_sync(last);
         self.observe(id, |observer, now| observer.persisted(now, last));
         let Some(running) = &mut self.nodes[index(id)].running else { return Happening::Nothing };
-        for effect in running.gate.stored(last) {
-            self.carry_out_one(id, effect);
-        }
+        self.scratch.extend(running.gate.stored(last));
+        self.carry_out_scratch(id);
         self.start_sync(id);
         self.step(id, Input::Stored(last))
     }
@@ -664,6 +678,7 @@ impl<R: Replica, W> World<R, W> {
         }
     }
 
+    #[inline(always)]
     fn step(&mut self, id: NodeId, input: Input<R>) -> Happening<W> {
         let node = &mut self.nodes[index(id)];
         let Some(running) = &mut node.running else { return Happening::Nothing };
@@ -673,11 +688,7 @@ impl<R: Replica, W> World<R, W> {
         let (core, effects) = (&mut running.core, &mut running.effects);
         let (now, prompt) = (node.clock.shows(self.now), Prompt::of(&input));
         if let Err(said) = guarded_at(id, || core.step(now, input, effects)) {
-            let breach = broken::breach(id, prompt, effects, &said);
-            node.running = None;
-            self.observe(id, Observer::crashed);
-            self.tell(|| format!("{id} breaks: {}", breach.what));
-            return Happening::Broken(breach);
+            return self.break_down(id, prompt, &said);
         }
         let long = node.step_ns;
         if long > 0 {
@@ -687,20 +698,42 @@ impl<R: Replica, W> World<R, W> {
         Happening::Step(id)
     }
 
+    /// A step of a node has panicked.
+    #[cold]
+    fn break_down(&mut self, id: NodeId, prompt: Prompt<R::Timer>, said: &str) -> Happening<W> {
+        let Some(mut running) = self.nodes[index(id)].running.take() else {
+            return Happening::Nothing;
+        };
+        let breach = broken::breach(id, prompt, &mut running.effects, said);
+        self.observe(id, Observer::crashed);
+        self.tell(|| format!("{id} breaks: {}", breach.what));
+        Happening::Broken(breach)
+    }
+
+    /// Carries out the effects of a node's latest step.
+    #[inline]
     fn carry_out(&mut self, id: NodeId) {
-        let mut effects = std::mem::take(&mut self.scratch);
-        if let Some(running) = &mut self.nodes[index(id)].running {
-            running.effects.swap(&mut effects);
+        if let Some(running) = &mut self.nodes[index(id)].running
+            && !running.effects.is_empty()
+        {
+            running.effects.swap(&mut self.scratch);
+            self.carry_out_scratch(id);
         }
+    }
+
+    fn carry_out_scratch(&mut self, id: NodeId) {
+        let mut effects = std::mem::take(&mut self.scratch);
         for effect in effects.drain(..) {
-            let running = self.nodes[index(id)].running.as_mut();
-            if let Some(effect) = running.and_then(|running| running.gate.admit(effect)) {
-                self.carry_out_one(id, effect);
+            let Some(running) = &mut self.nodes[index(id)].running else { break };
+            match running.gate.waits_for(&effect) {
+                Some(_) => drop(running.gate.admit(effect)),
+                None => self.carry_out_one(id, effect),
             }
         }
         self.scratch = effects;
     }
 
+    #[inline(always)]
     fn carry_out_one(&mut self, id: NodeId, effect: Effect<R>) {
         match effect {
             Effect::Persist { ticket, writes } => {
@@ -735,6 +768,7 @@ impl<R: Replica, W> World<R, W> {
         }
     }
 
+    #[inline(always)]
     fn send(&mut self, from: NodeId, to: NodeId, letter: Letter<R::Message>) {
         let message = &letter.message;
         match self.network.send((from, to), message, self.now, &self.climate) {

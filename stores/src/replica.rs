@@ -52,6 +52,7 @@
 
 mod effects;
 mod gate;
+mod nodes;
 
 use std::fmt::{self, Debug, Display};
 use std::hash::Hash;
@@ -64,6 +65,7 @@ use serde::{Deserialize, Serialize};
 use crate::kv;
 pub use effects::Effects;
 pub use gate::Gate;
+pub use nodes::{NodeMap, NodeSet};
 
 /// Time on the node's own monotonic clock, since an epoch of the host's choosing.
 pub type Time = Duration;
@@ -95,7 +97,7 @@ pub struct RequestId(pub u64);
 
 /// Where a record lives on the node's disk. Areas are numbered by the protocol; slots are ordered
 /// by kind, area and then number or name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Slot {
     /// A place in a sequence, such as a log entry; a lone record is number 0 of its own area.
     Numbered(u8, u64),
@@ -137,6 +139,8 @@ pub enum Input<R: Replica> {
 
 /// An output of a core, for its host to carry out.
 #[derive(Clone, Debug)]
+// With a tag of a whole word, it is matched and moved faster.
+#[repr(u64)]
 pub enum Effect<R: Replica> {
     /// Start writing the batch; report it with [`Input::Stored`].
     Persist {

@@ -1,12 +1,12 @@
 //! Witnesses: look at the cores while a run goes on, and say when something is wrong that no client
 //! may ever notice.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::kv::Key;
 use crate::observe::cut::Cut;
 use crate::replica::{NodeId, Replica, RequestId, Slot};
+use rustc_hash::FxHashMap;
 use serde::Serialize;
 
 /// A broken invariant.
@@ -67,7 +67,7 @@ pub struct Promise<M> {
 }
 
 /// What a node's disk holds for sure.
-pub type Records<R> = BTreeMap<Slot, <R as Replica>::Record>;
+pub type Records<R> = FxHashMap<Slot, <R as Replica>::Record>;
 
 /// Somebody who looks at the cores while a run goes on. A witness has no influence on the run.
 pub trait Witness<R: Replica> {

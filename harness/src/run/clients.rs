@@ -1,6 +1,6 @@
 //! Which client performs what when, and what the history says of it.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::{EventType, Process, Value};
 use rashomon_nemesis::Node;
+use rustc_hash::FxHashSet;
 
 use super::recorder::Entry;
 use super::{Alarm, Effect, FINAL_READERS, Outbox, nanoseconds};
@@ -27,7 +28,7 @@ pub(super) struct Clients {
     busy: usize,
     ended: u64,
     /// The keys that were used.
-    keys: BTreeSet<Value>,
+    keys: FxHashSet<Value>,
 }
 
 /// Where operations come from.
@@ -69,7 +70,7 @@ impl Clients {
             current: vec![None; usize::from(count)],
             busy: 0,
             ended: 0,
-            keys: BTreeSet::new(),
+            keys: FxHashSet::default(),
         }
     }
 
@@ -95,7 +96,8 @@ impl Clients {
 
     /// Reads of every key that was used, in the order of the keys.
     pub(super) fn reads(&self) -> Vec<Operation> {
-        let keys: Vec<Value> = self.keys.iter().cloned().collect();
+        let mut keys: Vec<Value> = self.keys.iter().cloned().collect();
+        keys.sort_unstable();
         self.workload.reads.of(&keys)
     }
 
@@ -142,7 +144,9 @@ impl Clients {
 
     /// Lets a client begin an operation.
     pub(super) fn begin(&mut self, client: usize, operation: Operation, out: &mut Outbox) {
-        self.keys.extend(operation.keys());
+        if !operation.key.as_ref().is_some_and(|key| self.keys.contains(key)) {
+            self.keys.extend(operation.keys());
+        }
         self.busy += 1;
         self.current[client] = Some(operation.clone());
         out.push(Effect::Invoke { client, operation });

@@ -318,7 +318,7 @@ impl Driver {
                     Input::Leader { query, leader, took_effect }
                 });
             }
-            Query::Members { order, age } => {
+            Query::Members { order, age, .. } => {
                 let nobody = Input::Members { order, age, members: Vec::new() };
                 self.inquire(nobody, move |cluster| async move {
                     Input::Members { order, age, members: cluster.members().await }

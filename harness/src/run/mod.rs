@@ -114,6 +114,8 @@ pub enum Query {
         order: u64,
         /// Its age.
         age: u64,
+        /// A node that is said to lead. Of other followers with sound data the answer is not needed.
+        hint: Option<Node>,
     },
     /// Whether the nodes agree.
     Settled {
@@ -305,6 +307,7 @@ impl Run {
     }
 
     /// What is to be done next, in this order.
+    #[inline]
     pub fn next_effect(&mut self) -> Option<Effect> {
         self.out.effects.pop_front()
     }

@@ -164,7 +164,7 @@ impl Orders {
         if out.now >= order.until {
             return Some(self.orders.remove(place).concluded(false));
         }
-        out.push(Effect::Ask(Query::Members { order: number, age }));
+        out.push(Effect::Ask(Query::Members { order: number, age, hint: order.hint }));
         None
     }
 

@@ -4,11 +4,10 @@
 //! saw: the structure that makes a history cheap to judge (Gibbons and Korach, "Testing Shared
 //! Memories", SIAM J. Comput. 1997).
 
-use std::collections::BTreeMap;
-
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
+use rustc_hash::FxHashMap;
 
 use super::keys::Keys;
 use super::{Generator, Reads, Workload, nothing};
@@ -35,12 +34,12 @@ pub(super) struct Register {
     keys: Keys,
     next_value: i64,
     /// What was last known to be in a key: the best guess for a compare-and-set.
-    seen: BTreeMap<Value, i64>,
+    seen: FxHashMap<Value, i64>,
 }
 
 impl Register {
     pub(super) fn new(keys: Keys) -> Self {
-        Register { keys, next_value: 1, seen: BTreeMap::new() }
+        Register { keys, next_value: 1, seen: FxHashMap::default() }
     }
 
     fn fresh_value(&mut self) -> i64 {
@@ -79,6 +78,7 @@ impl Generator for Register {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
     use std::collections::BTreeSet;
 
     use rand::SeedableRng;

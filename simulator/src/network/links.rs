@@ -32,6 +32,7 @@ impl Closed {
         }
     }
 
+    #[inline]
     fn has(&self, from: NodeId, to: NodeId) -> bool {
         let receivers = self.0.get(usize::from(from.0));
         let word = receivers.and_then(|receivers| receivers.get(usize::from(to.0) / 64));
@@ -89,16 +90,19 @@ impl Links {
     }
 
     /// Whether a cut stops messages of a link.
+    #[inline]
     pub(super) fn cuts(&self, from: NodeId, to: NodeId) -> bool {
         self.cut.has(from, to)
     }
 
     /// Whether messages of a link wait.
+    #[inline]
     pub(super) fn holds(&self, from: NodeId, to: NodeId) -> bool {
         self.hold.has(from, to)
     }
 
     /// What becomes of a message that is sent now.
+    #[inline]
     pub(super) fn pass<M: Serialize>(
         &mut self,
         (from, to): (NodeId, NodeId),

@@ -2,14 +2,13 @@
 
 mod links;
 
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{Grudge, LinkFault};
 use rashomon_stores::observe::Envelope;
-use rashomon_stores::replica::NodeId;
+use rashomon_stores::replica::{NodeId, NodeMap};
 
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +18,7 @@ use super::environment::{Chance, Environment};
 /// How many times as long as usual a message takes on each directed link; drawn when the first
 /// one is sent there.
 #[derive(Debug, Default)]
-struct Distances(BTreeMap<(NodeId, NodeId), u64>);
+struct Distances(NodeMap<NodeMap<u64>>);
 
 impl Distances {
     fn of(&mut self, from: NodeId, to: NodeId, most: u32, rng: &mut ChaCha8Rng) -> u64 {
@@ -28,7 +27,7 @@ impl Distances {
         }
         // Most links are fast.
         let draw = || if rng.random_bool(0.7) { 1 } else { rng.random_range(2..=most).into() };
-        *self.0.entry((from, to)).or_insert_with(draw)
+        *self.0.entry(from).get_or_insert_default().entry(to).get_or_insert_with(draw)
     }
 }
 

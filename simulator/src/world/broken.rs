@@ -80,6 +80,12 @@ impl Pace {
     /// long.
     const LEAST: u64 = 100_000_000;
 
+    /// Whether it is time to check, after so many events.
+    #[inline]
+    pub(super) fn is_due(&self, events: u64) -> bool {
+        events >= self.events + Pace::EVENTS
+    }
+
     /// Checks the pace before the next event, which is for this node.
     ///
     /// # Errors
@@ -91,9 +97,6 @@ impl Pace {
         now: u64,
         node: Option<NodeId>,
     ) -> Result<(), Breach> {
-        if events < self.events + Pace::EVENTS {
-            return Ok(());
-        }
         let took = now - self.at;
         (self.events, self.at) = (events, now);
         if took >= Pace::LEAST {

@@ -27,7 +27,20 @@ pub(crate) struct Listener {
 
 impl<R: Replica, W> World<R, W> {
     /// Tells what became of a message, to the story and to the listener.
+    #[inline]
     pub(super) fn tell_message(
+        &mut self,
+        link: (NodeId, NodeId),
+        fate: MessageFate,
+        message: &R::Message,
+    ) {
+        if self.story.is_some() || self.listener.is_some() {
+            self.write_down(link, fate, message);
+        }
+    }
+
+    #[cold]
+    fn write_down(
         &mut self,
         (from, to): (NodeId, NodeId),
         fate: MessageFate,

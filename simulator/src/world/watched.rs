@@ -62,11 +62,19 @@ impl<R: Replica, W> World<R, W> {
     ///
     /// # Errors
     /// The first breach that this shows.
+    #[inline]
     pub(crate) fn show_step(
         &mut self,
         id: NodeId,
         witness: &mut impl Witness<R>,
     ) -> Result<(), Breach> {
+        if self.notes.is_empty() && self.promises.is_empty() && self.reads.is_empty() {
+            return self.core(id).map_or(Ok(()), |core| witness.stepped(id, core));
+        }
+        self.show_all(id, witness)
+    }
+
+    fn show_all(&mut self, id: NodeId, witness: &mut impl Witness<R>) -> Result<(), Breach> {
         let mut seen = Ok(());
         for (node, read, stage) in &self.reads {
             if let ReadStage::Arrived(key) = stage {

@@ -21,7 +21,7 @@ use crate::replica::NodeId;
 /// It is sent as text: `n1:3,n2:5`, or an empty one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-pub struct Vector(BTreeMap<NodeId, u64>);
+pub struct Vector(Vec<(NodeId, u64)>);
 
 impl Vector {
     /// An empty vector.
@@ -31,27 +31,29 @@ impl Vector {
 
     /// The number of known events of a node.
     pub fn get(&self, node: NodeId) -> u64 {
-        self.0.get(&node).copied().unwrap_or(0)
+        self.0.iter().find(|(other, _)| *other == node).map_or(0, |(_, count)| *count)
     }
 
     /// Counts an event of a node. Sending a message is one, and so is receiving one, after
     /// [`Vector::merge`].
     pub fn tick(&mut self, node: NodeId) -> u64 {
-        let count = self.0.entry(node).or_insert(0);
-        *count += 1;
-        *count
+        let count = self.get(node) + 1;
+        self.learn(node, count);
+        count
     }
 
     /// Adds a node's events up to this number.
     pub fn learn(&mut self, node: NodeId, count: u64) {
-        if count > self.get(node) {
-            self.0.insert(node, count);
+        match self.0.binary_search_by_key(&node, |(node, _)| *node) {
+            Ok(place) => self.0[place].1 = self.0[place].1.max(count),
+            Err(place) if count > 0 => self.0.insert(place, (node, count)),
+            Err(_) => {}
         }
     }
 
     /// Forgets the events of a node: a planted bug.
     pub(crate) fn forget(&mut self, node: NodeId) {
-        self.0.remove(&node);
+        self.0.retain(|(other, _)| *other != node);
     }
 
     /// Adds all events of another vector.
@@ -78,7 +80,7 @@ impl Vector {
 
     /// The nodes in order, each with its number of events.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, u64)> {
-        self.0.iter().map(|(node, count)| (*node, *count))
+        self.0.iter().copied()
     }
 }
 
@@ -127,7 +129,7 @@ impl FromStr for Vector {
             return Ok(Vector::new());
         }
         let entries: Option<BTreeMap<NodeId, u64>> = text.split(',').map(entry).collect();
-        entries.map(Vector).ok_or_else(|| NoVector(text.to_owned()))
+        entries.map(|it| Vector(Vec::from_iter(it))).ok_or_else(|| NoVector(text.to_owned()))
     }
 }
 

@@ -5,25 +5,29 @@
 
 use std::ops::RangeInclusive;
 
-use rustc_hash::FxHashMap;
-
 use crate::raft::log::Index;
-use crate::replica::NodeId;
+use crate::replica::{NodeId, NodeMap};
 
 use crate::witness::Breach;
 
 /// How far each node's commit index has come in its current incarnation.
 #[derive(Debug, Default)]
-pub(super) struct CommitMonotonic(FxHashMap<NodeId, Index>);
+pub(super) struct CommitMonotonic(NodeMap<Index>);
 
 impl CommitMonotonic {
+    /// Whether a node was at this index when it was looked at last.
+    #[inline]
+    pub(super) fn is_at(&self, node: NodeId, commit: Index) -> bool {
+        self.0.get(node) == Some(&commit)
+    }
+
     /// The indices that a node has committed since it was looked at last.
     pub(super) fn advanced(
         &mut self,
         node: NodeId,
         commit: Index,
     ) -> Result<RangeInclusive<Index>, Breach> {
-        let known = self.0.entry(node).or_default();
+        let known = self.0.entry(node).get_or_insert_default();
         let before = std::mem::replace(known, commit);
         if commit < before {
             let what = format!("{node} takes its commit back from entry {before} to {commit}");
@@ -34,7 +38,7 @@ impl CommitMonotonic {
 
     /// A node that starts again learns anew what is committed.
     pub(super) fn forget(&mut self, node: NodeId) {
-        self.0.remove(&node);
+        *self.0.entry(node) = None;
     }
 }
 

@@ -3,24 +3,25 @@
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §3.5 and §3.6.2. What a leader believes of
 //! its followers does not count here, only what they have said.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
 
 use crate::raft::Raft;
 use crate::raft::log::{Index, Term};
 use crate::raft::membership::Membership;
 use crate::raft::message::{Body, Message, Outcome};
-use crate::replica::NodeId;
+use crate::replica::{NodeId, NodeMap, NodeSet};
 use crate::witness::{Breach, Promise};
 
 /// What every node has confirmed, and who had a vote.
 #[derive(Debug, Default)]
 pub(super) struct CommitQuorum {
     /// The last entry that a node has confirmed in a term.
-    confirmed: BTreeMap<(NodeId, Term), Index>,
+    confirmed: FxHashMap<(NodeId, Term), Index>,
     /// The voters by each leader's configuration after its latest step. A step that commits may adopt
     /// the next configuration right after it.
-    voters: BTreeMap<NodeId, Arc<Membership>>,
+    voters: NodeMap<Arc<Membership>>,
 }
 
 impl CommitQuorum {
@@ -34,6 +35,7 @@ impl CommitQuorum {
     }
 
     /// A leader has taken a step, and has committed entries up to `last` in it, if any.
+    #[inline]
     pub(super) fn led(
         &mut self,
         leader: NodeId,
@@ -42,11 +44,11 @@ impl CommitQuorum {
     ) -> Result<(), Breach> {
         let now = core.configuration();
         let seen = last.map_or(Ok(()), |last| {
-            let before = self.voters.get(&leader).unwrap_or(now);
+            let before = self.voters.get(leader).unwrap_or(now);
             self.check(leader, core, last, [&now.voters, &before.voters])
         });
-        if self.voters.get(&leader).is_none_or(|known| !Arc::ptr_eq(known, now)) {
-            self.voters.insert(leader, now.clone());
+        if self.voters.get(leader).is_none_or(|known| !Arc::ptr_eq(known, now)) {
+            *self.voters.entry(leader) = Some(now.clone());
         }
         seen
     }
@@ -56,14 +58,14 @@ impl CommitQuorum {
         leader: NodeId,
         core: &Raft,
         last: Index,
-        configurations: [&BTreeSet<NodeId>; 2],
+        configurations: [&NodeSet; 2],
     ) -> Result<(), Breach> {
         let term = core.hard_state().term;
         let has = |voter: &&NodeId| match **voter == leader {
             true => core.durable_index() >= last,
             false => self.confirmed.get(&(**voter, term)).is_some_and(|index| *index >= last),
         };
-        let count = |voters: &BTreeSet<NodeId>| voters.iter().filter(has).count();
+        let count = |voters: &NodeSet| voters.iter().filter(has).count();
         if configurations.iter().any(|voters| count(voters) > voters.len() / 2) {
             return Ok(());
         }

@@ -8,12 +8,10 @@
 //! looked for on the disk when the message leaves, and in the core when it has recovered: that what
 //! was written is also read back is the other half of the promise.
 
-use std::collections::BTreeMap;
-
 use crate::raft::Raft;
 use crate::raft::log::{HARD, HardState, Index, Log, Place, Record, SNAPSHOT, Term, entry_slot};
 use crate::raft::message::{Body, Message, Outcome};
-use crate::replica::NodeId;
+use crate::replica::{NodeId, NodeMap};
 
 use crate::witness::{Breach, Promise, Records};
 
@@ -32,9 +30,10 @@ struct Promised {
 
 /// What every node has promised.
 #[derive(Debug, Default)]
-pub(super) struct DurablePromises(BTreeMap<NodeId, Promised>);
+pub(super) struct DurablePromises(NodeMap<Promised>);
 
 /// Whether a message promises what must survive.
+#[inline]
 pub(super) fn is_promise(message: &Message) -> bool {
     matches!(
         message.body,
@@ -53,7 +52,7 @@ impl DurablePromises {
         disk: &Records<Raft>,
     ) -> Result<(), Breach> {
         let Promise { from, to, message } = promise;
-        let known = self.0.entry(*from).or_default();
+        let known = self.0.entry(*from).get_or_insert_default();
         match message.body {
             // Whoever stands for election votes for itself.
             Body::RequestVote { .. } => known.votes(*from, message.term, *from, disk),
@@ -67,7 +66,7 @@ impl DurablePromises {
 
     /// A node has removed all entries from an index on, as its leader told it to.
     pub(super) fn truncated(&mut self, node: NodeId, from: Index, log: &Log) {
-        let known = self.0.entry(node).or_default();
+        let known = self.0.entry(node).get_or_insert_default();
         if known.last.index >= from {
             let index = from - 1;
             known.last = log.term_at(index).map_or(Place::default(), |term| Place { index, term });
@@ -78,7 +77,7 @@ impl DurablePromises {
     /// it had confirmed is gone with them, it has promised nothing any more: the snapshot may not be
     /// on its disk yet.
     pub(super) fn installed(&mut self, node: NodeId, log: &Log) {
-        let known = self.0.entry(node).or_default();
+        let known = self.0.entry(node).get_or_insert_default();
         if !has(log, known.last) {
             known.last = Place::default();
         }
@@ -87,7 +86,7 @@ impl DurablePromises {
     /// A node has recovered; says whether it had promised anything, and whether a vote in its term
     /// was among that.
     pub(super) fn recovered(&self, node: NodeId, core: &Raft) -> Result<(bool, bool), Breach> {
-        let Some(known) = self.0.get(&node) else { return Ok((false, false)) };
+        let Some(known) = self.0.get(node) else { return Ok((false, false)) };
         let HardState { term, vote } = core.hard_state();
         if term < known.term {
             let before = known.term;

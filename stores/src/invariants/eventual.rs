@@ -190,7 +190,7 @@ mod tests {
         if seen {
             object.seen.add(dot);
         }
-        [(slot(&KEY.into()), Record::Object(object))].into()
+        [(slot(&KEY.into()), Record::Object(object))].into_iter().collect()
     }
 
     fn core(id: u16, disk: Records<Eventual>) -> Eventual {
@@ -237,7 +237,10 @@ mod tests {
         let mut witness = EventualWitness::new(Settings::DEFAULT);
         assert!(confirms(&mut witness, 1, &disk(5, true)));
         assert!(!confirms(&mut witness, 1, &disk(5, false)), "its state is older than that");
-        assert!(!confirms(&mut witness, 1, &Records::<Eventual>::new()), "it is in memory only");
+        assert!(
+            !confirms(&mut witness, 1, &Records::<Eventual>::default()),
+            "it is in memory only"
+        );
         assert!(!confirms(&mut witness, 2, &disk(5, true)));
     }
 
@@ -249,7 +252,7 @@ mod tests {
         let collected = Note::Collected { key: KEY.into(), seen: seen(2), had_value: false };
         let core = core(1, disk(5, true));
         assert_eq!(witness.noted(NodeId(1), &collected, &core), Ok(()));
-        for disk in [Records::<Eventual>::new(), disk(5, false)] {
+        for disk in [Records::<Eventual>::default(), disk(5, false)] {
             assert!(confirms(&mut witness, 2, &disk));
             assert!(!confirms(&mut witness, 3, &disk), "it was written again since");
         }

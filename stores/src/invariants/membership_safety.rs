@@ -6,8 +6,6 @@
 //! also begin no change while another is not committed (the same section, and the correction of
 //! 2015): what it adopts is the only configuration that it does not know to be committed.
 
-use std::collections::BTreeSet;
-
 use crate::raft::Raft;
 use crate::raft::log::{Entry, Index, Payload};
 use crate::raft::membership::Membership;
@@ -49,18 +47,16 @@ impl MembershipSafety {
         self.index = entry.index;
         let Payload::Members(members) = &entry.payload else { return Ok(()) };
         let Some(before) = self.latest.replace((**members).clone()) else { return Ok(()) };
-        let changed: BTreeSet<NodeId> =
-            before.voters.symmetric_difference(&members.voters).copied().collect();
-        self.promoted += before.learners.intersection(&members.voters).count() as u64;
-        if changed.len() <= 1 {
+        let common =
+            |nodes: &[NodeId]| nodes.iter().filter(|node| members.is_voter(**node)).count();
+        let changed = before.voters.len() + members.voters.len() - 2 * common(&before.voters);
+        self.promoted += common(&before.learners) as u64;
+        if changed <= 1 {
             return Ok(());
         }
         let what = format!(
             "{node} commits entry {}, in which {} voters change at once: from {:?} to {:?}",
-            entry.index,
-            changed.len(),
-            before.voters,
-            members.voters
+            entry.index, changed, before.voters, members.voters
         );
         Err(Breach::new(NAME, what))
     }

@@ -58,6 +58,30 @@ impl RaftWitness {
     pub fn new(reads: ReadMode) -> Self {
         RaftWitness { reads, ..RaftWitness::default() }
     }
+
+    /// Looks at a node whose commit index has moved.
+    fn committed(&mut self, node: NodeId, core: &Raft) -> Result<(), Breach> {
+        self.membership_safety.begun(core.members());
+        let advanced = self.commit_monotonic.advanced(node, core.commit_index())?;
+        self.read_safety.committed(core.commit_index());
+        if core.role() == Role::Leader {
+            let last = (!advanced.is_empty()).then_some(*advanced.end());
+            self.commit_quorum.led(node, core, last)?;
+        }
+        let base = core.log().base();
+        if let Some(snapshot) = core.snapshot().filter(|_| advanced.contains(&base.index)) {
+            self.snapshot_safety.restored(node, snapshot, self.state_machine_safety.entries())?;
+        }
+        for index in advanced.filter(|index| *index > base.index) {
+            let entry = core.log().get(index);
+            self.state_machine_safety.committed(node, index, entry)?;
+            if let Some(entry) = entry {
+                self.leader_completeness.committed(entry, core.hard_state().term);
+                self.membership_safety.committed(node, entry)?;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// What a run should reach sometimes.
@@ -124,37 +148,25 @@ impl Witness<Raft> for RaftWitness {
         Ok(())
     }
 
+    #[inline]
     fn stepped(&mut self, node: NodeId, core: &Raft) -> Result<(), Breach> {
-        self.membership_safety.begun(core.members());
-        let advanced = self.commit_monotonic.advanced(node, core.commit_index())?;
-        self.read_safety.committed(core.commit_index());
-        if core.role() == Role::Leader {
-            let last = (!advanced.is_empty()).then_some(*advanced.end());
-            self.commit_quorum.led(node, core, last)?;
+        if !self.commit_monotonic.is_at(node, core.commit_index()) {
+            return self.committed(node, core);
         }
-        let base = core.log().base();
-        if let Some(snapshot) = core.snapshot().filter(|_| advanced.contains(&base.index)) {
-            self.snapshot_safety.restored(node, snapshot, self.state_machine_safety.entries())?;
-        }
-        for index in advanced.filter(|index| *index > base.index) {
-            let entry = core.log().get(index);
-            self.state_machine_safety.committed(node, index, entry)?;
-            if let Some(entry) = entry {
-                self.leader_completeness.committed(entry, core.hard_state().term);
-                self.membership_safety.committed(node, entry)?;
-            }
-        }
-        Ok(())
+        if core.role() == Role::Leader { self.commit_quorum.led(node, core, None) } else { Ok(()) }
     }
 
+    #[inline]
     fn is_promise(message: &Message) -> bool {
         durable_promises::is_promise(message)
     }
 
+    #[inline]
     fn said(&mut self, promise: &Promise<Message>) {
         self.commit_quorum.said(promise);
     }
 
+    #[inline]
     fn promised(
         &mut self,
         promise: &Promise<Message>,

@@ -5,7 +5,7 @@
 //! Theory and Practice*, 2014, §6.4), seen from outside: no client has to read the right key at the
 //! right moment.
 
-use std::collections::BTreeMap;
+use rustc_hash::FxHashMap;
 
 use crate::raft::log::Index;
 use crate::replica::{NodeId, RequestId};
@@ -17,7 +17,7 @@ pub(super) struct ReadSafety {
     /// The last entry that any node has known to be committed.
     committed: Index,
     /// The same when each read arrived that has no answer yet.
-    reads: BTreeMap<RequestId, Index>,
+    reads: FxHashMap<RequestId, Index>,
 }
 
 impl ReadSafety {

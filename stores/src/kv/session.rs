@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Output, Rejection};
 
@@ -67,28 +67,46 @@ impl Lookup {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Clients")]
 pub struct Sessions {
-    clients: BTreeMap<Arc<str>, LastCommand>,
-    /// The same clients by their last use. It is not serialized, but rebuilt.
-    #[serde(skip)]
-    by_use: BTreeMap<u64, Arc<str>>,
+    /// In the order of their names. It is a list because Paxos copies it for every proposal.
+    #[serde(serialize_with = "write_clients")]
+    clients: Vec<Client>,
     #[serde(skip)]
     uses: u64,
 }
 
+type Client = (Arc<str>, LastCommand);
+
 /// The serialized form of the table.
 #[derive(Deserialize)]
 struct Clients {
-    clients: BTreeMap<Arc<str>, LastCommand>,
+    #[serde(deserialize_with = "read_clients")]
+    clients: Vec<Client>,
 }
 
 impl From<Clients> for Sessions {
-    fn from(Clients { clients }: Clients) -> Self {
-        let by_use: BTreeMap<u64, Arc<str>> =
-            clients.iter().map(|(client, last)| (last.used, client.clone())).collect();
+    fn from(Clients { mut clients }: Clients) -> Self {
+        clients.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         // This client is the latest, so it is not the one that is dropped.
-        let uses = by_use.last_key_value().map_or(0, |(used, _)| *used);
-        Sessions { clients, by_use, uses }
+        let uses = clients.iter().map(|(_, last)| last.used).max().unwrap_or(0);
+        Sessions { clients, uses }
     }
+}
+
+/// Binary formats get rows without the names of fields: the table is most of what Paxos sends.
+fn write_clients<S: Serializer>(clients: &[Client], serializer: S) -> Result<S::Ok, S::Error> {
+    if serializer.is_human_readable() {
+        return serializer.collect_map(clients.iter().map(|(name, last)| (name, last)));
+    }
+    serializer
+        .collect_seq(clients.iter().map(|(name, it)| (name, it.sequence, &it.output, it.used)))
+}
+
+fn read_clients<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Client>, D::Error> {
+    if deserializer.is_human_readable() {
+        return BTreeMap::deserialize(deserializer).map(Vec::from_iter);
+    }
+    let client = |(name, sequence, output, used)| (name, LastCommand { sequence, output, used });
+    Ok(Vec::deserialize(deserializer)?.into_iter().map(client).collect())
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,8 +119,14 @@ struct LastCommand {
 impl Sessions {
     /// Looks up a command.
     pub fn look_up(&self, session: &Session) -> Lookup {
-        let last = self.clients.get(&session.client).map(|last| (last.sequence, &last.output));
-        Lookup::after(last, session.sequence)
+        let last = self.place(session).ok().map(|place| &self.clients[place].1);
+        Lookup::after(last.map(|last| (last.sequence, &last.output)), session.sequence)
+    }
+
+    /// Where a client is, or would be.
+    fn place(&self, session: &Session) -> Result<usize, usize> {
+        // Names are too short for a call of `memcmp` to pay.
+        self.clients.binary_search_by(|(name, _)| name.bytes().cmp(session.client.bytes()))
     }
 
     /// Stores the output of a new command in place of the client's previous one.
@@ -114,22 +138,23 @@ impl Sessions {
     pub fn remember_at_most(&mut self, session: &Session, output: Output, most: usize) {
         self.uses += 1;
         let last = LastCommand { sequence: session.sequence, output, used: self.uses };
-        if let Some(before) = self.clients.insert(session.client.clone(), last) {
-            self.by_use.remove(&before.used);
+        match self.place(session) {
+            Ok(place) => self.clients[place].1 = last,
+            Err(place) => self.clients.insert(place, (session.client.clone(), last)),
         }
-        self.by_use.insert(self.uses, session.client.clone());
-        if self.clients.len() > most
-            && let Some((_, oldest)) = self.by_use.pop_first()
+        if self.len() > most
+            && let Some(oldest) = (0..self.len()).min_by_key(|place| self.clients[*place].1.used)
         {
-            self.clients.remove(&oldest);
+            self.clients.remove(oldest);
         }
     }
 
     /// The last command of each client and its output, the one unused for longest first.
     pub fn iter(&self) -> impl Iterator<Item = (Session, &Output)> {
-        self.by_use.values().filter_map(|client| {
-            let LastCommand { sequence, output, .. } = self.clients.get(client)?;
-            Some((Session { client: client.clone(), sequence: *sequence }, output))
+        let mut by_use: Vec<&Client> = self.clients.iter().collect();
+        by_use.sort_unstable_by_key(|(_, last)| last.used);
+        by_use.into_iter().map(|(client, LastCommand { sequence, output, .. })| {
+            (Session { client: client.clone(), sequence: *sequence }, output)
         })
     }
 
@@ -161,7 +186,7 @@ mod tests {
         sessions.remember(&session(0, 2), Output::Done);
         sessions.remember(&session(SESSIONS_MAX, 1), Output::Done);
         assert_eq!(sessions.len(), SESSIONS_MAX);
-        assert_eq!(sessions.by_use.len(), SESSIONS_MAX);
+        assert_eq!(sessions.iter().count(), SESSIONS_MAX);
         assert_eq!(sessions.look_up(&session(1, 1)), Lookup::New, "client 1 was unused longest");
         assert_eq!(sessions.look_up(&session(0, 2)), Lookup::Repeated(Output::Done));
         assert_eq!(sessions.look_up(&session(2, 1)), Lookup::Repeated(Output::Done));

@@ -182,7 +182,7 @@ impl<R: Replica> Host<R> {
 
     fn stored(&mut self, ticket: Ticket) -> Result<(), HostError> {
         self.observe(|observer, now| observer.persisted(now, ticket))?;
-        for effect in self.gate.stored(ticket) {
+        for effect in self.gate.stored(ticket).collect::<Vec<_>>() {
             self.carry_out_one(effect)?;
         }
         self.step(Input::Stored(ticket))

@@ -5,10 +5,11 @@
 //! answers. Promise and state are separate records, so that a promise does not write the state
 //! again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use super::collect::Grave;
@@ -76,7 +77,9 @@ impl Cell {
 /// The acceptor of a node.
 #[derive(Clone, Debug, Default)]
 pub struct Acceptor {
-    cells: BTreeMap<Key, Cell>,
+    cells: FxHashMap<Key, Cell>,
+    /// Their keys, in order.
+    keys: BTreeSet<Key>,
     /// The least age of each proposer whose messages are taken.
     ages: BTreeMap<NodeId, Age>,
     bug: Option<Bug>,
@@ -97,8 +100,16 @@ impl Acceptor {
     }
 
     /// All keys with a promise or a state, in order.
-    pub fn cells(&self) -> impl Iterator<Item = (&Key, &Cell)> {
-        self.cells.iter()
+    pub fn cells(&self) -> impl DoubleEndedIterator<Item = (&Key, &Cell)> {
+        self.keys.iter().map(|key| (key, &self.cells[key]))
+    }
+
+    /// The cell of a key, which is made if there is none.
+    fn cell_mut(&mut self, key: &Key) -> &mut Cell {
+        self.cells.entry(key.clone()).or_insert_with(|| {
+            self.keys.insert(key.clone());
+            Cell::default()
+        })
     }
 
     /// The highest ballot promised for a key.
@@ -109,7 +120,7 @@ impl Acceptor {
     /// A page of the keys after one, and whether there are more.
     pub(super) fn keys_after(&self, after: Option<&Key>, most: usize) -> (Vec<Key>, bool) {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rest = self.cells.range::<Key, _>((from, Bound::Unbounded)).map(|(key, _)| key);
+        let mut rest = self.keys.range::<Key, _>((from, Bound::Unbounded));
         let keys = rest.by_ref().take(most).cloned().collect();
         (keys, rest.next().is_some())
     }
@@ -117,9 +128,10 @@ impl Acceptor {
     /// Removes everything, for a node that joins anew.
     pub(super) fn forget(&mut self) -> Vec<Write<Record>> {
         let slots = |key: &Key| [promise_slot(key), state_slot(key)];
-        let erased = self.cells.keys().flat_map(slots);
+        let erased = self.keys.iter().flat_map(slots);
         let writes = erased.map(|slot| Write::Erase(slot.clone(), slot)).collect();
         self.cells.clear();
+        self.keys.clear();
         writes
     }
 
@@ -130,14 +142,14 @@ impl Acceptor {
             (AGES, Record::Ages(ages)) => self.ages = ages,
             (Slot::Named(3, _), Record::Promised(_)) if forgets => {}
             (Slot::Named(3, key), Record::Promised(ballot)) => {
-                self.cells.entry(key).or_default().promised = ballot;
+                self.cell_mut(&key).promised = ballot;
             }
             (Slot::Named(4, key), Record::Accepted(ballot, state)) => {
-                let cell = self.cells.entry(key.clone()).or_default();
+                let (bug, cell) = (self.bug, self.cell_mut(&key));
                 if forgets {
                     cell.promised = ballot;
                 }
-                if ballot > cell.promised && self.bug != Some(Bug::AcceptUnpromised) {
+                if ballot > cell.promised && bug != Some(Bug::AcceptUnpromised) {
                     let why = format!("{key:?} was accepted at {ballot}, above its promise");
                     return Err(RecoverError(why));
                 }
@@ -158,13 +170,13 @@ impl Acceptor {
 
     /// Answers a prepare.
     pub(super) fn prepare(&mut self, key: &Key, ballot: Ballot) -> Answer {
-        let cell = self.cells.entry(key.clone()).or_default();
+        let (bug, cell) = (self.bug, self.cell_mut(key));
         // A prepare for a ballot that is accepted already is a late copy.
         if ballot < cell.promised || ballot == cell.accepted {
             return (Body::Conflict { ballot, promised: cell.promised }, Vec::new());
         }
         cell.promised = ballot;
-        let (accepted, state) = match self.bug {
+        let (accepted, state) = match bug {
             Some(Bug::PromiseWithoutValue) if cell.accepted.node != ballot.node => {
                 Default::default()
             }
@@ -182,15 +194,15 @@ impl Acceptor {
         state: Arc<Register>,
         next: Option<Ballot>,
     ) -> Answer {
-        let cell = self.cells.entry(key.clone()).or_default();
-        let unchecked = self.bug == Some(Bug::OldBallotAccepted);
+        let (bug, cell) = (self.bug, self.cell_mut(key));
+        let unchecked = bug == Some(Bug::OldBallotAccepted);
         if ballot < cell.promised && ballot != cell.accepted && !unchecked {
             return (Body::Conflict { ballot, promised: cell.promised }, Vec::new());
         }
         if ballot == cell.accepted {
             return (Body::Accepted { ballot }, Vec::new());
         }
-        let least = if self.bug == Some(Bug::AcceptUnpromised) { cell.promised } else { ballot };
+        let least = if bug == Some(Bug::AcceptUnpromised) { cell.promised } else { ballot };
         let promised = next.unwrap_or(least).max(cell.promised);
         let record = Record::Accepted(ballot, state.clone());
         *cell = Cell { promised, accepted: ballot, state };
@@ -219,7 +231,8 @@ impl Acceptor {
         if !cell.is_none_or(untouched) {
             return (Body::InUse { tombstone }, writes);
         }
-        if self.cells.remove(key).is_some() {
+        if self.keys.remove(key) {
+            self.cells.remove(key);
             for slot in [promise_slot(key), state_slot(key)] {
                 writes.push(Write::Erase(slot.clone(), slot));
             }

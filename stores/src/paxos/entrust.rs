@@ -32,7 +32,8 @@ impl Paxos {
         for mut waiting in others {
             // A ballot is a number that this node never uses twice, even after a crash.
             let ticket = self.next_ballot(Ballot::NONE, out);
-            let body = Body::Entrust { ticket, age: self.age, want: waiting.want.clone() };
+            let body =
+                Body::Entrust { ticket, age: self.age, want: Box::new(waiting.want.clone()) };
             self.post(to, key, body, out);
             waiting.proposed = matches!(waiting.want, Want::Write(_));
             if let Some(line) = self.lines.get_mut(key) {
@@ -50,7 +51,7 @@ impl Paxos {
         }
         let node = self.acceptor.promised(key).node;
         let is_near = |heard| self.now < heard + self.options.trust;
-        let is_there = self.heard.get(&node).is_some_and(|heard| is_near(*heard));
+        let is_there = self.heard.get(node).is_some_and(|heard| is_near(*heard));
         (node != self.id && is_there && self.configuration.is_member(node)).then_some(node)
     }
 

@@ -1,12 +1,12 @@
 //! A line: a proposer's state for one key.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::collect::Collection;
 use super::message::{Ballot, Want};
 use crate::kv::{Output, Register};
-use crate::replica::{NodeId, RequestId, Time};
+use crate::replica::{NodeId, NodeSet, RequestId, Time};
 
 /// The source of a request.
 #[derive(Clone, Copy, Debug)]
@@ -111,7 +111,7 @@ pub(super) struct Proposal {
     /// The ballot that is prepared with it.
     pub(super) next: Option<Ballot>,
     /// The acceptors that have accepted it.
-    pub(super) acks: BTreeSet<NodeId>,
+    pub(super) acks: NodeSet,
     /// The requests that it carries out, with their outputs.
     pub(super) batch: Vec<(Waiting, Output)>,
     /// Whether a quorum has accepted it.

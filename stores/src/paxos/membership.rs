@@ -41,7 +41,7 @@ use super::message::{Body, Epoch, Message};
 use super::mutants::Bug;
 use super::{Note, Options, Paxos, QuorumError, Quorums, mutants};
 use crate::kv::Value;
-use crate::replica::{Effects, NodeId, Refusal, Write};
+use crate::replica::{Effects, NodeId, NodeSet, Refusal, Write};
 
 /// The key of the register of configurations; keys of clients cannot begin like this.
 pub const REGISTER: &str = "\0members";
@@ -102,13 +102,13 @@ impl Configuration {
     }
 
     /// Whether these nodes contain a quorum of acceptances.
-    pub fn accepted(&self, by: &BTreeSet<NodeId>) -> bool {
+    pub fn accepted(&self, by: &NodeSet) -> bool {
         let mut all = std::iter::once(&self.members).chain(&self.next);
         all.all(|members| members.count(by.iter()) >= members.accept)
     }
 
     /// All acceptors: the members, and the next members.
-    pub fn acceptors(&self) -> BTreeSet<NodeId> {
+    pub fn acceptors(&self) -> NodeSet {
         let all = std::iter::once(&self.members).chain(&self.next);
         all.flat_map(|members| members.nodes.keys().copied()).collect()
     }
@@ -262,7 +262,7 @@ impl Paxos {
             if !self.is_member() {
                 self.refuse_all(&key, out);
             }
-            self.touched.insert(key);
+            self.touch(key);
         }
     }
 
@@ -275,8 +275,8 @@ impl Paxos {
     ) {
         let configuration = Arc::new(configuration);
         let mut others = self.configuration.acceptors();
-        others.append(&mut configuration.acceptors());
-        others.remove(&self.id);
+        configuration.acceptors().iter().for_each(|node| others.insert(*node));
+        others.remove(self.id);
         self.adopt(configuration.clone(), own, out);
         for node in others {
             let body = Body::Adopt { configuration: configuration.clone() };

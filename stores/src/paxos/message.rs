@@ -133,14 +133,14 @@ pub enum Body {
         /// The node's age.
         age: Age,
         /// The request.
-        want: Want,
+        want: Box<Want>,
     },
     /// What became of it.
     Entrusted {
         /// The request's number.
         ticket: Ballot,
         /// The reply.
-        reply: Reply,
+        reply: Box<Reply>,
     },
     /// The collector of a tombstone asks a proposer to drop its cache and its proposals of the key.
     Retire {

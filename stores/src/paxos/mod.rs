@@ -43,7 +43,7 @@ pub mod settings;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -53,8 +53,8 @@ use rustc_hash::FxHashMap;
 
 use crate::kv::Key;
 use crate::replica::{
-    Effects, Input, NodeId, RecoverError, Refusal, Replica, Reply, Request, Setup, Slot, Status,
-    Ticket, Time, Write,
+    Effects, Input, NodeId, NodeMap, RecoverError, Refusal, Replica, Reply, Request, Setup, Slot,
+    Status, Ticket, Time, Write,
 };
 pub use acceptor::Record;
 use acceptor::{Acceptor, CONFIGURATION, RESERVED};
@@ -206,7 +206,7 @@ pub struct Paxos {
     age: Age,
     lines: FxHashMap<Key, Line>,
     /// When each other node was heard last.
-    heard: BTreeMap<NodeId, Time>,
+    heard: NodeMap<Time>,
     /// The lines with something to do later, by time.
     agenda: BTreeSet<(Time, Key)>,
     /// The time to which the timer is set.
@@ -218,8 +218,8 @@ pub struct Paxos {
     durable: Ticket,
     /// Answers to requests that a change of members has made at this node.
     own_replies: VecDeque<(u64, Key, Reply)>,
-    /// Keys whose state may have changed in this step.
-    touched: BTreeSet<Key>,
+    /// Keys whose state may have changed in this step, the least one last.
+    touched: Vec<Key>,
     /// The number of pending requests of clients.
     waiting: usize,
     now: Time,
@@ -259,14 +259,14 @@ impl Replica for Paxos {
             reservation: Ticket::NONE,
             age: 0,
             lines: FxHashMap::default(),
-            heard: BTreeMap::new(),
+            heard: NodeMap::default(),
             agenda: BTreeSet::new(),
             armed: None,
             own: VecDeque::new(),
             own_later: VecDeque::new(),
             durable: Ticket::NONE,
             own_replies: VecDeque::new(),
-            touched: BTreeSet::new(),
+            touched: Vec::new(),
             waiting: 0,
             now,
             reads: 0,
@@ -282,7 +282,7 @@ impl Replica for Paxos {
             }
         }
         // Tombstones that were not collected before the crash.
-        paxos.touched = paxos.acceptor.cells().map(|(key, _)| key.clone()).collect();
+        paxos.touched = paxos.acceptor.cells().rev().map(|(key, _)| key.clone()).collect();
         paxos.settle(out);
         Ok(paxos)
     }
@@ -394,7 +394,7 @@ impl Paxos {
             return self.on_behind(from, &message, out);
         }
         if from != self.id {
-            self.heard.insert(from, self.now);
+            *self.heard.entry(from) = Some(self.now);
         }
         let Message { key, body } = message;
         match body {
@@ -430,10 +430,10 @@ impl Paxos {
                 self.on_conflict(from, &key, ballot, promised, out);
             }
             Body::Entrust { ticket, age, want } => {
-                self.on_entrust(from, &key, (ticket, age, want), out);
+                self.on_entrust(from, &key, (ticket, age, *want), out);
             }
             Body::Entrusted { ticket, reply } => {
-                self.on_entrusted(from, &key, (ticket, reply), out);
+                self.on_entrusted(from, &key, (ticket, *reply), out);
             }
             Body::TooYoung { ballot } => self.on_too_young(from, &key, ballot, out),
             Body::Retire { tombstone } => self.on_retire(from, &key, tombstone, out),
@@ -454,7 +454,7 @@ impl Paxos {
             Body::Inherit { graves, .. } => self.on_inherit(from, graves, out),
             Body::Inherited { .. } => self.on_inherited(from, out),
         }
-        self.touched.insert(key);
+        self.touch(key);
     }
 
     fn persist(&self, writes: Vec<Write<Record>>, out: &mut Effects<Self>) {
@@ -508,7 +508,14 @@ impl Paxos {
                 line.alarm = None;
             }
             self.on_alarm(&key, out);
-            self.touched.insert(key);
+            self.touch(key);
+        }
+    }
+
+    /// Notes that the state of a key may have changed.
+    fn touch(&mut self, key: Key) {
+        if let Err(place) = self.touched.binary_search_by(|other| key.cmp(other)) {
+            self.touched.insert(place, key);
         }
     }
 
@@ -519,9 +526,12 @@ impl Paxos {
                 self.hear(self.id, message, out);
             } else if let Some((step, key, reply)) = self.own_replies.pop_front() {
                 self.on_own_reply(step, &key, reply, out);
-            } else if let Some(key) = self.touched.pop_first() {
+            } else if let Some(key) = self.touched.pop() {
                 self.plan_collection(&key);
-                self.serve(&key, out);
+                let Some(line) = self.lines.get(&key) else { continue };
+                if !line.queue.is_empty() {
+                    self.serve(&key, out);
+                }
                 self.set_alarm(&key);
             } else {
                 break;

@@ -27,7 +27,7 @@
 //! command without a session is not proposed a second time, and its client is told that the outcome
 //! is unknown.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ use super::message::{Ballot, Body, Want};
 use super::mutants::Bug;
 use super::{Note, Paxos};
 use crate::kv::{Key, Output, Register, Value};
-use crate::replica::{Effects, NodeId, Refusal, Reply, RequestId, Time};
+use crate::replica::{Effects, NodeId, NodeSet, Refusal, Reply, RequestId, Time};
 
 /// A random time up to this.
 pub(super) fn drawn_up_to(most: Duration, rng: &mut ChaCha8Rng) -> Duration {
@@ -77,7 +77,7 @@ impl Paxos {
             line.collection = None;
             out.note(Note::NotCollected { key: key.clone() });
         }
-        self.touched.insert(key.clone());
+        self.touch(key.clone());
     }
 
     /// Proposes the queued requests, if there is no proposal for the key yet, or has another node do it.
@@ -136,11 +136,10 @@ impl Paxos {
 
     /// Asks the acceptors that have not answered yet.
     fn ask(&mut self, key: &Key, out: &mut Effects<Self>) {
-        let acceptors = self.configuration.acceptors();
+        let mut acceptors = self.configuration.acceptors().to_vec();
         // Itself last, so that the messages to others do not wait for its own writes.
-        let (own, others): (Vec<NodeId>, Vec<NodeId>) =
-            acceptors.into_iter().partition(|node| *node == self.id);
-        self.ask_these(&[others, own].concat(), key, out);
+        acceptors.sort_by_key(|node| *node == self.id);
+        self.ask_these(&acceptors, key, out);
     }
 
     /// Asks these acceptors, if they have not answered yet.
@@ -148,7 +147,7 @@ impl Paxos {
         let age = self.age;
         let Some(round) = self.lines.get(key).and_then(|line| line.round.as_ref()) else { return };
         let ballot = round.ballot;
-        let (body, heard): (Body, BTreeSet<NodeId>) = match &round.phase {
+        let (body, heard): (Body, NodeSet) = match &round.phase {
             Phase::Prepare(promises) => {
                 (Body::Prepare { ballot, age }, promises.iter().map(|(node, ..)| *node).collect())
             }
@@ -246,7 +245,7 @@ impl Paxos {
             promised,
             requests: count,
         });
-        let acks = BTreeSet::new();
+        let acks = NodeSet::default();
         let proposal = Proposal { parent, before, state, next, acks, batch, chosen: false };
         let resend = self.now + self.options.resend;
         if let Some(line) = self.lines.get_mut(key) {
@@ -295,7 +294,7 @@ impl Paxos {
         if (one || configuration.accepted(&proposal.acks)) && !proposal.chosen {
             proposal.chosen = true;
             let batch = std::mem::take(&mut proposal.batch);
-            let accepted = proposal.acks.iter().copied().collect();
+            let accepted = proposal.acks.to_vec();
             out.note(Note::Chosen { key: key.clone(), ballot, accepted });
             self.on_chosen(key, batch, out);
         }
@@ -393,7 +392,7 @@ impl Paxos {
         }
         round.conflicts.insert(from, promised);
         let mut left = configuration.acceptors();
-        left.retain(|node| !round.conflicts.contains_key(node));
+        round.conflicts.keys().for_each(|node| left.remove(*node));
         let is_possible = match &round.phase {
             Phase::Prepare(_) => configuration.promised(left.iter()),
             Phase::Accept(_) if spreads => left.len() >= everybody,
@@ -542,7 +541,7 @@ impl Paxos {
                 out.reply_at_once(id, reply);
             }
             Asker::Node(node, ticket) => {
-                self.post(node, key, Body::Entrusted { ticket, reply }, out);
+                self.post(node, key, Body::Entrusted { ticket, reply: Box::new(reply) }, out);
             }
             Asker::Change(step) => self.own_replies.push_back((step, key.clone(), reply)),
         }

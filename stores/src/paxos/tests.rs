@@ -2,7 +2,7 @@
 
 mod membership;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::acceptor::{promise_slot, state_slot};
 use super::*;

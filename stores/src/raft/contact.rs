@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::mutants::Bug;
-use super::{Leader, Options, Raft, State};
+use super::{Options, Raft, State};
 use crate::replica::{Effects, Time};
 
 /// How many rounds a leader remembers the beginning of; without check quorum there is no other
@@ -88,23 +88,23 @@ impl Options {
 
 impl Raft {
     /// The latest round that a majority, this leader included if it votes, has answered.
-    pub(super) fn followed_round(&self) -> u64 {
-        let State::Leader(leader) = &self.state else { return 0 };
-        self.reached(leader.contact.round, |progress| progress.round)
+    pub(super) fn followed_round(&self, least: u64) -> Option<u64> {
+        let State::Leader(leader) = &self.state else { return None };
+        self.reached(least, leader.contact.round, |progress| progress.round)
     }
 
     /// Updates the contact after an answer.
     pub(super) fn renew_contact(&mut self) {
+        let State::Leader(leader) = &self.state else { return };
         // Most answers are to rounds that a majority has answered already.
-        let waits = |leader: &Leader| !leader.contact.began.is_empty();
-        if matches!(&self.state, State::Leader(leader) if waits(leader)) {
-            let (round, late) = (self.followed_round(), self.bug(Bug::LeaseFromAnswer));
-            if let State::Leader(leader) = &mut self.state {
-                leader.contact.answered(round);
-                if late && leader.contact.answered {
-                    leader.contact.at = self.now;
-                }
-            }
+        let Some((oldest, _)) = leader.contact.began.front() else { return };
+        let (round, late) = (self.followed_round(*oldest), self.bug(Bug::LeaseFromAnswer));
+        let State::Leader(leader) = &mut self.state else { return };
+        if let Some(round) = round {
+            leader.contact.answered(round);
+        }
+        if late && leader.contact.answered {
+            leader.contact.at = self.now;
         }
     }
 

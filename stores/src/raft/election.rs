@@ -82,7 +82,7 @@ impl Raft {
         granted: bool,
         out: &mut Effects<Self>,
     ) {
-        let (quorum, counts) = (self.quorum(), self.counted().any(|voter| voter == from));
+        let (quorum, counts) = (self.quorum(), self.counted().contains(&from));
         let State::PreCandidate(votes) = &mut self.state else { return };
         if granted && counts {
             votes.insert(from);
@@ -165,7 +165,7 @@ impl Raft {
         granted: bool,
         out: &mut Effects<Self>,
     ) {
-        let (quorum, counts) = (self.quorum(), self.counted().any(|voter| voter == from));
+        let (quorum, counts) = (self.quorum(), self.counted().contains(&from));
         let again = self.bug(Bug::VoteCountedTwice);
         let State::Candidate(candidate) = &mut self.state else { return };
         candidate.unanswered.retain(|node| *node != from);

@@ -135,22 +135,21 @@ impl Log {
     pub fn batch_from(&self, from: Index, count_max: u64, bytes_max: usize) -> Vec<Entry> {
         let start = self.position(from).unwrap_or_default();
         let mut bytes = 0;
-        self.entries
-            .iter()
-            .skip(start)
-            .take(count_max as usize)
-            .take_while(|entry| {
-                let fits = bytes == 0 || bytes + entry.size() <= bytes_max;
-                bytes += entry.size();
-                fits
-            })
-            .cloned()
-            .collect()
+        let fits = |entry: &&Entry| {
+            let is_first = bytes == 0;
+            bytes += entry.size();
+            is_first || bytes <= bytes_max
+        };
+        let rest = self.entries.get(start..).unwrap_or_default();
+        match rest.iter().take(count_max as usize).take_while(fits).count() {
+            0 => Vec::new(),
+            count => rest[..count].to_vec(),
+        }
     }
 
     /// Adds an entry at the end; its index must be the next one.
     pub(super) fn push(&mut self, entry: Entry) {
-        debug_assert_eq!(entry.index, self.last_index() + 1);
+        assert_eq!(entry.index, self.last_index() + 1);
         self.entries.push(entry);
     }
 

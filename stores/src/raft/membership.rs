@@ -15,26 +15,26 @@
 //! because nodes with a leader ignore candidates. Votes are given to candidates that are not
 //! members, too: the candidate may have a configuration that the voter does not have yet.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use smallvec::SmallVec;
 
 use super::log::{Index, Payload};
 use super::mutants::Bug;
 use super::replication::Progress;
 use super::{Note, Raft, State};
 use crate::kv::Output;
-use crate::replica::{Admin, Effects, NodeId, Refusal, RequestId, Time};
+use crate::replica::{Admin, Effects, NodeId, NodeSet, Refusal, RequestId, Time};
 
 /// A configuration of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// The servers whose majority elects leaders and commits entries.
-    pub voters: BTreeSet<NodeId>,
+    pub voters: NodeSet,
     /// The servers that only get the log.
-    pub learners: BTreeSet<NodeId>,
+    pub learners: NodeSet,
     /// The addresses of servers that were added, as far as they were given.
     pub addresses: BTreeMap<NodeId, Arc<str>>,
 }
@@ -59,7 +59,7 @@ impl Membership {
 
     /// Voters and learners.
     fn all(&self) -> impl Iterator<Item = NodeId> {
-        self.voters.union(&self.learners).copied()
+        self.voters.iter().chain(self.learners.iter()).copied().collect::<NodeSet>().into_iter()
     }
 
     fn with_learner(mut self, node: NodeId, address: Option<Arc<str>>) -> Self {
@@ -69,14 +69,14 @@ impl Membership {
     }
 
     fn with_voter(mut self, node: NodeId) -> Self {
-        self.learners.remove(&node);
+        self.learners.remove(node);
         self.voters.insert(node);
         self
     }
 
     fn without(mut self, node: NodeId) -> Self {
-        self.learners.remove(&node);
-        self.voters.remove(&node);
+        self.learners.remove(node);
+        self.voters.remove(node);
         self.addresses.remove(&node);
         self
     }
@@ -95,6 +95,7 @@ impl Configurations {
     }
 
     /// The current one.
+    #[inline]
     fn latest(&self) -> &Arc<Membership> {
         self.in_log.last().map_or(&self.base, |(_, members)| members)
     }
@@ -158,11 +159,13 @@ const ROUNDS: u32 = 10;
 
 impl Raft {
     /// The current configuration of this node: the latest in its log.
+    #[inline]
     pub fn members(&self) -> &Membership {
         self.configurations.latest()
     }
 
     /// The same, to be kept.
+    #[inline]
     pub fn configuration(&self) -> &Arc<Membership> {
         self.configurations.latest()
     }
@@ -174,28 +177,42 @@ impl Raft {
     }
 
     /// The nodes whose votes and logs count.
-    pub(super) fn counted(&self) -> impl Iterator<Item = NodeId> {
-        let members = self.members();
-        let learners = members.learners.iter().filter(|_| self.bug(Bug::LearnerCounts));
-        let removed = self.bug(Bug::RemovedLeaderLeads) && !members.is_voter(self.id);
-        let leader = matches!(self.state, State::Leader(_)) && removed;
-        members.voters.iter().chain(learners).copied().chain(leader.then_some(self.id))
+    #[inline(always)]
+    pub(super) fn counted(&self) -> Cow<'_, NodeSet> {
+        let Membership { voters, learners, .. } = self.members();
+        let with = |more: &[NodeId]| Cow::Owned(voters.iter().chain(more).copied().collect());
+        match (self.options.bug, &self.state) {
+            (Some(Bug::LearnerCounts), _) => with(learners),
+            (Some(Bug::RemovedLeaderLeads), State::Leader(_)) => with(&[self.id]),
+            _ => Cow::Borrowed(voters),
+        }
     }
 
     /// The greatest value that a majority of voters has reached.
-    pub(super) fn reached<T: Ord + Copy + Default>(
+    ///
+    /// `None` if that is less than `least`. Most answers of followers change nothing, and one pass shows that.
+    pub(super) fn reached(
         &self,
-        own: T,
-        of: impl Fn(&Progress) -> T,
-    ) -> T {
-        let State::Leader(leader) = &self.state else { return T::default() };
-        let value = |voter: &NodeId| match leader.followers.get(voter) {
-            Some(progress) => of(progress),
-            None => own,
-        };
-        let mut reached: SmallVec<[T; 8]> = self.counted().map(|voter| value(&voter)).collect();
-        reached.sort_unstable_by(|a, b| b.cmp(a));
-        reached.get(self.quorum() - 1).copied().unwrap_or_default()
+        least: u64,
+        own: u64,
+        of: impl Fn(&Progress) -> u64,
+    ) -> Option<u64> {
+        let State::Leader(leader) = &self.state else { return None };
+        let (counted, quorum) = (self.counted(), self.quorum());
+        let (mut reached, mut least) = (None, least);
+        loop {
+            let values = counted.iter().map(|voter| leader.followers.get(*voter).map_or(own, &of));
+            let (count, lowest) = values
+                .filter(|value| *value >= least)
+                .fold((0, u64::MAX), |(count, lowest), value| (count + 1, lowest.min(value)));
+            if count < quorum.max(1) {
+                return reached;
+            }
+            if count == quorum || lowest == u64::MAX {
+                return Some(lowest);
+            }
+            (reached, least) = (Some(lowest), lowest + 1);
+        }
     }
 
     /// Carries out an operator's request, if this node leads.
@@ -288,7 +305,7 @@ impl Raft {
         let Some(Change { request, stage }) = &mut leader.change else { return };
         let Stage::CatchUp { node, left, began, up_to } = stage else { return };
         let (request, node, took) = (*request, *node, now.saturating_sub(*began));
-        let here = leader.followers.get(&node).is_some_and(|p| p.matched >= *up_to);
+        let here = leader.followers.get(node).is_some_and(|p| p.matched >= *up_to);
         if here && took <= short || self.options.bug == Some(Bug::EagerVoter) {
             if settled {
                 let members = self.members().clone().with_voter(node);
@@ -372,10 +389,11 @@ impl Raft {
         self.others = members.all().filter(|node| *node != self.id).collect();
         if let State::Leader(leader) = &mut self.state {
             let next = self.log.last_index();
-            leader.followers.retain(|node, _| self.others.contains(node));
-            for node in &self.others {
-                leader.followers.entry(*node).or_insert_with(|| Progress::new(next));
-            }
+            let progress = |node: &NodeId| {
+                let known = leader.followers.entry(*node).take();
+                (*node, known.unwrap_or_else(|| Progress::new(next)))
+            };
+            leader.followers = self.others.iter().map(progress).collect();
         }
         out.note(Note::MembersChanged { members });
     }

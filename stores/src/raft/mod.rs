@@ -50,8 +50,8 @@ use rand_chacha::rand_core::SeedableRng;
 
 use crate::kv;
 use crate::replica::{
-    Effects, Input, NodeId, RecoverError, Refusal, Replica, Request, RequestId, Role, Setup, Slot,
-    Status, Ticket, Time,
+    Effects, Input, NodeId, NodeMap, RecoverError, Refusal, Replica, Request, RequestId, Role,
+    Setup, Slot, Status, Ticket, Time,
 };
 use contact::Contact;
 pub use isolation::Isolation;
@@ -197,7 +197,7 @@ struct Candidate {
 
 #[derive(Clone, Debug)]
 struct Leader {
-    followers: BTreeMap<NodeId, Progress>,
+    followers: NodeMap<Progress>,
     /// Clients that wait for the entry at an index. All are of this leader's own term.
     writes: BTreeMap<Index, RequestId>,
     reads: Reads,
@@ -314,8 +314,8 @@ impl Replica for Raft {
             role: self.role(),
             term: self.hard.term,
             leader: self.leader,
-            voters: self.members().voters.iter().copied().collect(),
-            learners: self.members().learners.iter().copied().collect(),
+            voters: self.members().voters.to_vec(),
+            learners: self.members().learners.to_vec(),
             snapshot_index: self.log.base().index,
             last_index: self.log.last_index(),
             commit_index: self.commit,
@@ -329,6 +329,7 @@ impl Replica for Raft {
         }
     }
 
+    #[inline]
     fn leads(&self) -> Option<u64> {
         (self.role() == Role::Leader).then_some(self.hard.term)
     }
@@ -493,7 +494,7 @@ impl Raft {
             out.note(Note::Nonsense { from: leader, why });
             return false;
         }
-        self.become_follower(now, out);
+        self.state = State::Follower;
         if self.leader != Some(leader) {
             out.note(Note::Follows { term: self.hard.term, leader });
             self.learn_leader(leader);
@@ -540,11 +541,13 @@ impl Raft {
     }
 
     /// Sends in the current term, once everything persisted is durable.
+    #[inline]
     fn send(&self, to: NodeId, body: Body, out: &mut Effects<Self>) {
         out.send(to, Message { term: self.hard.term, body });
     }
 
     /// Sends in the current term without waiting for the disk; see the top of the module.
+    #[inline]
     fn send_at_once(&self, to: NodeId, body: Body, out: &mut Effects<Self>) {
         out.send_at_once(to, Message { term: self.hard.term, body });
     }

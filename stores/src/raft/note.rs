@@ -1,6 +1,5 @@
 //! The events that a Raft node reports to logs, traces, coverage counters and invariants.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -125,7 +124,7 @@ impl fmt::Display for Note {
             }
             Note::TimeoutNow { to } => write!(f, "tells {to} to stand for election"),
             Note::MembersChanged { members } => {
-                let list = |nodes: &BTreeSet<NodeId>| {
+                let list = |nodes: &[NodeId]| {
                     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
                 };
                 let (voters, learners) = (list(&members.voters), list(&members.learners));

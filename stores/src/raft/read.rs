@@ -165,7 +165,7 @@ impl Raft {
             State::Leader(leader) if !leader.reads.asking.is_empty() => leader.reads.round,
             _ => return,
         };
-        if self.followed_round() < asked {
+        if self.followed_round(asked).is_none() {
             return;
         }
         let State::Leader(leader) = &mut self.state else { return };

@@ -164,7 +164,7 @@ impl Raft {
         let last_index = self.log.last_index();
         let most = self.options.append_window;
         while let State::Leader(leader) = &self.state
-            && let Some(progress) = leader.followers.get(&to)
+            && let Some(progress) = leader.followers.get(to)
             && progress.next <= last_index
             && match &progress.mode {
                 Mode::Probe { sent } => !sent,
@@ -179,7 +179,7 @@ impl Raft {
     fn send_append(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let (one, waits) = (self.bug(Bug::OneByOne), self.bug(Bug::LeaderWaitsForDisk));
         let State::Leader(leader) = &mut self.state else { return };
-        let Some(progress) = leader.followers.get_mut(&to) else { return };
+        let Some(progress) = leader.followers.get_mut(to) else { return };
         let prev_index = progress.next - 1;
         let lacks_last = prev_index + 1 == self.log.base().index;
         let withheld = lacks_last && self.options.bug == Some(Bug::SnapshotWithheld);
@@ -311,7 +311,7 @@ impl Raft {
     ) {
         let (optimistic, any_round) = (self.bug(Bug::OptimisticMatch), self.bug(Bug::OldRoundRead));
         let State::Leader(leader) = &mut self.state else { return };
-        let Some(progress) = leader.followers.get_mut(&from) else { return };
+        let Some(progress) = leader.followers.get_mut(from) else { return };
         progress.round = progress.round.max(if any_round { leader.contact.round } else { round });
         match outcome {
             Outcome::Match { index } => {
@@ -358,14 +358,15 @@ impl Raft {
     /// Commits what a majority has on its disks, if it is of the current term: entries of earlier
     /// terms are committed by the ones that follow them, never by counting (§3.6.2).
     pub(super) fn advance_commit(&mut self, out: &mut Effects<Self>) {
-        if !matches!(self.state, State::Leader(_)) {
-            return;
-        }
+        let State::Leader(leader) = &self.state else { return };
         let own = match self.options.bug {
             Some(Bug::LeaderCountsUnsynced) => self.log.last_index(),
             _ => self.durable,
         };
-        let index = self.reached(own, |progress| progress.matched);
+        // Only what is new matters, unless members change: then the majority may be another one.
+        let is_stable = leader.change.is_none() && self.members().is_voter(self.id);
+        let least = if is_stable { self.commit + 1 } else { 0 };
+        let Some(index) = self.reached(least, own, |progress| progress.matched) else { return };
         let own_term = self.log.term_at(index) == Some(self.hard.term);
         if own_term || self.bug(Bug::OldTermCommitted) {
             self.commit_up_to(index, out);

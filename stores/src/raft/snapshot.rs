@@ -128,7 +128,7 @@ impl Raft {
     /// Sends a follower the next chunk of its snapshot, or begins with the latest snapshot.
     pub(super) fn send_chunk(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let State::Leader(leader) = &mut self.state else { return };
-        let Some(progress) = leader.followers.get_mut(&to) else { return };
+        let Some(progress) = leader.followers.get_mut(to) else { return };
         if !matches!(progress.mode, Mode::Snapshot(_)) {
             let Some(snapshot) = &self.snapshot else { return };
             let last = snapshot.last;
@@ -162,7 +162,7 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         let State::Leader(leader) = &mut self.state else { return };
-        let Some(progress) = leader.followers.get_mut(&from) else { return };
+        let Some(progress) = leader.followers.get_mut(from) else { return };
         progress.round = progress.round.max(round);
         // Answers arrive late and twice: only the one to the chunk on its way counts.
         if let Mode::Snapshot(transfer) = &mut progress.mode

@@ -258,7 +258,7 @@ fn a_leader_skips_a_term_of_conflicts_per_answer() {
     node.acknowledged(N3, 11, 0);
     node.hear(N3, 7, conflict(5, Some(4), 4));
     let State::Leader(leader) = &node.raft.state else { panic!("it leads") };
-    assert_eq!(leader.followers.len(), 2);
+    assert_eq!(leader.followers.clone().iter_mut().count(), 2);
     node.write(1);
     assert_eq!(prev(&node), 11, "an old conflict does not move a follower back");
 }

@@ -55,7 +55,7 @@ impl Raft {
             let why = format!("{to} did not take over in time");
             return out.reply_at_once(request, Err(Refusal::Unfinished { why }));
         }
-        let matched = leader.followers.get(&to).map(|progress| progress.matched);
+        let matched = leader.followers.get(to).map(|progress| progress.matched);
         let has_all = matched == Some(self.log.last_index());
         if !handover.told && (has_all || self.options.bug == Some(Bug::EagerTransfer)) {
             handover.told = true;

@@ -42,11 +42,13 @@ impl<R: Replica> Effects<R> {
     }
 
     /// Sends once everything persisted so far is durable.
+    #[inline]
     pub fn send(&mut self, to: NodeId, message: R::Message) {
         self.push(Effect::Send { after: self.last_ticket, to, message });
     }
 
     /// Sends without waiting for the disk: only for messages that depend on no write under way.
+    #[inline]
     pub fn send_at_once(&mut self, to: NodeId, message: R::Message) {
         self.push(Effect::Send { after: Ticket::NONE, to, message });
     }
@@ -62,11 +64,13 @@ impl<R: Replica> Effects<R> {
     }
 
     /// Replies without waiting for the disk: only for replies that are safe for another reason.
+    #[inline]
     pub fn reply_at_once(&mut self, to: RequestId, reply: Reply) {
         self.push(Effect::Reply { after: Ticket::NONE, to, reply });
     }
 
     /// Sets or moves a timer.
+    #[inline]
     pub fn set_timer(&mut self, timer: R::Timer, at: Time) {
         self.push(Effect::SetTimer { timer, at });
     }
@@ -74,6 +78,11 @@ impl<R: Replica> Effects<R> {
     /// Reports an event to logs, traces and coverage counters.
     pub fn note(&mut self, note: R::Note) {
         self.push(Effect::Note(note));
+    }
+
+    /// Whether there are none to take.
+    pub fn is_empty(&self) -> bool {
+        self.list.is_empty()
     }
 
     /// Takes the effects collected so far, in order.
@@ -93,22 +102,25 @@ impl<R: Replica> Effects<R> {
         self.endless
     }
 
-    /// Adds an effect.
+    #[inline(always)]
+    fn push(&mut self, effect: Effect<R>) {
+        self.list.push(effect);
+        if self.list.len() > UNWEIGHED {
+            self.weigh();
+        }
+    }
+
+    /// Counts the latest effect of many.
     ///
     /// # Panics
     /// When there are so many that the step must be in an endless loop. Nothing else can end it, and it
     /// would take all memory.
-    fn push(&mut self, effect: Effect<R>) {
-        if self.list.len() >= UNWEIGHED {
-            self.bytes += effect.size();
-            self.endless = self.list.len() >= EFFECTS_MAX || self.bytes >= BYTES_MAX;
-            let (count, megabytes) = (self.list.len(), self.bytes >> 20);
-            assert!(
-                !self.endless,
-                "{count} effects of {megabytes} MB in one step: an endless loop"
-            );
-        }
-        self.list.push(effect);
+    #[cold]
+    fn weigh(&mut self) {
+        self.bytes += self.list.last().map_or(0, Effect::size);
+        let (count, megabytes) = (self.list.len(), self.bytes >> 20);
+        self.endless = count >= EFFECTS_MAX || self.bytes >= BYTES_MAX;
+        assert!(!self.endless, "{count} effects of {megabytes} MB in one step: an endless loop");
     }
 }
 

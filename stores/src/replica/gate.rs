@@ -20,24 +20,28 @@ impl<R: Replica> Default for Gate<R> {
 
 impl<R: Replica> Gate<R> {
     /// Returns the effect if it may be carried out now, and keeps it otherwise.
-    #[inline]
     pub fn admit(&mut self, effect: Effect<R>) -> Option<Effect<R>> {
-        let after = match &effect {
-            Effect::Send { after, .. } | Effect::Reply { after, .. } => *after,
-            Effect::Persist { .. } | Effect::SetTimer { .. } | Effect::Note(_) => Ticket::NONE,
-        };
-        if after <= self.durable {
-            return Some(effect);
-        }
+        let Some(after) = self.waits_for(&effect) else { return Some(effect) };
         self.held.insert(self.up_to(after), (after, effect));
         None
     }
 
+    /// The ticket that an effect has to wait for, if any.
+    #[inline]
+    pub fn waits_for(&self, effect: &Effect<R>) -> Option<Ticket> {
+        match effect {
+            Effect::Send { after, .. } | Effect::Reply { after, .. } if *after > self.durable => {
+                Some(*after)
+            }
+            _ => None,
+        }
+    }
+
     /// Notes that everything up to the ticket is durable, and releases the effects that waited for
     /// it, in the order of tickets and, within one ticket, of arrival.
-    pub fn stored(&mut self, ticket: Ticket) -> Vec<Effect<R>> {
+    pub fn stored(&mut self, ticket: Ticket) -> impl Iterator<Item = Effect<R>> {
         self.durable = self.durable.max(ticket);
-        self.held.drain(..self.up_to(self.durable)).map(|(_, effect)| effect).collect()
+        self.held.drain(..self.up_to(self.durable)).map(|(_, effect)| effect)
     }
 
     /// How many effects wait for this ticket or an earlier one.
@@ -79,10 +83,14 @@ mod tests {
         for (after, to) in [(2, 2), (1, 3), (3, 4), (2, 5)] {
             assert!(gate.admit(reply(after, to)).is_none());
         }
-        assert_eq!(targets(gate.stored(Ticket(2))), [3, 2, 5], "by ticket, then by arrival");
+        assert_eq!(
+            targets(gate.stored(Ticket(2)).collect()),
+            [3, 2, 5],
+            "by ticket, then by arrival"
+        );
         assert!(gate.admit(reply(2, 6)).is_some(), "what it waits for is durable");
-        assert!(gate.stored(Ticket(1)).is_empty(), "an old report changes nothing");
+        assert!(gate.stored(Ticket(1)).next().is_none(), "an old report changes nothing");
         assert!(gate.admit(reply(2, 7)).is_some());
-        assert_eq!(targets(gate.stored(Ticket(9))), [4]);
+        assert_eq!(targets(gate.stored(Ticket(9)).collect()), [4]);
     }
 }

@@ -13,7 +13,7 @@ pub fn request(operation: &Operation, session: Option<Session>) -> Option<Reques
     if let Some(steps) = transactions::steps(operation) {
         return Some(Request::Transaction(Transaction { session, steps, view: None }));
     }
-    let key: kv::Key = operation.key_name().as_str().into();
+    let key = key(operation);
     let value = || store_value(&operation.value);
     let op = match (&*operation.f, operation.expected_and_new()) {
         ("read" | "get", _) => return Some(Request::Read(key)),
@@ -28,6 +28,14 @@ pub fn request(operation: &Operation, session: Option<Session>) -> Option<Reques
         _ => return None,
     };
     Some(Request::Write(Command { session, op }))
+}
+
+/// The key of an operation in a store.
+pub fn key(operation: &Operation) -> kv::Key {
+    match &operation.key {
+        Some(Value::Text(name)) => name.clone(),
+        _ => operation.key_name().into(),
+    }
 }
 
 /// A value of a history in a store.

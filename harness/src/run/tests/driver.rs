@@ -268,7 +268,7 @@ impl Driver<'_> {
                 let took_effect = self.run.unproven().collect();
                 Input::Leader { query, leader: self.conduct.leader(self.now), took_effect }
             }
-            Query::Members { order, age } => {
+            Query::Members { order, age, .. } => {
                 let members = self.nodes.members(self.conduct.leader(self.now));
                 Input::Members { order, age, members }
             }

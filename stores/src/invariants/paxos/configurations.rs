@@ -102,7 +102,8 @@ mod tests {
         quorums.into_iter().all(|quorum| {
             let places = (0..nodes.len()).filter(|place| quorum & 1 << place != 0);
             let quorum: BTreeSet<NodeId> = places.map(|place| nodes[place]).collect();
-            !accepting.accepted(&all.difference(&quorum).copied().collect())
+            !accepting
+                .accepted(&all.iter().filter(|node| !quorum.contains(node)).copied().collect())
         })
     }
 

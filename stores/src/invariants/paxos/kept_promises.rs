@@ -30,7 +30,7 @@ struct Known {
 /// What every node has promised.
 #[derive(Debug, Default)]
 pub(super) struct KeptPromises {
-    nodes: BTreeMap<NodeId, BTreeMap<Key, Known>>,
+    nodes: BTreeMap<NodeId, FxHashMap<Key, Known>>,
     /// In which configuration a node was last to forget all that it had promised.
     forgotten: BTreeMap<NodeId, Epoch>,
     /// The latest configuration in which each node has promised anything.
@@ -123,7 +123,8 @@ impl KeptPromises {
             let what = format!("{node} had promised in configuration {known}, not {epoch}");
             return Err(Breach::new(NAME, what));
         }
-        for (key, known) in self.nodes.get(&node).into_iter().flatten() {
+        let in_order: BTreeMap<_, _> = self.nodes.get(&node).into_iter().flatten().collect();
+        for (key, known) in in_order {
             let gone = self.collected.get(key).copied().unwrap_or_default();
             let cell = acceptor.cell(key).cloned().unwrap_or_default();
             let lost = |before: Ballot, now: Ballot| now < before && before > gone;
@@ -180,7 +181,7 @@ mod tests {
     /// A disk with these on it; nothing stands for none.
     fn disk(promised: u64, accepted: u64) -> Records<Paxos> {
         let key: Key = "x".into();
-        let mut disk = Records::<Paxos>::new();
+        let mut disk = Records::<Paxos>::default();
         if promised > 0 {
             disk.insert(promise_slot(&key), Record::Promised(ballot(promised)));
         }
@@ -193,7 +194,7 @@ mod tests {
     fn core(disk: Records<Paxos>) -> Paxos {
         let setup = Setup { id: NODE, members: vec![NODE], seed: 1 };
         let mut out = Effects::default();
-        let disk = disk.into_iter().collect();
+        let disk = BTreeMap::from_iter(disk).into_iter().collect();
         Paxos::recover(setup, Options::default(), disk, Duration::ZERO, &mut out)
             .expect("a sound disk")
     }

@@ -5,12 +5,10 @@
 //! members, Rystsov, *CASPaxos* (2018), §3.1. A node that was removed may still hold what was
 //! deleted since.
 
-use std::collections::BTreeSet;
-
 use crate::kv::Key;
 use crate::paxos::membership::Configuration;
 use crate::paxos::message::Ballot;
-use crate::replica::NodeId;
+use crate::replica::{NodeId, NodeSet};
 
 use super::configurations::Configurations;
 use crate::witness::Breach;
@@ -69,7 +67,7 @@ fn check(
     Err(Breach::new("quorums", what))
 }
 
-fn names(nodes: &BTreeSet<NodeId>) -> String {
+fn names(nodes: &NodeSet) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 

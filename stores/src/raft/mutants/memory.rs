@@ -29,14 +29,14 @@ impl Raft {
         }
         if self.bug(Bug::MatchRemembered) {
             self.memory.matched =
-                leader.followers.iter().map(|(id, it)| (*id, it.matched)).collect();
+                leader.followers.iter_mut().map(|(id, it)| (id, it.matched)).collect();
         }
     }
 
     /// A leadership begins.
     pub(in crate::raft) fn recall_leadership(&self, leader: &mut Leader) {
-        for (id, progress) in &mut leader.followers {
-            progress.matched = self.memory.matched.get(id).copied().unwrap_or(0);
+        for (id, progress) in leader.followers.iter_mut() {
+            progress.matched = self.memory.matched.get(&id).copied().unwrap_or(0);
         }
     }
 

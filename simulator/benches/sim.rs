@@ -1,4 +1,4 @@
-//! How fast the simulator is: `cargo bench -p rashomon --bench sim`.
+//! How fast the simulator is: `cargo bench --bench sim`, or `cargo bench --bench sim -- raft` for one store.
 //!
 //! Five nodes, ten clients, 100 operations a second and all faults, on one thread, the judging of
 //! histories included: virtual seconds and simulated events in a second of the processor's time as
@@ -14,28 +14,21 @@ use rashomon_simulator::{RecordOptions, Recorded, Scenario, Settings, Simulated,
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=200;
 
 fn main() {
+    let asked: Vec<String> = std::env::args().skip(1).filter(|it| !it.starts_with('-')).collect();
     for store in ["raft", "paxos", "eventual"] {
-        println!("{store:9} {}", digest(store));
-    }
-    let settings = settings("raft");
-    measure("simulated", || {
-        let sum = |(seconds, events): (f64, u64), seed| {
+        if !asked.is_empty() && !asked.iter().any(|it| it == store) {
+            continue;
+        }
+        let settings = settings(store);
+        measure(&format!("{store}, simulated"), |seed| {
             let scenario = Scenario::generate(seed, &settings);
-            let recorded =
-                Stores.simulate(&scenario, RecordOptions::NOTHING).expect("there is such a store");
-            (seconds + recorded.virtual_ns as f64 / 1e9, events + recorded.simulated)
-        };
-        SEEDS.fold((0.0, 0), sum)
-    });
-    measure("simulated and judged", || {
-        let sum = |(seconds, events): (f64, u64), seed| {
-            let recorded = run_seed(&settings, seed, RecordOptions::NOTHING)
-                .expect("it can be judged")
-                .recorded;
-            (seconds + recorded.virtual_ns as f64 / 1e9, events + recorded.simulated)
-        };
-        SEEDS.fold((0.0, 0), sum)
-    });
+            Stores.simulate(&scenario, RecordOptions::NOTHING).expect("there is such a store")
+        });
+        measure(&format!("{store}, and judged"), |seed| {
+            run_seed(&settings, seed, RecordOptions::NOTHING).expect("it can be judged").recorded
+        });
+        println!("{store}, digest {}", digest(store));
+    }
 }
 
 fn settings(store: &str) -> Settings {
@@ -68,9 +61,14 @@ fn digest(store: &str) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-fn measure(what: &str, run: impl Fn() -> (f64, u64)) {
+fn measure(what: &str, run: impl Fn(u64) -> Recorded) {
     let (wall, processor) = (Instant::now(), processor_time());
-    let (seconds, events) = run();
+    let (mut seconds, mut events) = (0.0, 0);
+    for seed in SEEDS {
+        let recorded = run(seed);
+        seconds += recorded.virtual_ns as f64 / 1e9;
+        events += recorded.simulated;
+    }
     let took = match (processor, processor_time()) {
         (Some(before), Some(after)) => after - before,
         _ => wall.elapsed(),

@@ -1,0 +1,159 @@
+//! Sets and maps of nodes. Nodes are few, their numbers small, and every message looks at some: a tree would take
+//! more time than the protocol.
+
+use std::fmt;
+use std::ops::Deref;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use smallvec::SmallVec;
+
+use super::NodeId;
+
+/// Some nodes, in order.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct NodeSet(SmallVec<[NodeId; 8]>);
+
+impl NodeSet {
+    /// Adds a node, if it is not there.
+    pub fn insert(&mut self, node: NodeId) {
+        if self.last().is_none_or(|last| *last < node) {
+            self.0.push(node);
+        } else if let Err(place) = self.binary_search(&node) {
+            self.0.insert(place, node);
+        }
+    }
+
+    /// Takes a node out, if it is there.
+    pub fn remove(&mut self, node: NodeId) {
+        self.0.retain(|other| *other != node);
+    }
+}
+
+impl Deref for NodeSet {
+    type Target = [NodeId];
+
+    #[inline]
+    fn deref(&self) -> &[NodeId] {
+        &self.0
+    }
+}
+
+impl FromIterator<NodeId> for NodeSet {
+    fn from_iter<I: IntoIterator<Item = NodeId>>(nodes: I) -> Self {
+        let mut set = NodeSet::default();
+        nodes.into_iter().for_each(|node| set.insert(node));
+        set
+    }
+}
+
+impl IntoIterator for NodeSet {
+    type Item = NodeId;
+    type IntoIter = smallvec::IntoIter<[NodeId; 8]>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
+    }
+}
+
+impl fmt::Debug for NodeSet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.iter()).finish()
+    }
+}
+
+impl Serialize for NodeSet {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self[..].serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for NodeSet {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Vec::deserialize(deserializer).map(NodeSet::from_iter)
+    }
+}
+
+/// A value for some nodes, each at the place of its number.
+#[derive(Clone, Debug)]
+pub struct NodeMap<V>(Vec<Option<V>>);
+
+impl<V> Default for NodeMap<V> {
+    fn default() -> Self {
+        NodeMap(Vec::new())
+    }
+}
+
+impl<V> NodeMap<V> {
+    /// The value of a node.
+    #[inline]
+    pub fn get(&self, node: NodeId) -> Option<&V> {
+        self.0.get(usize::from(node.0))?.as_ref()
+    }
+
+    /// The same to be changed.
+    #[inline]
+    pub fn get_mut(&mut self, node: NodeId) -> Option<&mut V> {
+        self.0.get_mut(usize::from(node.0))?.as_mut()
+    }
+
+    /// The place for the value of a node.
+    #[inline]
+    pub fn entry(&mut self, node: NodeId) -> &mut Option<V> {
+        let place = usize::from(node.0);
+        if place >= self.0.len() {
+            self.grow(place + 1);
+        }
+        &mut self.0[place]
+    }
+
+    #[cold]
+    fn grow(&mut self, length: usize) {
+        self.0.resize_with(length, || None);
+    }
+
+    /// The nodes that have a value, in order.
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (NodeId, &mut V)> {
+        let places = self.0.iter_mut().zip(0..=u16::MAX);
+        places.filter_map(|(value, number)| Some((NodeId(number), value.as_mut()?)))
+    }
+}
+
+impl<V> FromIterator<(NodeId, V)> for NodeMap<V> {
+    fn from_iter<I: IntoIterator<Item = (NodeId, V)>>(values: I) -> Self {
+        let mut map = NodeMap::default();
+        values.into_iter().for_each(|(node, value)| *map.entry(node) = Some(value));
+        map
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn they_hold_what_trees_hold(changes in vec((0..14_u16, any::<Option<u8>>()), 0..40)) {
+            let (mut set, mut map, mut tree) = (NodeSet::default(), NodeMap::default(), BTreeMap::new());
+            for (number, value) in changes {
+                let node = NodeId(number);
+                prop_assert_eq!(map.get(node), tree.get(&node));
+                *map.entry(node) = value;
+                if let Some(value) = value {
+                    set.insert(node);
+                    tree.insert(node, value);
+                } else {
+                    set.remove(node);
+                    tree.remove(&node);
+                }
+            }
+            let nodes: BTreeSet<NodeId> = tree.keys().copied().collect();
+            prop_assert_eq!(format!("{set:?}"), format!("{nodes:?}"));
+            prop_assert!(map.iter_mut().map(|(node, value)| (node, *value)).eq(tree));
+        }
+    }
+}
