@@ -31,7 +31,7 @@ struct Bank {
 }
 
 /// Counts the tokens on every snapshot.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Auditor {
     fair: bool,
     audited: u64,

@@ -6,9 +6,14 @@
 
 use std::fs;
 use std::hash::{Hash, Hasher};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_simulator::verdict::run_seed;
+use rashomon_harness::system::Profile;
+use rashomon_simulator::checkpoints::Checkpoints;
+use rashomon_simulator::shrink::{Symptom, shrink};
+use rashomon_simulator::system::{SimError, Unwatched};
+use rashomon_simulator::verdict::{run_seed, run_seed_of};
 use rashomon_simulator::{RecordOptions, Recorded, Scenario, Settings, Simulated, Stores};
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=200;
@@ -28,6 +33,51 @@ fn main() {
             run_seed(&settings, seed, RecordOptions::NOTHING).expect("it can be judged").recorded
         });
         println!("{store}, digest {}", digest(store));
+    }
+    if asked.is_empty() || asked.iter().any(|it| it == "shrink") {
+        ["stale-read", "tail-forgotten", "ack-before-fsync"].into_iter().for_each(shrinking);
+    }
+}
+
+/// The stores with or without checkpoints, and how many events they have really simulated.
+struct Counted(bool, AtomicU64);
+
+impl Simulated for Counted {
+    fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
+        Unwatched.profile(name, nodes)
+    }
+
+    fn simulate(&self, scenario: &Scenario, told: RecordOptions) -> Result<Recorded, SimError> {
+        Unwatched.simulate(scenario, told)
+    }
+
+    fn resume(
+        &self,
+        scenario: &Scenario,
+        checkpoints: &mut Checkpoints,
+    ) -> Result<Recorded, SimError> {
+        checkpoints.skipped = 0;
+        let recorded = match self.0 {
+            true => Unwatched.resume(scenario, checkpoints)?,
+            false => self.simulate(scenario, RecordOptions::NOTHING)?,
+        };
+        self.1.fetch_add(recorded.simulated - checkpoints.skipped, Ordering::Relaxed);
+        Ok(recorded)
+    }
+}
+
+/// Shrinks the first violations of a bug of Raft, without checkpoints and with them.
+fn shrinking(bug: &str) {
+    let settings = Settings { bug: Some(bug.to_owned()), ..settings("raft") };
+    let runs = SEEDS
+        .filter_map(|seed| run_seed_of(&Unwatched, &settings, seed, RecordOptions::NOTHING).ok());
+    for run in runs.filter(|run| Symptom::of(run).is_some()).take(2) {
+        let [slow, fast] = [false, true].map(|has_checkpoints| {
+            let (system, began) = (Counted(has_checkpoints, AtomicU64::new(0)), Instant::now());
+            shrink(&system, run.scenario.clone(), 2_000).expect("it runs");
+            format!("{} events in {:.2?}", system.1.into_inner(), began.elapsed())
+        });
+        println!("shrinking {bug}, seed {}: {slow}; from checkpoints {fast}", run.seed);
     }
 }
 

@@ -21,7 +21,7 @@ use super::scenario::NODES_MAX;
 use super::world::Heard;
 
 /// One client and the process it is now.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Client {
     /// The node that it stands beside.
     pub(super) site: Node,
@@ -57,7 +57,7 @@ pub(super) struct Habits {
 }
 
 /// An operation under way.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Operation {
     /// What the workload wants.
     pub(super) wanted: Wanted,

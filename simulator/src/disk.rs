@@ -14,7 +14,7 @@ use rashomon_stores::replica::{Slot, Ticket, Write};
 use rustc_hash::FxHashMap;
 
 /// One node's disk.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Disk<Record> {
     synced: FxHashMap<Slot, Record>,
     /// A copy of what it held once, if one was made.

@@ -15,13 +15,14 @@
 //! | [`choices`], `values` | all else that it draws: nodes, workload, clients, values |
 //! | `cuts` | consistent snapshots during a run |
 //! | [`verdict`], [`explore`] | one run with its verdict, and many on all processors |
-//! | [`shrink`] | smaller scenarios with the same violation |
+//! | [`shrink`], [`checkpoints`] | smaller scenarios with the same violation, and runs that begin in the middle |
 //! | `labs` | the lab tests of MIT's course on distributed systems; needs the feature `labs` |
 //!
 //! No clock of the machine, no thread within a run, no order of addresses or hashes, and no
 //! floating-point function that differs between machines has any influence.
 
 mod budget;
+pub mod checkpoints;
 pub mod choices;
 mod churn;
 mod client;

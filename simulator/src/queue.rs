@@ -3,15 +3,19 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::ops::Range;
 
 /// What is due within so many nanoseconds is due soon.
 const SOON: u64 = 64_000_000;
 /// More keys than these are kept in order faster by a heap.
 const SOON_MAX: usize = 64;
 
+/// More positions than a schedule has steps.
+const RESERVED: u64 = 1 << Key::PLACE_BITS;
+
 /// Events that are still to happen. They stay where they were put while their small
 /// keys are moved around.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Queue<E> {
     /// Some of the keys that are due soon, the next one last. Most events are messages, and few of those are under
     /// way at a time: they need not find their place among all timers and faults of the run.
@@ -23,6 +27,8 @@ pub(super) struct Queue<E> {
     events: Vec<Option<E>>,
     free: Vec<u32>,
     scheduled: u64,
+    /// Positions in the order of scheduling that can be taken later.
+    reserved: Range<u64>,
 }
 
 /// Where an event is kept. Events are large, so they are moved as seldom as possible.
@@ -48,6 +54,10 @@ impl Key {
         (self.0 >> 64) as u64
     }
 
+    fn position(self) -> u64 {
+        self.0 as u64 >> Key::PLACE_BITS
+    }
+
     fn place(self) -> usize {
         self.0 as usize & ((1 << Key::PLACE_BITS) - 1)
     }
@@ -63,6 +73,7 @@ impl<E> Queue<E> {
             events: Vec::new(),
             free: Vec::new(),
             scheduled: 0,
+            reserved: 0..0,
         }
     }
 
@@ -76,6 +87,29 @@ impl<E> Queue<E> {
     pub(super) fn push(&mut self, time: u64, event: E) {
         let place = self.schedule(time);
         self.events[place].get_or_insert(event);
+    }
+
+    /// Leaves a gap in the order of scheduling.
+    pub(super) fn reserve(&mut self) {
+        self.reserved = self.scheduled..self.scheduled + RESERVED;
+        self.scheduled = self.reserved.end;
+    }
+
+    /// Lets an event happen at a time, as if it had been scheduled at this position of the gap.
+    pub(super) fn push_reserved(&mut self, time: u64, position: u64, event: E) {
+        let place = self.free.pop().unwrap_or_else(|| self.grow());
+        self.events[place as usize] = Some(event);
+        self.heap.push(Reverse(Key::new(time, self.reserved.start + position, place)));
+    }
+
+    /// Removes the events of the gap.
+    pub(super) fn clear_reserved(&mut self) {
+        for Reverse(key) in std::mem::take(&mut self.heap) {
+            match self.reserved.contains(&key.position()) {
+                true => drop(self.take(Place(key.place() as u32))),
+                false => self.heap.push(Reverse(key)),
+            }
+        }
     }
 
     /// Finds an empty place for an event at this time.

@@ -24,6 +24,7 @@ use rashomon_systems::builtin::agree::{agree, member, state};
 
 use super::Scenario;
 use super::budget::Budget;
+use super::checkpoints::{Checkpoints, DISTANCE};
 use super::client::{Client, Habits};
 use super::cuts::{Cuts, GATHER, Snapshots, Taken};
 use super::guard::guarded;
@@ -103,9 +104,10 @@ pub(super) enum Wake {
 }
 
 /// A run under way.
-pub(super) struct Run<'a, R: Replica, W> {
-    scenario: &'a Scenario,
-    has_leader: bool,
+pub(super) struct Run<R: Replica, W> {
+    scenario: Scenario,
+    profile: Profile,
+    has_begun: bool,
     /// What decides.
     run: harness::Run,
     /// What it is to be told, in order.
@@ -139,10 +141,10 @@ pub(super) struct Run<'a, R: Replica, W> {
 /// How often all cores together are looked at, in nanoseconds.
 const LOOK_INTERVAL: u64 = 250_000_000;
 
-impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
+impl<R: Replica, W: Witness<R>> Run<R, W> {
     /// A run that has not begun.
     pub(super) fn new(
-        scenario: &'a Scenario,
+        scenario: &Scenario,
         profile: &Profile,
         options: R::Options,
         witness: W,
@@ -179,8 +181,9 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
             )
         };
         Run {
-            scenario,
-            has_leader: profile.has_leader,
+            scenario: scenario.clone(),
+            profile: profile.clone(),
+            has_begun: false,
             run,
             inbox: VecDeque::new(),
             world,
@@ -203,10 +206,12 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
     }
 
     /// Goes through it to its end, which comes early if a core breaks: panics, or cannot start again.
-    pub(super) fn complete(mut self) -> Recorded {
-        if let Err(broken) = self.live() {
-            self.report(Err(broken));
-        }
+    ///
+    /// With checkpoints it begins at the latest one that it can, and leaves one.
+    pub(super) fn complete(mut self, checkpoints: Option<&mut Checkpoints>) -> Recorded {
+        let begun = checkpoints.map_or(Ok(()), |checkpoints| self.skip_ahead(checkpoints));
+        let lived = begun.and_then(|()| self.live());
+        self.report(lived);
         let mut sightings = self.witness.sightings();
         sightings.extend(self.world.hardship.sightings());
         sightings.extend(self.run.orders());
@@ -236,18 +241,35 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
     /// # Errors
     /// What is broken, when a core is.
     fn live(&mut self) -> Result<(), Breach> {
+        if let Some(why) = self.live_until(u64::MAX)? {
+            self.record(chronicle::over_budget(&why));
+            return Ok(());
+        }
+        self.world.conclude();
+        self.chronicle();
+        self.glance(true)
+    }
+
+    fn start(&mut self) -> Result<(), Breach> {
         for id in self.world.ids() {
             self.world.start(id)?;
         }
         if self.cuts.takes_them_often() {
             self.world.wake_at(0, Wake::Gather);
         }
-        self.tell(Input::Begin)?;
-        let budget = Budget::of(self.scenario);
+        self.world.begin_plan();
+        self.tell(Input::Begin)
+    }
+
+    /// Lets all happen that does before a time. Says why not, if that is beyond the budget.
+    fn live_until(&mut self, end: u64) -> Result<Option<String>, Breach> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.start()?;
+        }
+        let budget = Budget::of(&self.scenario);
         while self.recovery.is_none() {
             if let Some(why) = budget.exceeded(self.world.events, self.world.waiting()) {
-                self.record(chronicle::over_budget(&why));
-                return Ok(());
+                return Ok(Some(why));
             }
             if !self.world.incidents.is_empty() {
                 self.chronicle();
@@ -256,16 +278,57 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
                 let seen = self.world.show_started(&mut self.witness);
                 self.report(seen);
             }
-            match self.world.advance(self.run.pause()) {
+            match self.world.advance(self.run.pause().min(end)) {
                 Some(happening) => self.happened(happening)?,
+                None if end < self.run.pause() => break,
                 None => self.tell(Input::PauseOver)?,
             }
         }
-        self.world.conclude();
-        self.chronicle();
-        let seen = self.glance(true);
-        self.report(seen);
+        Ok(None)
+    }
+
+    /// Goes on from a checkpoint, up to the time at which the next one is wanted.
+    fn skip_ahead(&mut self, checkpoints: &mut Checkpoints) -> Result<(), Breach> {
+        let earlier = checkpoints.latest::<Self>(&self.scenario);
+        if let Some(run) = earlier.and_then(|run| run.replanned(&self.scenario)) {
+            *self = run;
+            checkpoints.skipped += self.world.events;
+            self.carry_out()?;
+        }
+        let before = self.world.events;
+        if let Some(at) = checkpoints.next(&self.scenario, self.world.now())
+            && self.live_until(at)?.is_none()
+            && self.world.events >= before + DISTANCE
+            && let Some(copy) = self.replanned(&self.scenario)
+        {
+            checkpoints.keep(&self.scenario, at, copy);
+        }
         Ok(())
+    }
+
+    /// A copy that goes on by a scenario which has been the same so far. Only for runs that take no snapshots.
+    fn replanned(&self, scenario: &Scenario) -> Option<Self> {
+        let run = self.run.replanned(&scenario.live_plan(&self.profile), self.world.now())?;
+        let mut world = self.world.clone();
+        world.forget_plan();
+        Some(Run {
+            scenario: scenario.clone(),
+            profile: self.profile.clone(),
+            run,
+            inbox: VecDeque::new(),
+            world,
+            clients: self.clients.clone(),
+            witness: self.witness.clone(),
+            breach: self.breach.clone(),
+            events: self.events.clone(),
+            names: self.names.clone(),
+            before: self.before.clone(),
+            mishaps: self.mishaps.clone(),
+            cuts: Cuts::new(scenario.seed, None),
+            last_cut: None,
+            recovery: None,
+            ..*self
+        })
     }
 
     fn happened(&mut self, happening: Happening<Wake>) -> Result<(), Breach> {
@@ -305,6 +368,9 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
         while let Some(effect) = self.run.next_effect() {
             match effect {
                 Effect::Record(entry) => self.record(entry),
+                Effect::Wake { at, alarm: alarm @ Alarm::Step(number) } => {
+                    self.world.wake_as_planned(at, number, Wake::Alarm(alarm));
+                }
                 Effect::Wake { at, alarm } => self.world.wake_at(at, Wake::Alarm(alarm)),
                 Effect::Invoke { client, operation } => self.begin(client, operation)?,
                 Effect::Reader(node) => {
@@ -379,7 +445,7 @@ impl<'a, R: Replica, W: Witness<R>> Run<'a, R, W> {
     fn members(&self, hint: Option<Node>) -> Vec<Member> {
         let said = |id: NodeId| {
             let damaged = self.world.is_damaged(id);
-            let matters = !self.has_leader || damaged || hint == Some(Node(id.0));
+            let matters = !self.profile.has_leader || damaged || hint == Some(Node(id.0));
             match self.world.core(id) {
                 Some(core) if !matters && core.leads().is_none() => None,
                 Some(core) => Some(member(core.status(), damaged)),

@@ -15,10 +15,11 @@ use rashomon_checker::explain::Cause;
 use rashomon_nemesis::{Fault, Node, NodeSet, Partition, Pick, Schedule, Step};
 use serde::Serialize;
 
+use super::checkpoints::Checkpoints;
 use super::environment::{Chance, Environment};
 use super::random_faults::RandomFault;
 use super::system::Simulated;
-use super::verdict::{Seed, SeedError, run_scenario};
+use super::verdict::{Seed, SeedError, judge, run_scenario};
 use super::{RecordOptions, Scenario, Values};
 use rashomon_harness::guarantees::LINEARIZABLE;
 use rashomon_harness::script::{Planned, Script};
@@ -135,8 +136,17 @@ pub fn shrink_until(
 ) -> Result<Option<Shrunk>, SeedError> {
     let run = run_scenario(system, scenario, RecordOptions::NOTHING)?;
     let Some(symptom) = Symptom::of(&run) else { return Ok(None) };
-    let mut shrinker =
-        Shrinker { system, symptom, best: run, tries: 1, tries_max, stop, patient: false };
+    let checkpoints = Checkpoints::new(run.scenario.clone());
+    let mut shrinker = Shrinker {
+        system,
+        symptom,
+        best: run,
+        checkpoints,
+        tries: 1,
+        tries_max,
+        stop,
+        patient: false,
+    };
     shrinker.keep_resolved();
     let from = Size::of(&shrinker.best.scenario);
     let is_minimal = shrinker.until_nothing_goes();
@@ -154,6 +164,7 @@ struct Shrinker<'a> {
     system: &'a dyn Simulated,
     symptom: Symptom,
     best: Seed,
+    checkpoints: Checkpoints,
     tries: usize,
     tries_max: usize,
     stop: &'a AtomicBool,
@@ -211,8 +222,9 @@ impl Shrinker<'_> {
             return false;
         }
         self.tries += 1;
+        let recorded = self.system.resume(&candidate, &mut self.checkpoints);
         // A scenario that cannot be judged, or takes the checker too long, is none to keep.
-        let Ok(run) = run_scenario(self.system, candidate, RecordOptions::NOTHING) else {
+        let Ok(run) = judge(self.system, candidate, recorded) else {
             return false;
         };
         if Symptom::of(&run).as_ref() != Some(&self.symptom) {
@@ -226,6 +238,7 @@ impl Shrinker<'_> {
     /// Says what happened in so many words; the run is the same.
     fn keep_resolved(&mut self) {
         self.best.scenario = self.best.scenario.resolved(&self.best.recorded);
+        self.checkpoints.base = self.best.scenario.clone();
     }
 
     /// Lets everything end as early as it can.

@@ -10,6 +10,7 @@ use rashomon_stores::tuning::{Conditions, TuningError, Visitor};
 use rashomon_stores::witness::{NoWitness, Witness};
 use rashomon_systems::builtin;
 
+use super::checkpoints::Checkpoints;
 use super::random_faults::RandomFault;
 use super::run::{RecordOptions, Recorded, Run};
 use super::{Scenario, churn};
@@ -27,6 +28,18 @@ pub trait Simulated: Sync {
     /// # Errors
     /// When the scenario asks for a store or a bug that there is none of.
     fn simulate(&self, scenario: &Scenario, told: RecordOptions) -> Result<Recorded, SimError>;
+
+    /// The same with nothing told, from a checkpoint if there is one that fits.
+    ///
+    /// # Errors
+    /// As [`Self::simulate`].
+    fn resume(
+        &self,
+        scenario: &Scenario,
+        _checkpoints: &mut Checkpoints,
+    ) -> Result<Recorded, SimError> {
+        self.simulate(scenario, RecordOptions::NOTHING)
+    }
 }
 
 /// A core to be simulated: how its nodes are set up, and what watches them. Every subject is
@@ -70,7 +83,18 @@ impl<S: Subject> Simulated for S {
 
     fn simulate(&self, scenario: &Scenario, told: RecordOptions) -> Result<Recorded, SimError> {
         let profile = Subject::profile(self, &scenario.store, scenario.nodes);
-        Ok(Run::new(scenario, &profile, self.options(), self.witness(), told).complete())
+        Ok(Run::new(scenario, &profile, self.options(), self.witness(), told).complete(None))
+    }
+
+    fn resume(
+        &self,
+        scenario: &Scenario,
+        checkpoints: &mut Checkpoints,
+    ) -> Result<Recorded, SimError> {
+        let profile = Subject::profile(self, &scenario.store, scenario.nodes);
+        let run =
+            Run::new(scenario, &profile, self.options(), self.witness(), RecordOptions::NOTHING);
+        Ok(run.complete(Some(checkpoints)))
     }
 }
 
@@ -84,7 +108,15 @@ impl Simulated for Stores {
     }
 
     fn simulate(&self, scenario: &Scenario, told: RecordOptions) -> Result<Recorded, SimError> {
-        simulate(scenario, told, true)
+        simulate(scenario, told, true, None)
+    }
+
+    fn resume(
+        &self,
+        scenario: &Scenario,
+        checkpoints: &mut Checkpoints,
+    ) -> Result<Recorded, SimError> {
+        simulate(scenario, RecordOptions::NOTHING, true, Some(checkpoints))
     }
 }
 
@@ -98,11 +130,24 @@ impl Simulated for Unwatched {
     }
 
     fn simulate(&self, scenario: &Scenario, told: RecordOptions) -> Result<Recorded, SimError> {
-        simulate(scenario, told, false)
+        simulate(scenario, told, false, None)
+    }
+
+    fn resume(
+        &self,
+        scenario: &Scenario,
+        checkpoints: &mut Checkpoints,
+    ) -> Result<Recorded, SimError> {
+        simulate(scenario, RecordOptions::NOTHING, false, Some(checkpoints))
     }
 }
 
-fn simulate(scenario: &Scenario, told: RecordOptions, watched: bool) -> Result<Recorded, SimError> {
+fn simulate(
+    scenario: &Scenario,
+    told: RecordOptions,
+    watched: bool,
+    checkpoints: Option<&mut Checkpoints>,
+) -> Result<Recorded, SimError> {
     let store: Store = scenario.store.parse()?;
     let profile = builtin::profile(store, scenario.nodes)?;
     let conditions = Conditions {
@@ -116,7 +161,7 @@ fn simulate(scenario: &Scenario, told: RecordOptions, watched: bool) -> Result<R
         bulk: scenario.values.bulk(),
         small_limits: scenario.small_limits.then(|| scenario.operations.clients().into()),
     };
-    let visitor = Simulate { scenario, profile: &profile, told, watched };
+    let visitor = Simulate { scenario, profile: &profile, told, watched, checkpoints };
     Ok(store.visit(&conditions, &mut stream(scenario.seed, Stream::Tuning), visitor)?)
 }
 
@@ -126,17 +171,19 @@ struct Simulate<'a> {
     profile: &'a Profile,
     told: RecordOptions,
     watched: bool,
+    checkpoints: Option<&'a mut Checkpoints>,
 }
 
 impl Visitor for Simulate<'_> {
     type Output = Recorded;
 
     fn visit<R: Replica, W: Witness<R>>(self, options: R::Options, witness: W) -> Recorded {
-        let Simulate { scenario, profile, told, watched } = self;
+        let Simulate { scenario, profile, told, watched, checkpoints } = self;
         if watched {
-            Run::<R, W>::new(scenario, profile, options, witness, told).complete()
+            Run::<R, W>::new(scenario, profile, options, witness, told).complete(checkpoints)
         } else {
-            Run::<R, NoWitness>::new(scenario, profile, options, NoWitness, told).complete()
+            Run::<R, NoWitness>::new(scenario, profile, options, NoWitness, told)
+                .complete(checkpoints)
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of whole simulated runs.
 
+mod checkpoints;
 mod choices;
 mod eventual;
 mod mishaps;
@@ -552,6 +553,7 @@ fn a_core_that_breaks_is_a_violation_of_its_seed_and_shrinks() {
 }
 
 /// Breaks at the first crash, to see what becomes of that.
+#[derive(Clone)]
 struct Strict(bool);
 
 impl Witness<Idle> for Strict {
@@ -580,7 +582,8 @@ impl Witness<Idle> for Strict {
 fn a_store_that_never_answers_is_not_alive_and_any_core_can_be_put_in() {
     let scenario = Scenario::generate(1, &settings(workload("register"), "kill", None));
     let profile = profile("raft", 5);
-    let run = Run::new(&scenario, &profile, (), Strict(false), RecordOptions::NOTHING).complete();
+    let run =
+        Run::new(&scenario, &profile, (), Strict(false), RecordOptions::NOTHING).complete(None);
     let missing = run.recovery.missing.as_deref().expect("it never served");
     assert!(missing.contains("timeout"), "{missing}");
     assert_eq!(run.breach.map(|breach| breach.invariant), Some("no crashes"));

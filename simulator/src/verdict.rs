@@ -72,10 +72,20 @@ pub fn run_scenario(
     scenario: Scenario,
     told: RecordOptions,
 ) -> Result<Seed, SeedError> {
+    let recorded = system.simulate(&scenario, told);
+    judge(system, scenario, recorded)
+}
+
+/// Judges what the run of a scenario has left.
+pub(crate) fn judge(
+    system: &dyn Simulated,
+    scenario: Scenario,
+    recorded: Result<Recorded, SimError>,
+) -> Result<Seed, SeedError> {
     let seed = scenario.seed;
     let failed = |error| SeedError::Simulate(seed, error);
     let profile = system.profile(&scenario.store, scenario.nodes).map_err(failed)?;
-    let recorded = system.simulate(&scenario, told).map_err(failed)?;
+    let recorded = recorded.map_err(failed)?;
     let recovery = recorded.recovery.clone();
     let mut judged = judge_events(
         &scenario.plan(&profile),

@@ -58,7 +58,7 @@ pub(super) enum Heard {
 }
 
 /// What the driver of a run may have to react to.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Happening<W> {
     /// A core took a step; [`World::show_step`] shows it to a witness.
     Step(NodeId),
@@ -76,7 +76,7 @@ pub(super) enum Happening<W> {
 
 // With a tag of a whole word, it is matched and moved faster.
 #[repr(u64)]
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Event<R: Replica, W> {
     Deliver { from: NodeId, to: NodeId, letter: Letter<R::Message> },
     Timer { node: NodeId, incarnation: u64, timer: R::Timer },
@@ -122,7 +122,7 @@ impl<R: Replica, W> Event<R, W> {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Node<R: Replica> {
     disk: Disk<R::Record>,
     clock: Clock,
@@ -193,7 +193,7 @@ impl<R: Replica> Node<R> {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Running<R: Replica> {
     core: R,
     effects: Effects<R>,
@@ -217,7 +217,7 @@ struct Alarm {
 const CLOCK_OFFSET_MAX: u64 = 1_000_000_000_000;
 
 /// The world; `W` names the wake-up calls of its driver.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct World<R: Replica, W> {
     /// How unkind it is at the moment.
     pub(super) climate: Environment,
@@ -430,7 +430,7 @@ impl<R: Replica, W> World<R, W> {
 
     /// Hands all messages between nodes to a courier, in place of the climate.
     #[cfg(any(test, feature = "labs"))]
-    pub(super) fn employ(&mut self, courier: Box<dyn super::network::Courier<R::Message>>) {
+    pub(super) fn employ(&mut self, courier: impl super::network::Courier<R::Message> + 'static) {
         self.network.employ(courier);
     }
 
@@ -451,6 +451,21 @@ impl<R: Replica, W> World<R, W> {
     /// Orders a [`Happening::Wake`] for a time that is not past.
     pub(super) fn wake_at(&mut self, time: u64, wake: W) {
         self.queue.push(time.max(self.now), Event::Wake(wake));
+    }
+
+    /// Makes room for calls of [`Self::wake_as_planned`].
+    pub(super) fn begin_plan(&mut self) {
+        self.queue.reserve();
+    }
+
+    /// Orders a wake-up call as if that had been done at [`Self::begin_plan`], after `number` others.
+    pub(super) fn wake_as_planned(&mut self, time: u64, number: usize, wake: W) {
+        self.queue.push_reserved(time.max(self.now), number as u64, Event::Wake(wake));
+    }
+
+    /// Takes back all such calls.
+    pub(super) fn forget_plan(&mut self) {
+        self.queue.clear_reserved();
     }
 
     /// Adds to the story, if one is told.

@@ -70,7 +70,9 @@ pub struct Promise<M> {
 pub type Records<R> = FxHashMap<Slot, <R as Replica>::Record>;
 
 /// Somebody who looks at the cores while a run goes on. A witness has no influence on the run.
-pub trait Witness<R: Replica> {
+///
+/// It is cloned with the run that it watches, when a scenario is shrunk.
+pub trait Witness<R: Replica>: Clone + 'static {
     /// A node said something in its latest step.
     ///
     /// # Errors

@@ -74,6 +74,14 @@ impl Clients {
         }
     }
 
+    /// A copy that goes on with the script of another plan.
+    pub(super) fn replanned(&self, plan: &Plan) -> Option<Self> {
+        let Source::Script { due, begun, .. } = &self.source else { return None };
+        let source =
+            Source::Script { script: plan.operations.clone()?, due: *due, begun: begun.clone() };
+        Some(Clients { source, current: self.current.clone(), keys: self.keys.clone(), ..*self })
+    }
+
     /// How many operations have ended.
     pub(super) fn count(&self) -> u64 {
         self.ended

@@ -21,7 +21,7 @@ use crate::system::{Applied, Leader, Membership, Profile};
 const HORIZON: Duration = Duration::from_secs(3_600);
 
 /// The faults of one run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Faults {
     plan: FaultPlan,
     steps: Peekable<Steps>,
@@ -53,7 +53,7 @@ pub(super) struct Faults {
 }
 
 /// A fault that stands.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Open {
     id: u64,
     action: Action,
@@ -63,14 +63,14 @@ struct Open {
     done: usize,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Command {
     Strike(usize),
     Undo(Undo),
 }
 
 /// What ends faults.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Undo {
     Heal,
     /// Of every node that is down.
@@ -79,7 +79,7 @@ enum Undo {
 }
 
 /// What is being carried out.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Current {
     /// The nodes are asked which one leads, before this step strikes.
     Strike(usize),
@@ -94,7 +94,7 @@ enum Current {
 }
 
 /// What became of the orders to the cluster.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Counts {
     /// Of all kinds, also those that no fault asked for.
     done: u64,
@@ -128,6 +128,20 @@ impl Faults {
             counts: Counts::default(),
             unrestored: false,
         }
+    }
+
+    /// A copy that goes on with the steps of another plan.
+    pub(super) fn replanned(&self, plan: &Plan, out: &mut Outbox) -> Self {
+        let now = Duration::from_nanos(out.now);
+        let mut faults = Faults {
+            steps: plan.faults.steps().peekable(),
+            plan: plan.faults.clone(),
+            ..self.clone()
+        };
+        faults.drawn.retain(|_, step| step.at < now);
+        while faults.steps.next_if(|(_, step)| step.at < now).is_some() {}
+        faults.draw_steps(out);
+        faults
     }
 
     /// Draws the steps of the next hour, so that a run of any length begins at once.

@@ -306,6 +306,17 @@ impl Run {
         }
     }
 
+    /// A copy of this run that goes on by another plan, which is the same in all that was due before `now` and in
+    /// the time of the next operation. It asks again for every [`Alarm::Step`] that has not rung.
+    ///
+    /// `None` if the work is over, or if the operations were not drawn up before.
+    pub fn replanned(&self, plan: &Plan, now: u64) -> Option<Self> {
+        let clients = self.clients.replanned(plan).filter(|_| self.is_working())?;
+        let mut out = Outbox { now, loudness: self.out.loudness, ..Outbox::default() };
+        let faults = self.faults.replanned(plan, &mut out);
+        Some(Run { clients, faults, out, patience: self.patience, ..Run::new(plan, &self.profile) })
+    }
+
     /// What is to be done next, in this order.
     #[inline]
     pub fn next_effect(&mut self) -> Option<Effect> {

@@ -109,7 +109,7 @@ pub(super) struct Concluded {
     pub(super) of_leader: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Order {
     number: u64,
     task: Task,
@@ -125,7 +125,7 @@ struct Order {
 }
 
 /// Gives orders and learns what became of them.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Orders {
     orders: Vec<Order>,
     given: u64,

@@ -87,7 +87,7 @@ impl Lab {
     ) -> Result<Self, Failure> {
         let network = Rc::new(RefCell::new(Rules::new(servers, unreliable)));
         let mut world = World::new(servers as u16, options, Environment::FAIR, seed);
-        world.employ(Box::new(LabCourier(network.clone())));
+        world.employ(LabCourier(network.clone()));
         let witness = RaftWitness::default();
         world.watch_for(&witness);
         let bench = Bench {

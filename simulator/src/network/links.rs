@@ -14,7 +14,7 @@ use serde::Serialize;
 const BELIEF: u64 = 300_000_000;
 
 /// Directed links between any number of nodes: for each sender the receivers, a bit each.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Closed(Vec<Vec<u64>>);
 
 impl Closed {
@@ -67,7 +67,7 @@ pub(super) enum Passage {
 }
 
 /// The links between the nodes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Links {
     cut: Closed,
     hold: Closed,

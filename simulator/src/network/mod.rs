@@ -2,7 +2,9 @@
 
 mod links;
 
+use std::cell::RefCell;
 use std::fmt::Debug;
+use std::rc::Rc;
 
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
@@ -17,7 +19,7 @@ use super::environment::{Chance, Environment};
 
 /// How many times as long as usual a message takes on each directed link; drawn when the first
 /// one is sent there.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Distances(NodeMap<NodeMap<u64>>);
 
 impl Distances {
@@ -96,10 +98,10 @@ pub(super) trait Courier<M>: Debug {
 }
 
 /// The network.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Network<M> {
     rng: ChaCha8Rng,
-    courier: Option<Box<dyn Courier<M>>>,
+    courier: Option<Rc<RefCell<dyn Courier<M>>>>,
     distances: Distances,
     links: Links,
     /// Messages that wait for their link to open, in the order of sending.
@@ -117,8 +119,8 @@ impl<M: Serialize> Network<M> {
 
     /// Hands all messages from now on to a courier.
     #[cfg(any(test, feature = "labs"))]
-    pub(super) fn employ(&mut self, courier: Box<dyn Courier<M>>) {
-        self.courier = Some(courier);
+    pub(super) fn employ(&mut self, courier: impl Courier<M> + 'static) {
+        self.courier = Some(Rc::new(RefCell::new(courier)));
     }
 
     /// Lets this be wrong with these links from now on.
@@ -164,7 +166,7 @@ impl<M: Serialize> Network<M> {
     pub(super) fn delivered(&mut self, to: NodeId, message: &M) {
         self.traffic.delivered += 1;
         if let Some(courier) = &mut self.courier {
-            courier.delivered(to, message);
+            courier.borrow_mut().delivered(to, message);
         }
     }
 
@@ -177,7 +179,8 @@ impl<M: Serialize> Network<M> {
         climate: &Environment,
     ) -> Fate {
         self.traffic.sent += 1;
-        let taken = self.courier.as_mut().map(|courier| courier.take(message, &mut self.rng));
+        let taken =
+            self.courier.as_mut().map(|courier| courier.borrow_mut().take(message, &mut self.rng));
         let longer = match self.links.pass((from, to), message, now, &mut self.rng) {
             Passage::Open(longer) => longer,
             Passage::Waits => return Fate::Waits,

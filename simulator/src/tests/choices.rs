@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::{Choices, Values};
 
-fn open(store: &str, bug: Option<&str>) -> Settings {
+pub(super) fn open(store: &str, bug: Option<&str>) -> Settings {
     let profile = profile(store, if store == "single" { 1 } else { 5 });
     let usual = settings(WorkloadName::default(), "all", bug);
     Settings {

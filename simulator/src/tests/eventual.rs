@@ -100,6 +100,7 @@ fn quorums_that_overlap_read_all_that_was_acknowledged() {
 }
 
 /// Compares digests with the data that they stand for: convergence is judged by digests.
+#[derive(Clone)]
 struct Digests {
     alike: u64,
     different: u64,

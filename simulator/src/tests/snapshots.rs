@@ -22,7 +22,7 @@ const ALL: RecordOptions =
 
 /// What is kept of a cut: of every node its incarnation and clock, and of every link what was recorded on
 /// it, by the incarnations and numbers of messages, and how many were missing.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Kept {
     nodes: BTreeMap<NodeId, (u64, Vector)>,
     links: BTreeMap<(NodeId, NodeId), Recording>,
@@ -32,7 +32,7 @@ struct Kept {
 type Recording = (Vec<(u64, u64)>, u64);
 
 /// Eventual stores, of which every cut is kept.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Keeper(Arc<Mutex<Vec<Kept>>>);
 
 impl Witness<Eventual> for Keeper {

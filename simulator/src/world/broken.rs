@@ -67,7 +67,7 @@ pub(super) fn breach<R: Replica>(
 }
 
 /// The number of events and the time when the pace was last checked.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Pace {
     events: u64,
     at: u64,

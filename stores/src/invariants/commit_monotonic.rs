@@ -11,7 +11,7 @@ use crate::replica::{NodeId, NodeMap};
 use crate::witness::Breach;
 
 /// How far each node's commit index has come in its current incarnation.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct CommitMonotonic(NodeMap<Index>);
 
 impl CommitMonotonic {

@@ -15,7 +15,7 @@ use crate::replica::{NodeId, NodeMap, NodeSet};
 use crate::witness::{Breach, Promise};
 
 /// What every node has confirmed, and who had a vote.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct CommitQuorum {
     /// The last entry that a node has confirmed in a term.
     confirmed: FxHashMap<(NodeId, Term), Index>,

@@ -29,7 +29,7 @@ struct Promised {
 }
 
 /// What every node has promised.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct DurablePromises(NodeMap<Promised>);
 
 /// Whether a message promises what must survive.

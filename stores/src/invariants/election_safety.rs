@@ -10,7 +10,7 @@ use crate::replica::NodeId;
 use crate::witness::Breach;
 
 /// Who was elected in which term.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ElectionSafety(BTreeMap<Term, NodeId>);
 
 impl ElectionSafety {

@@ -18,7 +18,7 @@ use crate::replica::NodeId;
 use crate::witness::{Breach, Promise, Records, Witness};
 
 /// The witness of an eventual store.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct EventualWitness {
     settings: Settings,
     /// What other nodes than its own had of each change first.
@@ -29,7 +29,7 @@ pub struct EventualWitness {
 }
 
 /// What a run should reach sometimes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Sightings {
     siblings: u64,
     too_old: u64,

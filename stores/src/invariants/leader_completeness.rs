@@ -12,14 +12,14 @@ use crate::replica::NodeId;
 use crate::witness::Breach;
 
 /// An entry's term, and the term in which it was committed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Committed {
     entry: Term,
     by: Term,
 }
 
 /// All committed entries, from index 1 on.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LeaderCompleteness(Vec<Committed>);
 
 impl LeaderCompleteness {

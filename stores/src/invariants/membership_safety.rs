@@ -16,7 +16,7 @@ use crate::witness::Breach;
 const NAME: &str = "membership safety";
 
 /// The latest committed configuration.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct MembershipSafety {
     /// None before anything was seen.
     latest: Option<Membership>,

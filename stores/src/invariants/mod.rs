@@ -37,7 +37,7 @@ use snapshot_safety::SnapshotSafety;
 use state_machine_safety::StateMachineSafety;
 
 /// The witness of Raft.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct RaftWitness {
     election_safety: ElectionSafety,
     leader_completeness: LeaderCompleteness,
@@ -85,7 +85,7 @@ impl RaftWitness {
 }
 
 /// What a run should reach sometimes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Sightings {
     pre_elections: u64,
     elections_started: u64,

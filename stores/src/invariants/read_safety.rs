@@ -12,7 +12,7 @@ use crate::replica::{NodeId, RequestId};
 use crate::witness::Breach;
 
 /// What is known to be committed, and what reads must know.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ReadSafety {
     /// The last entry that any node has known to be committed.
     committed: Index,

@@ -17,7 +17,7 @@ use crate::witness::Breach;
 const NAME: &str = "snapshot safety";
 
 /// The state after the first committed entries, as far as snapshots have been seen.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct SnapshotSafety {
     applied: usize,
     state: Store,

@@ -11,7 +11,7 @@ use crate::witness::Breach;
 const NAME: &str = "state machine safety";
 
 /// The committed entries, from index 1 on, as whoever committed them first has them.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct StateMachineSafety(Vec<Entry>);
 
 impl StateMachineSafety {

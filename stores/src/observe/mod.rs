@@ -53,7 +53,7 @@ fn is_zero(number: &u64) -> bool {
 const NOTHING: std::fmt::Arguments<'_> = format_args!("");
 
 /// Observes one node, through all its incarnations.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Observer<R: Replica> {
     incarnation: u64,
     tracer: Option<Tracer>,

@@ -122,7 +122,7 @@ impl fmt::Display for Event {
 }
 
 /// Traces one node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Tracer {
     node: NodeId,
     clock: Vector,

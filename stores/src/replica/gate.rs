@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::{Effect, NodeId, Replica, Ticket};
 
 /// Holds sends and replies back until the writes that they depend on are durable, for every host.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Gate<R: Replica> {
     durable: Ticket,
     /// In the order of tickets, which is nearly always that of arrival.

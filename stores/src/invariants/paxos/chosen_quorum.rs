@@ -14,7 +14,7 @@ use crate::replica::NodeId;
 use crate::witness::{Breach, Promise};
 
 /// The highest ballot at which each acceptor has said that it accepted a state, by key.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ChosenQuorum(FxHashMap<Key, BTreeMap<NodeId, Ballot>>);
 
 impl ChosenQuorum {

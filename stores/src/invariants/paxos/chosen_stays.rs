@@ -14,11 +14,11 @@ use crate::paxos::message::Ballot;
 use crate::witness::Breach;
 
 /// What is known of every key.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ChosenStays(BTreeMap<Key, History>);
 
 /// The proposals for a key.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct History {
     /// The ballot of the state that each proposal began with.
     parents: BTreeMap<Ballot, Ballot>,

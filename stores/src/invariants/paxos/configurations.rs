@@ -16,7 +16,7 @@ use crate::replica::NodeId;
 use crate::witness::Breach;
 
 /// The configurations that nodes have had.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Configurations(BTreeMap<Epoch, Arc<Configuration>>);
 
 impl Configurations {

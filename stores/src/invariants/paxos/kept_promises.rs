@@ -28,7 +28,7 @@ struct Known {
 }
 
 /// What every node has promised.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct KeptPromises {
     nodes: BTreeMap<NodeId, FxHashMap<Key, Known>>,
     /// In which configuration a node was last to forget all that it had promised.

@@ -23,7 +23,7 @@ use one_proposal::OneProposal;
 use read_safety::ReadSafety;
 
 /// The witness of CASPaxos.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct PaxosWitness {
     one_proposal: OneProposal,
     chosen_stays: ChosenStays,
@@ -35,7 +35,7 @@ pub struct PaxosWitness {
 }
 
 /// What a run should reach sometimes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Sightings {
     prepared: u64,
     at_once: u64,

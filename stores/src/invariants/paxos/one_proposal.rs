@@ -11,7 +11,7 @@ use crate::replica::NodeId;
 use crate::witness::Breach;
 
 /// Who has proposed at which ballot.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct OneProposal(FxHashMap<(Key, Ballot), NodeId>);
 
 impl OneProposal {

@@ -14,7 +14,7 @@ use crate::replica::{NodeId, RequestId};
 use crate::witness::Breach;
 
 /// What is known to be chosen, and what reads must know.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ReadSafety {
     /// The last proposal for a key that each node had chosen.
     chosen: FxHashMap<Key, BTreeMap<NodeId, Ballot>>,
