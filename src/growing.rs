@@ -3,14 +3,15 @@
 //! judged again as a whole whenever there is more of it.
 
 use std::collections::VecDeque;
-use std::fs::{self, File};
 use std::io::{self, Read};
 use std::mem;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use flate2::bufread::GzDecoder;
-use rashomon_checker::history::{Event, Format, Process, ReadError, ReadOptions, read_bytes_with};
+use rashomon_checker::history::{
+    Event, Format, Process, ReadError, ReadOptions, Rotated, read_bytes_with,
+};
 use rashomon_checker::linearizability::Options;
 use rashomon_checker::model::Model;
 use rashomon_checker::online::{Online, OnlineError, Violation};
@@ -98,7 +99,7 @@ impl Repeated {
 
     /// Judges the file, if it has grown since the last time.
     pub fn judge<T: Send>(&mut self, judge: impl FnOnce(&Path) -> T + Send) -> Option<T> {
-        let size = fs::metadata(&self.path).map_or(0, |file| file.len());
+        let size = Rotated::size(&self.path).unwrap_or(0);
         if mem::replace(&mut self.size, size) == size {
             return None;
         }
@@ -176,7 +177,7 @@ impl Tail {
     /// When it cannot be opened.
     pub fn open(path: &Path) -> Result<Self, GrowingError> {
         let file = path.display().to_string();
-        match File::open(path) {
+        match Rotated::open(path) {
             Ok(source) if is_packed(path) => Ok(Self::new(Box::new(Members::new(source)), file)),
             Ok(source) => Ok(Self::new(Box::new(source), file)),
             Err(source) => Err(GrowingError::File { file, source }),

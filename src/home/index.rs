@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flate2::read::MultiGzDecoder;
+use rashomon_checker::history::Rotated;
 use rashomon_harness::campaign::{Loaded, Summary};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
@@ -290,8 +291,8 @@ fn last_record(campaign: &Path) -> u64 {
 
 /// When a run's results were written, or what there is without them.
 fn last_written(run: &RunDir) -> Stamp {
-    let files = [run.results(), run.history(), run.plan()];
-    files.iter().find_map(|file| stamp(file)).unwrap_or_default()
+    let history = || stamp(Rotated::parts(&run.history()).ok()?.last()?);
+    stamp(&run.results()).or_else(history).or_else(|| stamp(&run.plan())).unwrap_or_default()
 }
 
 fn read(run: &str, path: &Path) -> Known {
@@ -329,7 +330,7 @@ fn operations(history: &Path) -> io::Result<usize> {
     const BEGINNING: u64 = 1 << 20;
     let mut head = Vec::new();
     fs::File::open(history)?.take(BEGINNING).read_to_end(&mut head)?;
-    let parts = fs::metadata(history)?.len() as f64 / head.len().max(1) as f64;
+    let parts = Rotated::size(history)? as f64 / head.len().max(1) as f64;
     if history.extension().is_some_and(|extension| extension == "gz") {
         let packed = mem::take(&mut head);
         // The last member may not be whole.

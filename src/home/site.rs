@@ -4,6 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use rashomon_checker::history::Rotated;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::html::home::render;
 
@@ -20,14 +21,10 @@ pub fn write(place: &Path, site: &Path) -> io::Result<usize> {
     for run in home.runs.iter().map(|entry| &entry.run).chain(examples) {
         let (from, to) = (RunDir::open(place.join(run)), RunDir::open(site.join(run)));
         fs::create_dir_all(to.path())?;
-        for (from, to) in [
-            (from.report(), to.report()),
-            (from.results(), to.results()),
-            (from.plan(), to.plan()),
-            (from.history(), to.path().join(from.history().file_name().unwrap_or_default())),
-        ] {
-            if from.is_file() {
-                fs::copy(from, to)?;
+        let history = Rotated::parts(&from.history())?;
+        for file in [from.report(), from.results(), from.plan()].iter().chain(&history) {
+            if file.is_file() {
+                fs::copy(file, to.path().join(file.file_name().unwrap_or_default()))?;
             }
         }
     }

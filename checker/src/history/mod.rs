@@ -25,6 +25,7 @@ mod plain;
 mod printing;
 pub mod rash;
 mod read;
+mod rotated;
 mod serial;
 mod share;
 mod syntax;
@@ -43,6 +44,7 @@ pub use read::{
     LoadError, Loaded, ReadOptions, Recording, Visited, load_file, load_mapped, load_reader,
     read_bytes, read_bytes_with, read_file, read_file_with, visit_file,
 };
+pub use rotated::Rotated;
 pub use share::Share;
 pub use value::Value;
 pub use write::Writer;

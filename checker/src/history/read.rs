@@ -1,6 +1,5 @@
 //! Reading a history of any known format: as events, or straight as operations.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
@@ -15,6 +14,7 @@ use super::mapping::Mapping;
 use super::operation::History;
 use super::packed::unpack;
 use super::pairing::HistoryError;
+use super::rotated::Rotated;
 use super::share::Share;
 use super::syntax::Fault;
 use super::{clients, etcd, foreign, jepsen, jsonl, log, rash};
@@ -202,8 +202,8 @@ pub fn read_bytes_with(
     record(bytes, name, options)
 }
 
-fn open(path: &Path, name: &str) -> Result<File, ReadError> {
-    File::open(path).map_err(|error| ReadError {
+fn open(path: &Path, name: &str) -> Result<Rotated, ReadError> {
+    Rotated::open(path).map_err(|error| ReadError {
         file: name.to_owned(),
         position: None,
         problem: Problem::Io(error),

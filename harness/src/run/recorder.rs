@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use rashomon_checker::history::{Event, EventType, Process, Value, jsonl};
+use rashomon_checker::history::{Event, EventType, Process, Rotated, Value, jsonl};
 use tokio::sync::Notify;
 
-use super::packed::Packed;
+use super::packed::{PART, Packed};
 
 /// What is to be recorded; index and time are the recorder's to give.
 #[derive(Clone, Debug)]
@@ -91,8 +91,12 @@ impl Sheet {
     /// Packed if the name says so.
     fn create(path: &Path) -> io::Result<Self> {
         let file = File::create(path)?;
-        let is_packed = path.extension().is_some_and(|extension| extension == "gz");
-        Ok(if is_packed { Sheet::Packed(Packed::new(file)) } else { Sheet::Plain(file) })
+        let is_packed = path.ends_with(Rotated::FIRST);
+        Ok(if is_packed {
+            Sheet::Packed(Packed::new(file, path, PART))
+        } else {
+            Sheet::Plain(file)
+        })
     }
 
     fn write(&mut self, line: &[u8]) -> io::Result<()> {
@@ -112,7 +116,7 @@ impl Sheet {
 }
 
 impl Recorder {
-    /// Starts an empty history at `path`, packed if that ends in `.gz`; its clock starts now.
+    /// Starts an empty history at `path`, packed if its name is [`Rotated::FIRST`]; its clock starts now.
     ///
     /// # Errors
     /// When the file cannot be created.

@@ -5,6 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use rashomon_checker::history::Rotated;
+
 /// Where the nodes of a run leave their traces, below its directory.
 pub const TRACES: &str = "trace";
 
@@ -75,7 +77,7 @@ impl RunDir {
 
     /// Where events are to be recorded, packed or not.
     pub fn new_history(&self, is_packed: bool) -> PathBuf {
-        self.path.join(if is_packed { "history.jsonl.gz" } else { "history.jsonl" })
+        self.path.join(if is_packed { Rotated::FIRST } else { "history.jsonl" })
     }
 
     /// The outcome, machine-readable.

@@ -1,13 +1,12 @@
 //! What `rashomon check` and `rashomon report` may be told about a history.
 
-use std::fs::File;
 use std::io;
 use std::time::Duration;
 
 use clap::Args;
 use rashomon_checker::consistency::{self, Clocks};
 use rashomon_checker::history::{
-    Format, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions, Share, load_file,
+    Format, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions, Rotated, Share, load_file,
     load_mapped, load_reader,
 };
 use rashomon_checker::linearizability::{Engine, Options};
@@ -87,7 +86,7 @@ impl JudgeArguments {
             (Source::Stdin, Some(map)) => load_mapped(io::stdin(), &name, options, map),
             (Source::File(path) | Source::Perhaps(path), None) => load_file(path, options),
             (Source::File(path) | Source::Perhaps(path), Some(map)) => {
-                let file = File::open(path).map_err(|error| ReadError {
+                let file = Rotated::open(path).map_err(|error| ReadError {
                     file: name.clone(),
                     position: None,
                     problem: Problem::Io(error),
