@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A value of the store. On the wire and on disk it is plain JSON. Cloning is cheap.
+/// A value of the store. For clients it is plain JSON. Cloning is cheap.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Value {
     /// No value: a key that was never written, or was deleted, reads as this.

@@ -170,7 +170,7 @@ impl<R: Replica> Host<R> {
         match parcel {
             Parcel::Message(Letter { envelope, message }) => {
                 self.look(|observer, now, view| {
-                    observer.received(now, from, envelope.as_ref(), &message, view);
+                    observer.received(now, from, Some(&envelope), &message, view);
                 })?;
                 self.step(Input::Message { from, message })
             }
@@ -223,7 +223,7 @@ impl<R: Replica> Host<R> {
             Effect::Send { to, message, .. } => {
                 self.link(to);
                 let envelope = self.observe(|observer, now| observer.sent(now, to, &message))?;
-                let letter = Letter { envelope: Some(envelope), message: Box::new(message) as _ };
+                let letter = Letter { envelope, message: Box::new(message) as _ };
                 self.links.send(to, Parcel::Message(letter));
             }
             Effect::Reply { to, reply, .. } => {

@@ -5,7 +5,7 @@
 //! | `config` | the configuration of a node |
 //! | `faults` | faults of its clock and its disk |
 //! | `host` | the task that owns the core and carries out its effects |
-//! | `json` | messages and records of any core |
+//! | `encoding` | messages and records of any core as bytes |
 //! | [`server`], `admin` | the HTTP API, for clients, peers and operators |
 //! | `transport`, `stream` | messages to peers, and their connections |
 //! | `snapshot` | the node's part of a snapshot, over HTTP |
@@ -24,10 +24,10 @@
 
 mod admin;
 mod config;
+mod encoding;
 mod error;
 mod faults;
 mod host;
-mod json;
 pub mod server;
 mod snapshot;
 mod storage;
@@ -43,6 +43,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use axum::serve::ListenerExt;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -321,6 +322,8 @@ async fn supervise(
     let host = tasks.spawn(async { host.await.map_err(NodeError::from) });
     let (down, mut downed) = watch::channel(());
     let closing = async move { drop(downed.changed().await) };
+    // Answers are small and must not wait for each other. Without the option they still arrive.
+    let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
     let serve = axum::serve(listener, server::router(api)).with_graceful_shutdown(closing);
     tasks.spawn(async { serve.await.map_err(NodeError::Serve) });
     let result = tokio::select! {

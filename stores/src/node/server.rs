@@ -101,7 +101,7 @@ pub struct StatusBody {
     /// Information that does not change while the node runs.
     #[serde(flatten)]
     pub about: About,
-    /// The number of messages delivered to peers.
+    /// The number of messages sent to peers on connections that worked.
     pub messages_sent: u64,
     /// The number of messages dropped because a link failed, hung, or was too slow.
     pub messages_dropped: u64,

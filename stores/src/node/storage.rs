@@ -26,14 +26,14 @@ use redb::{
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc as channel;
 
+use super::encoding::{self, Encode};
 use super::faults::Disk;
-use super::json::Json;
 use super::volatile::{Held, VolatileFile};
 use crate::replica::{NodeId, Slot, Ticket, Write};
 
 const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records");
 const ABOUT: TableDefinition<'_, &str, &str> = TableDefinition::new("about");
-const FORMAT: &str = "1";
+const FORMAT: &str = "2";
 const FILE: &str = "node.redb";
 
 /// The owner of the data.
@@ -107,7 +107,7 @@ pub enum StorageError {
 /// The content of the disk.
 #[derive(Debug)]
 pub(super) struct Found {
-    /// Every record in JSON, in the order of slots.
+    /// Every record as bytes, in the order of slots.
     records: Vec<(Slot, Vec<u8>)>,
     /// The number of starts of the node, this one included.
     pub(super) incarnation: u64,
@@ -119,7 +119,7 @@ impl Found {
     pub(super) fn records<Record: DeserializeOwned>(
         self,
     ) -> Result<Vec<(Slot, Record)>, StorageError> {
-        let read = |(slot, json): (Slot, Vec<u8>)| match serde_json::from_slice(&json) {
+        let read = |(slot, bytes): (Slot, Vec<u8>)| match encoding::read(&mut &bytes[..]) {
             Ok(record) => Ok((slot, record)),
             Err(error) => Err(self.file.corrupt(format!("the record in {slot:?}: {error}"))),
         };
@@ -135,7 +135,7 @@ pub(super) struct Storage {
     commits: Arc<AtomicU64>,
 }
 
-type Batch = (Ticket, Vec<Write<Box<dyn Json>>>);
+type Batch = (Ticket, Vec<Write<Box<dyn Encode>>>);
 
 /// The reports of the thread: the last durable ticket, or a failure, after which there are no more.
 pub(super) type Reports = channel::UnboundedReceiver<Result<Ticket, StorageError>>;
@@ -180,9 +180,13 @@ impl Storage {
     }
 
     /// Starts to write a batch. If the thread has failed, there is a report.
-    pub(super) fn write<Record: Json + 'static>(&self, ticket: Ticket, writes: Vec<Write<Record>>) {
+    pub(super) fn write<Record: Encode + 'static>(
+        &self,
+        ticket: Ticket,
+        writes: Vec<Write<Record>>,
+    ) {
         let any = |write| match write {
-            Write::Put(slot, record) => Write::Put(slot, Box::new(record) as Box<dyn Json>),
+            Write::Put(slot, record) => Write::Put(slot, Box::new(record) as Box<dyn Encode>),
             Write::Erase(from, to) => Write::Erase(from, to),
         };
         let writes = writes.into_iter().map(any).collect();
@@ -341,28 +345,29 @@ impl File {
         let doing = "write to";
         let transaction = self.begin(database, doing)?;
         let mut last = Ticket::NONE;
+        let mut table = transaction.open_table(RECORDS).map_err(|e| self.error(doing, e))?;
         for (ticket, writes) in batches {
-            self.write_batch(&transaction, writes)?;
+            self.write_batch(&mut table, writes)?;
             last = ticket;
         }
+        drop(table);
         transaction.commit().map_err(|e| self.error(doing, e))?;
         Ok(last)
     }
 
     fn write_batch(
         &self,
-        transaction: &WriteTransaction,
-        writes: Vec<Write<Box<dyn Json>>>,
+        table: &mut Table<'_, &[u8], &[u8]>,
+        writes: Vec<Write<Box<dyn Encode>>>,
     ) -> Result<(), StorageError> {
         let doing = "write to";
-        let mut table = transaction.open_table(RECORDS).map_err(|e| self.error(doing, e))?;
         for write in writes {
             match write {
                 Write::Put(slot, record) => {
                     let mut bytes = Vec::new();
                     record
                         .write(&mut bytes)
-                        .map_err(|e| self.corrupt(format!("a record has no JSON form: {e}")))?;
+                        .map_err(|e| self.corrupt(format!("a record cannot be encoded: {e}")))?;
                     table
                         .insert(encode_slot(&slot).as_slice(), bytes.as_slice())
                         .map_err(|e| self.error(doing, e))?;

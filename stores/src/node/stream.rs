@@ -1,11 +1,13 @@
-//! The connection of a link: frames go one way, and for each comes an acknowledgement.
+//! The connection of a link: frames go one way, and now and then comes an acknowledgement.
 //!
 //! It begins as an HTTP request to the port that serves clients, with the first frame in its body, and is upgraded
 //! (RFC 9110, section 7.8). After that a frame is its length in four bytes and its content, and an acknowledgement is
-//! one byte. So a frame costs both sides one write and one read. A request for each would cost several times as much.
+//! one byte. It tells the sender that the connection still works, and is asked for by the highest bit of a length. So
+//! most frames cost one write and one read. A request for each would cost several times as much.
 
 use std::io;
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use axum::body::to_bytes;
 use axum::extract::Request;
@@ -34,6 +36,12 @@ const FRAME_MAX: usize = 16 << 20;
 /// The bytes for a frame's length.
 const LENGTH: usize = size_of::<u32>();
 
+/// The bit of a length that asks for an acknowledgement.
+const ASKS: u32 = 1 << 31;
+
+/// The least time between two frames that ask for one.
+const TRUST: Duration = Duration::from_millis(20);
+
 /// The only acknowledgement.
 const TAKEN: u8 = b'.';
 
@@ -44,7 +52,11 @@ pub(super) fn frame() -> Vec<u8> {
 
 /// The sending end of a link.
 #[derive(Debug)]
-pub(super) struct Stream(Upgraded);
+pub(super) struct Stream {
+    connection: Upgraded,
+    /// When the latest frame was sent that the peer has acknowledged.
+    asked: Instant,
+}
 
 impl Stream {
     /// Connects to the node with this base address, which has to be the one that `to` names, and sends a frame: on a
@@ -62,19 +74,29 @@ impl Stream {
             .header(TO_HEADER, to)
             .header(FROM_HEADER, from.0)
             .body(frame.split_off(LENGTH));
+        let asked = Instant::now();
         let response = request.send().await.map_err(reqwest::Error::without_url)?;
         match response.status() {
-            StatusCode::SWITCHING_PROTOCOLS => Ok(Stream(response.upgrade().await?)),
+            StatusCode::SWITCHING_PROTOCOLS => {
+                Ok(Stream { connection: response.upgrade().await?, asked })
+            }
             status => Err(format!("{status}: {}", response.text().await?).into()),
         }
     }
 
-    /// Sends a frame, and waits until the peer has it.
+    /// Sends a frame. Waits until the peer has it, if it has not been heard of for a while.
     pub(super) async fn send(&mut self, mut frame: Vec<u8>) -> io::Result<()> {
         let length = u32::try_from(frame.len() - LENGTH).map_err(io::Error::other)?;
+        let now = Instant::now();
+        let asks = now >= self.asked + TRUST;
+        let length = if asks { length | ASKS } else { length };
         frame[..LENGTH].copy_from_slice(&length.to_be_bytes());
-        self.0.write_all(&frame).await?;
-        match self.0.read_u8().await? {
+        self.connection.write_all(&frame).await?;
+        if !asks {
+            return Ok(());
+        }
+        self.asked = now;
+        match self.connection.read_u8().await? {
             TAKEN => Ok(()),
             other => Err(io::Error::other(format!("{other} is no acknowledgement"))),
         }
@@ -83,7 +105,7 @@ impl Stream {
     /// Waits until the peer closes the connection.
     pub(super) async fn closed(&mut self) {
         // Between two frames the peer has nothing to say.
-        let _ = self.0.read_u8().await;
+        let _ = self.connection.read_u8().await;
     }
 }
 
@@ -119,7 +141,8 @@ async fn receive(api: &Weak<Api>, from: NodeId, stream: Upgraded) -> io::Result<
     let mut stream = BufReader::new(stream);
     let mut frame = Vec::new();
     loop {
-        let length = stream.read_u32().await? as usize;
+        let head = stream.read_u32().await?;
+        let length = (head & !ASKS) as usize;
         if length > FRAME_MAX {
             return Err(io::Error::other("a frame is too long"));
         }
@@ -132,6 +155,8 @@ async fn receive(api: &Weak<Api>, from: NodeId, stream: Upgraded) -> io::Result<
             io::Error::other(error)
         })?;
         api.call(Call::Messages(from, delivery)).await.map_err(|_| io::ErrorKind::NotConnected)?;
-        stream.write_u8(TAKEN).await?;
+        if head & ASKS != 0 {
+            stream.write_u8(TAKEN).await?;
+        }
     }
 }

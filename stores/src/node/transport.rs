@@ -1,12 +1,12 @@
 //! Messages to peers: one-way, over one kept connection per link.
 //!
-//! A message from a to b is part of a frame on the link a→b, which b acknowledges ([`stream`](super::stream)).
+//! A message from a to b is part of a frame on the link a→b ([`stream`](super::stream)).
 //! The protocol's answer is a message of its own on the link b→a. So cutting one link cuts exactly
 //! one direction.
 //!
 //! Each link has a bounded queue and a task that sends the queued messages, one frame at a time,
 //! so messages stay in order. No message is sent twice, because protocols have to tolerate loss. A
-//! frame that hangs is given up after a short time-out, with its connection. Messages that have
+//! connection that hangs is given up after a short time-out. Messages that have
 //! waited longer than that are dropped, so that peers get recent messages first after the network
 //! heals.
 
@@ -22,11 +22,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::clock::vector::Vector;
 use crate::observe::Envelope;
 use crate::observe::snapshot::Marker;
 use crate::replica::NodeId;
 
-use super::json::Json;
+use super::encoding::{DecodeError, Encode, EncodeError, read};
 use super::server::addressee;
 use super::stream::{self, Stream};
 
@@ -39,11 +40,8 @@ const FRAME_BYTES: usize = 1 << 20;
 /// How long a link waits after a failure, so that a peer that is down costs little.
 const REST: Duration = Duration::from_millis(20);
 
-/// The first character of a line with the envelope of the message on the next line; no JSON begins with it.
-const ENVELOPE: u8 = b'@';
-
-/// The first character of a marker's line; no JSON begins with it.
-const MARKER: u8 = b'!';
+/// What stands before a message: its envelope, without the names of fields. A marker has nothing there.
+type Head = Option<(u64, u64, u64, Option<Vector>)>;
 
 /// An item on a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,49 +55,40 @@ pub(super) enum Parcel<Message> {
 /// A message with its envelope.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Letter<Message> {
-    pub(super) envelope: Option<Envelope>,
+    pub(super) envelope: Envelope,
     pub(super) message: Message,
 }
 
 /// An item that is sent: any core's message.
-pub(super) type Outgoing = Parcel<Box<dyn Json>>;
+pub(super) type Outgoing = Parcel<Box<dyn Encode>>;
 
 impl Outgoing {
-    /// Appends its lines.
-    fn write(&self, frame: &mut Vec<u8>) -> Result<(), serde_json::Error> {
+    /// Appends its bytes.
+    fn write(self, frame: &mut Vec<u8>) -> Result<(), EncodeError> {
         match self {
             Parcel::Message(Letter { envelope, message }) => {
-                if let Some(envelope) = envelope {
-                    frame.push(ENVELOPE);
-                    serde_json::to_writer(&mut *frame, envelope)?;
-                    frame.push(b'\n');
-                }
-                message.write(frame)?;
+                let Envelope { incarnation, number, snapshot, clock } = envelope;
+                Head::Some((incarnation, number, snapshot, clock)).write(frame)?;
+                message.write(frame)
             }
-            Parcel::Marker(marker) => {
-                frame.push(MARKER);
-                serde_json::to_writer(&mut *frame, marker)?;
-            }
+            Parcel::Marker(marker) => Head::None.write(frame).and_then(|()| marker.write(frame)),
         }
-        frame.push(b'\n');
-        Ok(())
     }
 }
 
-/// Reads the lines of a frame.
+/// Reads the content of a frame.
 fn decode<Message: DeserializeOwned>(
-    lines: &[u8],
-) -> Result<Vec<Parcel<Message>>, serde_json::Error> {
-    let (mut parcels, mut envelope) = (Vec::new(), None);
-    for line in lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
-        match line {
-            [ENVELOPE, line @ ..] => envelope = Some(serde_json::from_slice(line)?),
-            [MARKER, line @ ..] => parcels.push(Parcel::Marker(serde_json::from_slice(line)?)),
-            line => {
-                let message = serde_json::from_slice(line)?;
-                parcels.push(Parcel::Message(Letter { envelope: envelope.take(), message }));
+    mut frame: &[u8],
+) -> Result<Vec<Parcel<Message>>, DecodeError> {
+    let mut parcels = Vec::new();
+    while !frame.is_empty() {
+        parcels.push(match read::<Head>(&mut frame)? {
+            Some((incarnation, number, snapshot, clock)) => {
+                let envelope = Envelope { incarnation, number, snapshot, clock };
+                Parcel::Message(Letter { envelope, message: read(&mut frame)? })
             }
-        }
+            None => Parcel::Marker(read(&mut frame)?),
+        });
     }
     Ok(parcels)
 }
@@ -108,14 +97,14 @@ fn decode<Message: DeserializeOwned>(
 /// know their type.
 pub(super) type Delivery = Box<dyn Any + Send>;
 
-/// Reads the lines of a frame.
-pub(super) type Deliver = fn(&[u8]) -> Result<Delivery, serde_json::Error>;
+/// Reads the content of a frame.
+pub(super) type Deliver = fn(&[u8]) -> Result<Delivery, DecodeError>;
 
 /// [`decode`] for the server, as a [`Deliver`].
 pub(super) fn deliver<Message: DeserializeOwned + Send + 'static>(
-    lines: &[u8],
-) -> Result<Delivery, serde_json::Error> {
-    Ok(Box::new(decode::<Message>(lines)?))
+    content: &[u8],
+) -> Result<Delivery, DecodeError> {
+    Ok(Box::new(decode::<Message>(content)?))
 }
 
 /// The counters of the links.
@@ -233,7 +222,7 @@ impl Link {
             let (frame, count) = match self.gather(first, &mut waiting) {
                 Ok(gathered) => gathered,
                 Err(error) => {
-                    tracing::error!("{}: a message has no JSON form: {error}", self.from);
+                    tracing::error!("{}: a message cannot be encoded: {error}", self.from);
                     continue;
                 }
             };
@@ -258,7 +247,7 @@ impl Link {
         &self,
         first: (Instant, Outgoing),
         waiting: &mut mpsc::Receiver<(Instant, Outgoing)>,
-    ) -> Result<(Vec<u8>, u64), serde_json::Error> {
+    ) -> Result<(Vec<u8>, u64), EncodeError> {
         let mut frame = stream::frame();
         let mut count = 0;
         let mut next = Some(first);
@@ -340,8 +329,10 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_millis(200);
     const PATIENCE: Duration = Duration::from_secs(20);
 
-    fn bare(message: impl Json + 'static) -> Outgoing {
-        Parcel::Message(Letter { envelope: None, message: Box::new(message) })
+    const PLAIN: Envelope = Envelope { incarnation: 1, number: 1, snapshot: 0, clock: None };
+
+    fn bare(message: impl Encode + 'static) -> Outgoing {
+        Parcel::Message(Letter { envelope: PLAIN, message: Box::new(message) })
     }
 
     fn messages<Message>(parcels: Vec<Parcel<Message>>) -> Vec<Message> {
@@ -430,6 +421,23 @@ mod tests {
         drop(hole);
     }
 
+    /// Not every frame is acknowledged, but a peer that has stopped to take them is noticed.
+    #[tokio::test]
+    async fn a_connection_that_begins_to_hang_is_given_up() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let links = links(listener.local_addr().expect("an address"));
+        let _nobody_hears = serve(listener);
+        // Too few to fill the queue of the link, or the buffers of its connection.
+        for number in 0..QUEUE_MAX as u32 / 2 {
+            links.send(NodeId(2), bare(number));
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            if links.traffic().dropped() > 0 {
+                return;
+            }
+        }
+        panic!("all messages count as sent");
+    }
+
     fn link_to_nowhere() -> Link {
         Link {
             client: client(TIMEOUT).expect("a client"),
@@ -451,38 +459,31 @@ mod tests {
         for (since, number) in [(old, 2_u32), (now, 3), (old, 4), (now, 5)] {
             queue.try_send((since, bare(number))).expect("room");
         }
-        let (frame, count) = link.gather((old, bare(1_u32)), &mut waiting).expect("JSON");
-        let lines = &frame[stream::frame().len()..];
-        assert_eq!(messages(decode::<u32>(lines).expect("messages")), [3, 5]);
+        let (frame, count) = link.gather((old, bare(1_u32)), &mut waiting).expect("a frame");
+        let content = &frame[stream::frame().len()..];
+        assert_eq!(messages(decode::<u32>(content).expect("messages")), [3, 5]);
         assert_eq!((count, link.traffic.dropped()), (2, 3));
     }
 
     #[test]
-    fn envelopes_stand_before_their_messages_and_need_not_be_there() {
+    fn a_frame_has_messages_with_their_envelopes_and_markers() {
         let clock = Some("n1:3,n2:5".parse().expect("a clock"));
-        let envelope = Some(Envelope { incarnation: 2, number: 7, snapshot: 0, clock });
+        let envelope = Envelope { incarnation: 2, number: 7, snapshot: 0, clock };
         let marker = Marker { snapshot: 1, incarnation: 2, sent: 7, wants: true };
         let link = link_to_nowhere();
         let (queue, mut waiting) = mpsc::channel(10);
-        let second = Letter { envelope: envelope.clone(), message: Box::new("@") as Box<dyn Json> };
+        let second =
+            Letter { envelope: envelope.clone(), message: Box::new("@") as Box<dyn Encode> };
         for parcel in [Parcel::Message(second), Parcel::Marker(marker)] {
             queue.try_send((Instant::now(), parcel)).expect("room");
         }
         let first = (Instant::now(), bare("one"));
-        let (frame, _) = link.gather(first, &mut waiting).expect("JSON");
+        let (frame, _) = link.gather(first, &mut waiting).expect("a frame");
         let frame = &frame[stream::frame().len()..];
         let letter =
             |envelope, text: &str| Parcel::Message(Letter { envelope, message: text.to_owned() });
-        let sent = [letter(None, "one"), letter(envelope, "@"), Parcel::Marker(marker)];
+        let sent = [letter(PLAIN, "one"), letter(envelope, "@"), Parcel::Marker(marker)];
         assert_eq!(decode::<String>(frame).expect("messages"), sent);
-        let text = std::str::from_utf8(frame).expect("UTF-8");
-        let lines = [
-            r#""one""#,
-            r#"@{"incarnation":2,"number":7,"clock":"n1:3,n2:5"}"#,
-            r#""@""#,
-            r#"!{"snapshot":1,"incarnation":2,"sent":7,"wants":true}"#,
-        ];
-        assert_eq!(text.lines().collect::<Vec<_>>(), lines);
-        assert!(decode::<String>(b"@{}\n1").is_err());
+        assert!(decode::<String>(&frame[..frame.len() - 1]).is_err());
     }
 }

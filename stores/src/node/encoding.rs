@@ -1,0 +1,65 @@
+//! Messages and records of any core as bytes, in [MessagePack](https://msgpack.org).
+//!
+//! Fields keep their names, so every type that works with JSON works here, also one that leaves fields out. Links and
+//! the disk do not know the types: both are compiled once, not once for every core.
+
+use std::fmt::Debug;
+
+pub(super) use rmp_serde::decode::Error as DecodeError;
+pub(super) use rmp_serde::encode::Error as EncodeError;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Deeper values are refused, so that no bytes can overflow the stack.
+const DEPTH_MAX: usize = 128;
+
+/// A message or a record. It is encoded when it is sent or written, by the task or thread that does so.
+pub(super) trait Encode: Debug + Send {
+    /// Appends its bytes.
+    fn write(&self, to: &mut Vec<u8>) -> Result<(), EncodeError>;
+}
+
+impl<T: Serialize + Debug + Send> Encode for T {
+    fn write(&self, to: &mut Vec<u8>) -> Result<(), EncodeError> {
+        rmp_serde::encode::write_named(to, self)
+    }
+}
+
+/// Takes a value off the beginning of some bytes.
+pub(super) fn read<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, DecodeError> {
+    let mut decoder = rmp_serde::Deserializer::new(bytes);
+    decoder.set_max_depth(DEPTH_MAX);
+    T::deserialize(&mut decoder)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::kv::{Command, Op, Register, Session, Value};
+
+    proptest! {
+        #[test]
+        fn a_register_with_sessions_comes_back(writes in vec((".{0,2}", 0..4_u64, any::<i64>(), ".{0,3}"), 0..9)) {
+            let mut register = Register::default();
+            for (client, sequence, number, text) in writes {
+                let session = Some(Session { client: client.into(), sequence });
+                let new = Value::list([number.into(), Value::text(&text), Value::Null]);
+                let op = Op::Cas { key: "x".into(), expected: register.value().clone(), new };
+                register.apply(&Command { session, op });
+            }
+            let mut bytes = Vec::new();
+            register.write(&mut bytes)?;
+            prop_assert_eq!(read::<Register>(&mut &bytes[..])?, register);
+            prop_assert!(read::<Register>(&mut &bytes[..bytes.len() - 1]).is_err());
+        }
+    }
+
+    #[test]
+    fn lists_without_an_end_are_refused() {
+        let list_of_one = 0x91;
+        assert!(read::<Value>(&mut &vec![list_of_one; 1 << 20][..]).is_err());
+    }
+}
