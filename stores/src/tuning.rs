@@ -139,6 +139,8 @@ fn raft(
         election_max: election_min + election_span,
         append_bytes_max: [0, 300, 256 << 10, 256 << 10][rng.random_range(0..4)],
         append_window: [1, 8, 64, 1024, 1024][rng.random_range(0..5)],
+        // Simulated disks take no longer for more bytes.
+        snapshot_bytes_per_entry: usize::MAX,
         snapshot_every: [3, 10, 50, 250, 10_000][rng.random_range(0..5)],
         snapshot_chunk_bytes: [50, 500, 5_000][rng.random_range(0..3)],
         // Who is removed and does not know it would disturb the others without these (§4.2.3).

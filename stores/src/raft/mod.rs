@@ -102,6 +102,8 @@ pub struct Options {
     pub sessions_max: Option<usize>,
     /// After how many applied entries a snapshot takes their place (§5.1).
     pub snapshot_every: u64,
+    /// A large state is written less often: after one entry for so many bytes of the snapshot before (§5.1.3).
+    pub snapshot_bytes_per_entry: usize,
     /// The size of one chunk of a snapshot on its way to a follower, in bytes (§5.3).
     pub snapshot_chunk_bytes: usize,
     /// A planted bug, if the core is to be wrong.
@@ -127,6 +129,7 @@ impl Default for Options {
             requests_max: 4096,
             sessions_max: None,
             snapshot_every: 10_000,
+            snapshot_bytes_per_entry: 1 << 10,
             snapshot_chunk_bytes: 64 << 10,
             bug: None,
         }
@@ -155,6 +158,8 @@ pub struct Raft {
     log: Log,
     /// The snapshot that covers the entries before the log.
     snapshot: Option<Arc<Snapshot>>,
+    /// The least number of entries before the next one, by the size of the last that this incarnation made.
+    snapshot_distance: u64,
     /// The leader's snapshot, as far as it has arrived.
     incoming: Option<Incoming>,
     commit: Index,
@@ -263,6 +268,7 @@ impl Replica for Raft {
             durable: log.last_index(),
             log,
             snapshot,
+            snapshot_distance: 0,
             incoming: None,
             // The next leader tells which entries after the snapshot are committed (§3.8).
             commit: applied,

@@ -87,12 +87,14 @@ impl Raft {
     pub(super) fn compact_if_long(&mut self, out: &mut Effects<Self>) {
         let index = self.applied;
         let every = if self.bug(Bug::EagerSnapshots) { 1 } else { self.options.snapshot_every };
-        if index - self.log.base().index < every.max(1) {
+        if index - self.log.base().index < every.max(self.snapshot_distance).max(1) {
             return;
         }
         let Some(term) = self.log.term_at(index) else { return };
         let last = Place { index, term };
         let members = self.configurations.at(index).clone();
+        let bytes: usize = self.store.iter().map(|(key, value)| key.len() + value.size()).sum();
+        self.snapshot_distance = (bytes / self.options.snapshot_bytes_per_entry.max(1)) as u64;
         let state = self.store.clone();
         let mut snapshot = Snapshot { last, members: members.clone(), state };
         if self.bug(Bug::ConfigNotInSnapshot) {

@@ -214,3 +214,20 @@ fn a_snapshot_that_cannot_be_read_is_refused() {
         assert_eq!((node.raft.commit, node.sent.len()), (0, 0));
     }
 }
+
+#[test]
+fn a_large_state_is_written_less_often() {
+    let snapshots = |snapshot_bytes_per_entry| {
+        let mut node = Node::leader(Options { snapshot_bytes_per_entry, ..options() });
+        let mut bases = BTreeSet::new();
+        for id in 1..=60 {
+            node.write(id);
+            node.stored();
+            node.acknowledged(N2, id + 1, 0);
+            bases.insert(node.raft.log.base().index);
+        }
+        bases.len() - 1
+    };
+    assert_eq!(snapshots(usize::MAX), 20);
+    assert!((2..10).contains(&snapshots(1)), "{}", snapshots(1));
+}
