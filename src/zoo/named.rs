@@ -14,7 +14,7 @@ log-repair: old-leader-heard prev-term-unchecked truncate-always conflict-kept
 log-repair: commit-beyond-sent commit-goes-back last-entry-kept
 early-confirmation: old-answer-counted old-term-committed optimistic-match own-length-matched
 early-confirmation: half-is-enough ack-before-commit one-ack-is-enough match-remembered answered-by-index
-unsynced: ack-before-fsync leader-counts-unsynced vote-before-fsync answer-before-fsync
+unsynced: ack-before-fsync durable-at-once leader-counts-unsynced vote-before-fsync answer-before-fsync
 unsynced: ballot-unreserved ack-before-disk
 amnesia: vote-forgotten term-forgotten tail-forgotten amnesia promise-forgotten
 amnesia: count-forgotten clock-forgotten

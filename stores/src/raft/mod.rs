@@ -312,6 +312,10 @@ impl Replica for Raft {
             Input::Timer(Timer::Heartbeat) => self.on_heartbeat_timer(now, out),
             Input::Stored(ticket) => self.on_stored(now, ticket, out),
         }
+        if self.bug(Bug::DurableAtOnce) {
+            self.on_stored(now, out.last_ticket(), out);
+            out.wait_for_nothing();
+        }
     }
 
     fn status(&self) -> Status {

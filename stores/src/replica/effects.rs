@@ -80,6 +80,15 @@ impl<R: Replica> Effects<R> {
         self.push(Effect::Note(note));
     }
 
+    /// Lets everything leave without waiting for the disk: for a planted bug.
+    pub(crate) fn wait_for_nothing(&mut self) {
+        for effect in &mut self.list {
+            if let Effect::Send { after, .. } | Effect::Reply { after, .. } = effect {
+                *after = Ticket::NONE;
+            }
+        }
+    }
+
     /// Whether there are none to take.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()

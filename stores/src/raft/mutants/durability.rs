@@ -17,6 +17,18 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         },
     ),
     (
+        Bug::DurableAtOnce,
+        Mutant {
+            name: "durable-at-once",
+            area: Area::Durability,
+            broken: "every batch counts as durable before it is written",
+            wild: "nats-server#7564",
+            shows: Shows::Anomaly("acknowledged writes are lost"),
+            fault: "slow disks, and cut the power of a majority",
+            hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
+        },
+    ),
+    (
         Bug::LeaderCountsUnsynced,
         Mutant {
             name: "leader-counts-unsynced",

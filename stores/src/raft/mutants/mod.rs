@@ -75,6 +75,8 @@ pub enum Bug {
     CommitGoesBack,
     /// Confirms entries that are not on its disk.
     AckBeforeFsync,
+    /// Takes every batch for durable before it is written.
+    DurableAtOnce,
     /// Counts its own entries before they are on its disk.
     LeaderCountsUnsynced,
     /// Sends its vote before it is on its disk.
