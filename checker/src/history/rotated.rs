@@ -22,16 +22,30 @@ impl Rotated {
     /// Opens any file.
     ///
     /// # Errors
-    /// When it cannot be opened, or as [`Self::parts`].
+    /// When it cannot be opened, is a later part, or as [`Self::parts`].
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
-        Self::parts(path)?;
-        Ok(Rotated { first: path.to_owned(), number: 0, file })
+        // The parts are beside the file, not beside a link to it. A pipe has no path.
+        let first = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        if Self::number(&first).is_some() {
+            return Err(io::Error::other(format!(
+                "it is a part of {0}; name {0} alone",
+                Self::FIRST
+            )));
+        }
+        Self::parts(&first)?;
+        Ok(Rotated { first, number: 0, file })
     }
 
     /// The file with this number, from 1, in which the first one goes on.
     pub fn part(first: &Path, number: usize) -> PathBuf {
         first.with_file_name(format!("{}.{number:03}", Self::FIRST))
+    }
+
+    /// The number of a file, if it is such a part.
+    fn number(path: &Path) -> Option<usize> {
+        let number = path.extension()?.to_str()?.parse().ok()?;
+        (Self::part(path, number) == path).then_some(number)
     }
 
     /// A file and those that it goes on in, in order.
@@ -43,10 +57,7 @@ impl Rotated {
         if !first.ends_with(Self::FIRST) {
             return Ok(parts);
         }
-        let number = |entry: fs::DirEntry| {
-            let number = entry.path().extension()?.to_str()?.parse().ok()?;
-            Self::part(first, number).ends_with(entry.file_name()).then_some(number)
-        };
+        let number = |entry: fs::DirEntry| Self::number(&entry.path());
         let last = fs::read_dir(first.with_file_name("."))?.flatten().filter_map(number).max();
         for part in (1..=last.unwrap_or(0)).map(|number| Self::part(first, number)) {
             if !part.is_file() {

@@ -139,6 +139,7 @@ mod tests {
         assert!(bytes.len() < lines.len() / 2);
         let parts = Rotated::parts(&path).expect("all are there");
         assert!(parts.len() > 2, "{parts:?}");
+        assert!(Rotated::open(&parts[1]).is_err(), "a part is no history");
         std::fs::remove_file(&parts[1]).expect("it is there");
         let error = Rotated::open(&path).expect_err("it has a gap");
         assert!(error.to_string().contains("history.jsonl.gz.001 is missing"), "{error}");
