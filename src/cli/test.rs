@@ -9,11 +9,13 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
+use rashomon_checker::consistency::FINAL_READS;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::Recovery;
 use rashomon_harness::run::live::{Tally, run as run_live};
+use rashomon_harness::run::nanoseconds;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKinds, FaultPlan, ParseError, Schedule};
@@ -350,7 +352,7 @@ async fn test(plan: &Plan, output: &Output) -> Exit {
             return Exit::Infrastructure;
         }
     };
-    let stopped_by = signals.received().or_else(|| ended.borrow().then_some("a violation"));
+    let stopped_by = signals.received().or_else(|| ended.borrow().then_some(VIOLATION));
     match conclude(monitor, &directory, recovery, stopped_by) {
         Ok(results) => {
             if output.json {
@@ -405,13 +407,22 @@ pub(super) fn lay_out(plan: &Plan, out: &Path) -> io::Result<RunDir> {
     Ok(directory)
 }
 
+/// What has stopped a run with `--until-violation`.
+const VIOLATION: &str = "a violation";
+
 fn conclude(
     monitor: Monitor<'_>,
     directory: &RunDir,
     recovery: Recovery,
     stopped_by: Option<&str>,
 ) -> Result<Results, Box<dyn std::error::Error>> {
-    let judged = monitor.finish(recovery, stopped_by)?;
+    let mut judged = monitor.finish(recovery, stopped_by)?;
+    // What is found after the work has stopped nothing.
+    let limit = Some(nanoseconds(judged.results.plan.time_limit()));
+    let mut events = judged.history.named_events().iter();
+    if stopped_by == Some(VIOLATION) && events.any(|it| &*it.f == FINAL_READS && it.time >= limit) {
+        judged.results.stopped_by = None;
+    }
     save(&judged, directory)?;
     Ok(judged.results)
 }
