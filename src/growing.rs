@@ -1,20 +1,22 @@
-//! A history file that is judged while it is written, as `tail -f` shows one. What is settled of registers is
-//! forgotten, so their file may be longer than memory: see [`rashomon_checker::online`]. Everything else is
-//! judged again as a whole whenever there is more of it.
+//! A history file that is judged while it is written, as `tail -f` shows one. It may be longer than memory where each key
+//! can be judged by itself: what is settled of linearizable registers is forgotten ([`Online`]), and other keys wait on
+//! the disk ([`ByKey`]). Everything else is judged again as a whole whenever there is more of it.
 
 use std::collections::VecDeque;
 use std::io::{self, Read};
-use std::mem;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use std::{env, fmt, mem};
 
 use flate2::bufread::GzDecoder;
 use rashomon_checker::history::{
-    Event, Format, Process, ReadError, ReadOptions, Rotated, read_bytes_with,
+    Event, EventType, Format, Process, ReadError, ReadOptions, Rotated, read_bytes_with,
 };
 use rashomon_checker::linearizability::Options;
 use rashomon_checker::model::Model;
 use rashomon_checker::online::{Online, OnlineError, Violation};
+use rashomon_harness::guarantees::{Guarantees, Kept, LINEARIZABLE, Row};
+use rashomon_harness::judge::{ByKey, Found, JudgeError};
 use rayon::ThreadPoolBuilder;
 
 /// How often a file is looked at for more.
@@ -37,6 +39,14 @@ pub enum GrowingError {
     /// A line of it is no event.
     #[error(transparent)]
     Line(#[from] ReadError),
+    /// An operation is by a process with a name.
+    #[error(
+        "{0}:{1}: only numbered processes are clients; say --map process=process to number them all"
+    )]
+    NamedClient(String, u32),
+    /// A key of it cannot be judged.
+    #[error("cannot judge {0}")]
+    Key(String, #[source] Box<JudgeError>),
     /// Its events cannot be judged like this.
     #[error("{file}: {source}")]
     Online {
@@ -70,14 +80,14 @@ fn count_lines(lines: &[u8]) -> u32 {
 ///
 /// # Errors
 /// When the file cannot be read again.
-pub fn all_of_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingError> {
+fn all_of_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingError> {
     let (mut tail, mut all) = (Tail::open(path)?, Vec::new());
+    let is_of_key =
+        |event: &Event| matches!(event.process, Process::Client(_)) && event.key == violation.key;
     while let Some(events) = tail.more()? {
-        let is_of_key = |event: &Event| {
-            matches!(event.process, Process::Client(_)) && event.key == violation.key
-        };
         all.extend(events.into_iter().filter(is_of_key));
     }
+    all.extend(tail.last().into_iter().filter(is_of_key));
     Ok(all)
 }
 
@@ -161,13 +171,20 @@ impl<R: Read> Read for Members<R> {
 }
 
 /// The events of a file in JSON lines, as far as they are there.
-#[derive(Debug)]
-pub struct Tail<R = Box<dyn Read + Send>> {
-    source: R,
+pub struct Tail {
+    source: Box<dyn Read + Send>,
     name: String,
+    /// Where it can be read again.
+    path: Option<PathBuf>,
     /// The beginning of a line whose end is not written yet.
     rest: Vec<u8>,
     lines: u32,
+}
+
+impl fmt::Debug for Tail {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} after line {}", self.name, self.lines)
+    }
 }
 
 impl Tail {
@@ -177,18 +194,17 @@ impl Tail {
     /// When it cannot be opened.
     pub fn open(path: &Path) -> Result<Self, GrowingError> {
         let file = path.display().to_string();
-        match Rotated::open(path) {
-            Ok(source) if is_packed(path) => Ok(Self::new(Box::new(Members::new(source)), file)),
-            Ok(source) => Ok(Self::new(Box::new(source), file)),
-            Err(source) => Err(GrowingError::File { file, source }),
-        }
+        let source: Box<dyn Read + Send> = match Rotated::open(path) {
+            Ok(source) if is_packed(path) => Box::new(Members::new(source)),
+            Ok(source) => Box::new(source),
+            Err(source) => return Err(GrowingError::File { file, source }),
+        };
+        Ok(Tail { path: Some(path.to_owned()), ..Tail::new(source, file) })
     }
-}
 
-impl<R: Read> Tail<R> {
     /// Begins to read a source with this name.
-    pub fn new(source: R, name: String) -> Self {
-        Tail { source, name, rest: Vec::new(), lines: 0 }
+    pub fn new(source: Box<dyn Read + Send>, name: String) -> Self {
+        Tail { source, name, path: None, rest: Vec::new(), lines: 0 }
     }
 
     /// The next events; `None` if nothing has been written since.
@@ -208,68 +224,140 @@ impl<R: Read> Tail<R> {
         self.rest.drain(..=before + end);
         Ok(Some(events))
     }
+
+    /// The event of a last line without an end, if all of it is there.
+    fn last(&mut self) -> Vec<Event> {
+        events(&mem::take(&mut self.rest), &self.name, self.lines).unwrap_or_default()
+    }
 }
 
-/// Such a file of registers, with the verdict on it so far.
+/// Such a file, with the verdict on it so far.
 #[derive(Debug)]
-pub struct Growing<R = Box<dyn Read + Send>> {
-    tail: Tail<R>,
-    online: Online,
-    violation: Option<Violation>,
+pub struct Growing {
+    tail: Tail,
+    judge: Judge,
 }
 
-impl<R: Read> Growing<R> {
-    /// Begins to judge.
+#[derive(Debug)]
+enum Judge {
+    /// With the first violation. Nothing is judged after it.
+    Registers(Box<Online>, Option<Violation>),
+    Keys(Box<ByKey>),
+}
+
+impl Growing {
+    /// Begins to judge by what [`ByKey::can_judge`].
     ///
     /// # Errors
-    /// When the model is not one that can be judged so.
-    pub fn new(tail: Tail<R>, model: Model, options: Options) -> Result<Self, GrowingError> {
-        match Online::new(model, options) {
-            Ok(online) => Ok(Growing { tail, online, violation: None }),
-            Err(source) => Err(GrowingError::Online { file: tail.name, source }),
+    /// When no temporary file can be made.
+    pub fn new(
+        tail: Tail,
+        model: Model,
+        guarantees: Guarantees,
+        options: Options,
+    ) -> Result<Self, GrowingError> {
+        let judge = match Online::new(model.clone(), options) {
+            Ok(online) if guarantees.others.is_empty() => Judge::Registers(Box::new(online), None),
+            _ => {
+                let beside =
+                    tail.path.as_ref().map_or_else(env::temp_dir, |it| it.with_file_name("."));
+                let keys = ByKey::new(model, guarantees, options, &beside);
+                Judge::Keys(Box::new(
+                    keys.map_err(|why| GrowingError::Key(tail.name.clone(), why.into()))?,
+                ))
+            }
+        };
+        Ok(Growing { tail, judge })
+    }
+
+    /// The numbers of operations and keys so far.
+    pub fn size(&self) -> (u64, usize) {
+        match &self.judge {
+            Judge::Registers(online, _) => (online.operations(), online.keys()),
+            Judge::Keys(keys) => keys.size(),
         }
     }
 
-    /// What is known of it so far.
-    pub fn online(&self) -> &Online {
-        &self.online
+    /// Whether a guarantee is broken, whatever will follow.
+    pub fn is_broken(&self) -> bool {
+        match &self.judge {
+            Judge::Registers(_, violation) => violation.is_some(),
+            Judge::Keys(keys) => keys.is_broken(),
+        }
     }
 
-    /// The first violation. Nothing is judged after it.
-    pub fn violation(&self) -> Option<&Violation> {
-        self.violation.as_ref()
+    /// Whether a violation lacks the early events of its key, because they cannot be read again.
+    pub fn forgets(&self) -> bool {
+        matches!(self.judge, Judge::Registers(..)) && self.tail.path.is_none()
     }
 
     /// Judges the next events, and returns them; `None` if nothing has been written since.
     ///
     /// # Errors
-    /// When it cannot be read, or has something else than events of registers.
+    /// When it cannot be read, or has something else than events of the model.
     pub fn more(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
-        let events = self.tail.more()?;
-        for event in events.iter().flatten() {
-            self.judge(|online| online.add(event))?;
-        }
-        self.judge(Online::look)?;
-        Ok(events)
+        let read = self.tail.more()?;
+        self.add(read.as_deref().unwrap_or_default())?;
+        Ok(read)
     }
 
-    /// Judges all that is left, when no more is written.
+    /// Judges a last line that has no end, when no more is written.
     ///
     /// # Errors
     /// As [`Self::more`].
-    pub fn finish(&mut self) -> Result<(), GrowingError> {
-        self.judge(Online::finish)
+    pub fn last(&mut self) -> Result<(), GrowingError> {
+        let last = self.tail.last();
+        self.add(&last)
     }
 
-    fn judge(
-        &mut self,
-        step: impl FnOnce(&mut Online) -> Result<Option<Violation>, OnlineError>,
-    ) -> Result<(), GrowingError> {
-        if self.violation.is_none() {
-            let failed = |source| GrowingError::Online { file: self.tail.name.clone(), source };
-            self.violation = step(&mut self.online).map_err(failed)?;
+    fn add(&mut self, events: &[Event]) -> Result<(), GrowingError> {
+        let file = self.tail.name.clone();
+        let is_named_client =
+            |it: &&Event| !matches!(it.process, Process::Client(_)) && it.kind != EventType::Info;
+        if let Some(event) = events.iter().find(is_named_client) {
+            return Err(GrowingError::NamedClient(file, event.line));
+        }
+        match &mut self.judge {
+            Judge::Registers(_, Some(_)) => {}
+            Judge::Registers(online, violation) => {
+                let found = events.iter().find_map(|event| online.add(event).transpose());
+                let found = found.or_else(|| online.look().transpose()).transpose();
+                *violation = found.map_err(|source| GrowingError::Online { file, source })?;
+            }
+            Judge::Keys(keys) => {
+                keys.add(events).map_err(|why| GrowingError::Key(file, why.into()))?;
+            }
         }
         Ok(())
+    }
+
+    /// The verdict, when no more is written.
+    ///
+    /// # Errors
+    /// As [`Self::more`].
+    pub fn finish(self) -> Result<Found, GrowingError> {
+        let Tail { name: file, path, .. } = self.tail;
+        let (mut online, violation) = match self.judge {
+            Judge::Registers(online, violation) => (online, violation),
+            Judge::Keys(mut keys) => {
+                return keys.finish().map_err(|why| GrowingError::Key(file, why.into()));
+            }
+        };
+        let violation = if violation.is_some() { Ok(violation) } else { online.finish() };
+        Ok(match (violation.map_err(|source| GrowingError::Online { file, source })?, path) {
+            (Some(violation), Some(path)) => Found::Violation(all_of_key(&path, &violation)?),
+            (Some(violation), None) => Found::Violation(violation.events),
+            (None, _) => Found::Rows(vec![match online.undecided() {
+                Some(bound) => Row {
+                    why: Some(bound.to_string()),
+                    ..Row::new(LINEARIZABLE, true, Kept::Unknown)
+                },
+                None => Row {
+                    tested: Some(if online.is_tested() { online.operations() } else { 0 }),
+                    ..Row::new(LINEARIZABLE, true, Kept::Held)
+                },
+            }]),
+        })
     }
 }
 

@@ -7,14 +7,13 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use rashomon_checker::linearizability::Options;
 use rashomon_checker::model::Model;
-use rashomon_harness::judge::{Digest, Found, Judged, complete, is_broken_already, judge};
+use rashomon_harness::judge::{Digest, Judged, Scope, complete, is_broken_already, judge};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::Recovery;
 use rashomon_harness::run::run_dir::RunDir;
 
-use crate::growing::{Growing, GrowingError, INTERVAL, Repeated, Tail, all_of_key};
+use crate::growing::{Growing, GrowingError, INTERVAL, Repeated, Tail};
 
 /// A run of fewer operations is judged again as a whole in the end, which tells more.
 const WHOLE: usize = 1_000_000;
@@ -46,7 +45,7 @@ impl<'a> Monitor<'a> {
         let (history, own) = (directory.new_history(plan.is_long()), plan.clone());
         let thread = thread::spawn(move || match own.online_model() {
             Some(model) if is_urgent || own.is_long() => {
-                follow(&history, model, SHOWN, &running, alarm)
+                follow(&history, (model, &own), SHOWN, &running, alarm)
             }
             _ => {
                 if is_urgent && breaks(&history, &own, &running) {
@@ -71,8 +70,7 @@ impl<'a> Monitor<'a> {
         drop(is_running);
         match thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))? {
             Some((growing, digest)) if digest.operations() > WHOLE => {
-                let judged =
-                    digest.judge(plan, recovery, found(&growing, &directory.history())?)?;
+                let judged = digest.judge(plan, recovery, growing.finish()?)?;
                 Ok(complete(judged, directory, stopped_by)?)
             }
             _ => Ok(judge(plan, directory, recovery, stopped_by)?),
@@ -85,10 +83,10 @@ fn is_over_after(time: Duration, running: &Receiver<()>) -> bool {
     running.recv_timeout(time) == Err(RecvTimeoutError::Disconnected)
 }
 
-/// Judges registers to the end of the history, and forgets what is settled.
+/// Judges keys to the end of the history, and keeps little of it.
 fn follow(
     history: &Path,
-    model: Model,
+    (model, plan): (Model, &Plan),
     shown: usize,
     running: &Receiver<()>,
     alarm: impl FnOnce(),
@@ -99,7 +97,8 @@ fn follow(
             return Ok(None);
         }
     }
-    let mut growing = Growing::new(Tail::open(history)?, model, Options::default())?;
+    let mut growing =
+        Growing::new(Tail::open(history)?, model, plan.guarantees.clone(), Scope::live().limits)?;
     let (mut digest, mut alarm, mut is_over) = (Digest::new(shown), Some(alarm), false);
     loop {
         match growing.more()? {
@@ -107,20 +106,11 @@ fn follow(
             None if is_over => break,
             None => is_over = is_over_after(INTERVAL, running),
         }
-        if let Some(alarm) = alarm.take_if(|_| growing.violation().is_some()) {
+        if let Some(alarm) = alarm.take_if(|_| growing.is_broken()) {
             alarm();
         }
     }
-    growing.finish()?;
     Ok(Some((growing, digest)))
-}
-
-fn found(growing: &Growing, history: &Path) -> Result<Found, GrowingError> {
-    Ok(match (growing.violation(), growing.online().undecided()) {
-        (Some(violation), _) => Found::Violation(all_of_key(history, violation)?),
-        (None, Some(bound)) => Found::Undecided(bound.to_string()),
-        (None, None) => Found::Nothing,
-    })
 }
 
 /// Judges all that has happened again and again; says whether a guarantee is broken before the run is over. A history
@@ -137,23 +127,25 @@ fn breaks(history: &Path, plan: &Plan, running: &Receiver<()>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::guarantees::Row;
+    use rashomon_harness::judge::{ByKey, Found};
     use rashomon_harness::results::{Results, VerdictWord};
-    use rashomon_simulator::RecordOptions;
     use rashomon_simulator::system::Unwatched;
     use rashomon_simulator::verdict::run_seed_of;
+    use rashomon_simulator::{RecordOptions, Settings, Simulated};
     use rashomon_stores::catalogue::Store;
 
     use super::*;
     use crate::zoo;
 
-    /// Runs of every planted bug of Raft that shows in registers: some are valid, and the others wrong in many ways.
+    /// Runs of every planted bug that shows in single keys: some are valid, and the others wrong in many ways.
     #[test]
     fn a_history_that_is_not_kept_has_the_results_of_the_whole() {
         let folder = tempfile::tempdir().expect("a directory");
         let (directory, mut verdicts) = (RunDir::open(folder.path()), Vec::new());
-        let mutants = Store::default().mutants().filter(|it| it.hunt.workload == "register");
-        for (seed, mutant) in (1..).zip(mutants) {
-            let settings = zoo::settings(Store::default(), mutant, Duration::from_secs(3));
+        let mutants = Store::ALL.iter().flat_map(|store| store.mutants().map(|it| (*store, it)));
+        for (seed, (store, mutant)) in (1..).zip(mutants) {
+            let settings = zoo::settings(store, mutant, Duration::from_secs(2));
             let mut run =
                 run_seed_of(&Unwatched, &settings, seed, RecordOptions::NOTHING).expect("it runs");
             // A core that panics leaves operations open, which no live run does.
@@ -162,33 +154,72 @@ mod tests {
             }
             run.write_into(&directory).expect("there is room");
             let (whole, history) = (run.judged.results, directory.history());
-            let model = whole.plan.online_model().expect("they are registers");
+            let Some(model) = whole.plan.online_model() else { continue };
             let (_, over) = mpsc::channel();
-            let followed = follow(&history, model, 20, &over, || ());
+            let followed = follow(&history, (model, &whole.plan), 20, &over, || ());
             let (growing, digest) = followed.expect("it can be read").expect("it is there");
-            let found = found(&growing, &history).expect("it can be read again");
+            let found = growing.finish().expect("it can be read again");
             let judged =
                 digest.judge(&whole.plan, whole.recovery.clone(), found).expect("it is one");
             rashomon_report::save(&judged, &directory).expect("it can be shown");
             assert_same(&judged.results, &whole);
-            verdicts.push(whole.verdict);
+            verdicts.push((whole.plan.guarantees.linearizable, whole.verdict));
         }
-        assert!(
-            verdicts.contains(&VerdictWord::Valid) && verdicts.contains(&VerdictWord::Violation)
-        );
+        for verdict in [VerdictWord::Valid, VerdictWord::Violation] {
+            assert!(verdicts.contains(&(true, verdict)) && verdicts.contains(&(false, verdict)));
+        }
+    }
+
+    /// Every beginning of a key is judged here, also one with nothing but reads.
+    #[test]
+    fn keys_of_sound_stores_raise_no_alarm_however_their_events_arrive() {
+        for store in ["raft", "eventual", "eventual:sessions,siblings"] {
+            for (seed, workload) in (1..).zip(["register", "delete", "append", "set", "counter"]) {
+                let mutant = Store::default().mutants().next().expect("there are some");
+                let settings = Settings {
+                    profile: Unwatched.profile(store, 3).expect("there is such a store"),
+                    nodes: 3,
+                    bug: None,
+                    workload: workload.parse().expect("there is such a workload"),
+                    nemesis: "partition,kill".parse().expect("they are faults"),
+                    ..zoo::settings(Store::default(), mutant, Duration::from_secs(2))
+                };
+                let run = run_seed_of(&Unwatched, &settings, seed, RecordOptions::NOTHING)
+                    .expect("it runs");
+                let whole = run.judged.results;
+                let model = whole.plan.online_model().expect("it has keys");
+                let (guarantees, limits) = (whole.plan.guarantees.clone(), Scope::live().limits);
+                let mut keys = ByKey::new(model, guarantees, limits, &std::env::temp_dir())
+                    .expect("there is room");
+                let (first, rest) = run.recorded.events.split_at(40);
+                for events in first.chunks(1).chain(rest.chunks(50)) {
+                    keys.add(events).expect("they are a history");
+                    assert!(!keys.is_broken(), "{}", whole.reproduce);
+                }
+                let found = keys.finish().expect("they are a history");
+                assert!(
+                    matches!(&found, Found::Rows(rows) if *rows == given(&whole)),
+                    "{}: {found:?}",
+                    whole.reproduce
+                );
+            }
+        }
+    }
+
+    fn given(results: &Results) -> Vec<Row> {
+        results.guarantees.iter().filter(|row| row.given).cloned().collect()
     }
 
     fn assert_same(online: &Results, whole: &Results) {
         let told = |it: &Results| serde_json::json!([it.verdict, it.totals(), it.coverage]);
         assert_eq!(told(online), told(whole), "{}", whole.reproduce);
-        let key = |it: &Results| it.why.split_once(':').map(|(key, _)| key.to_owned());
-        // Of several broken keys either may be told.
-        assert!(
-            online.why == whole.why || key(online) != key(whole),
-            "{}\n{}",
-            online.why,
-            whole.why
-        );
+        let key = |it: &Results| Some(it.broken()?.why.as_ref()?.split_once(':')?.0.to_owned());
+        match whole.broken() {
+            // Of several broken keys either may be told.
+            Some(_) if key(online) != key(whole) => assert!(online.broken().is_some()),
+            Some(_) => assert_eq!(online.why, whole.why),
+            None => assert_eq!(given(online), given(whole), "{}", whole.reproduce),
+        }
         for (one, other) in online.functions.iter().zip(&whole.functions) {
             let [near, exact] = [one, other].map(|it| it.latency.unwrap_or_default().p50_ns);
             assert!(near.abs_diff(exact) <= exact / 1_000, "{one:?} {other:?}");

@@ -331,8 +331,11 @@ pub fn broken(rows: &[Row]) -> Option<&Row> {
     rows.iter().find(|row| row.given && row.verdict == Kept::Violated)
 }
 
-/// What only the end of a history tells: until then, what is missing may be late.
-const IN_THE_END: [&str; 6] = [
+/// What only the end of a history tells: until then, what is missing may be late, and the order of writes is
+/// taken from the last of the final reads.
+const IN_THE_END: [&str; 8] = [
+    "monotonic-writes",
+    "writes-follow-reads",
     "convergence",
     "no-lost-writes",
     "no-resurrection",

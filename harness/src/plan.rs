@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use rashomon_checker::model::Model;
-use rashomon_checker::online::Online;
 use rashomon_nemesis::FaultPlan;
 use serde::{Deserialize, Serialize};
 
 use crate::guarantees::Guarantees;
+use crate::judge::ByKey;
 use crate::script::Script;
+use crate::subject::Subject;
 use crate::system::Profile;
-use crate::workload::WorkloadName;
+use crate::workload::{Reads, WorkloadName};
 
 /// What a run does, fully resolved; written to `plan.toml` in the run's directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -104,8 +105,9 @@ impl Plan {
 
     /// The model of its history, if the verdict can be had while that grows, without keeping it.
     pub fn online_model(&self) -> Option<Model> {
-        let is_strong = self.guarantees.linearizable && self.guarantees.others.is_empty();
-        self.workload.model.parse().ok().filter(|model| is_strong && Online::can_judge(model))
+        let has_keys = matches!(self.workload.reads, Reads::Each(_));
+        let Ok(Subject::Object(model)) = self.workload.model.parse() else { return None };
+        (has_keys && ByKey::can_judge(&model, &self.guarantees)).then_some(model)
     }
 
     /// How long the clients work.

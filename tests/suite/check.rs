@@ -547,3 +547,59 @@ fn shards_of_a_history_are_judged_as_the_whole() {
     refused(&["--consistency-models=serializable"], "transactions touch several");
     assert!(!bench.path().join("none").exists());
 }
+
+/// Histories at the edges of what can be judged line by line.
+#[test]
+fn a_history_that_is_followed_has_the_verdict_of_the_whole() {
+    let done = |process: &str, f: &str, value: &str| {
+        let line = |kind| {
+            format!(
+                r#"{{"process":{process},"type":"{kind}","f":"{f}","key":"x","value":{value}}}"#
+            )
+        };
+        format!("{}\n{}", line("invoke"), line("ok"))
+    };
+    let write = |process, value| done(process, "write", value);
+    let end = r#"{"process":"harness","type":"info","f":"final-reads"}"#.to_owned();
+    // What follows it is read later than what stands before.
+    let long = format!(
+        r#"{{"process":"nemesis","type":"info","f":"say","value":"{}"}}"#,
+        "x".repeat(1 << 20)
+    );
+    let late = vec![
+        write("0", "1"),
+        write("0", "2"),
+        write("1", "3"),
+        end,
+        done("5", "read", "1"),
+        long,
+        done("5", "read", "3"),
+    ];
+    let (strong, bench) = ("linearizable", Bench::new());
+    for (model, guarantees, lines, code) in [
+        ("register", strong, vec![write("0", "1")], 3),
+        ("register", strong, vec![write("0", "1"), done("1", "read", "2")], 1),
+        ("register", strong, vec![write("0", "1"), done(r#""a""#, "read", "2")], 2),
+        ("register", "monotonic-writes by unknown clocks", late, 0),
+        ("counter", strong, vec![done("0", "increment", "1")], 3),
+        ("counter", strong, vec![done("0", "increment", "1"), done("1", "read", "1")], 0),
+        ("counter", "no-values-from-nowhere", vec![done("1", "read", "0")], 0),
+        (
+            "grow-only-set",
+            "read-your-writes",
+            vec![done("0", "add", "1"), done("0", "read", "[]")],
+            1,
+        ),
+    ] {
+        // The last line has no end.
+        let path = bench.write("some.jsonl", lines.join("\n"));
+        for follow in [None, Some("--follow")] {
+            let arguments = ["check", "-", "--model", model, "--guarantees", guarantees];
+            let arguments: Vec<&str> = arguments.into_iter().chain(follow).collect();
+            let run = bench
+                .start_with(&arguments, std::fs::File::open(&path).expect("it is there"))
+                .finish();
+            assert_eq!(run.code(), Some(code), "{arguments:?}: {}", run.everything());
+        }
+    }
+}

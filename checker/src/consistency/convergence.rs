@@ -30,7 +30,7 @@ pub(super) fn judge(objects: &Objects<'_>) -> Finding {
         }
     }
     if gathering.tested == 0 {
-        gathering.doubt(|| "no key was read at two nodes in the end".to_owned());
+        gathering.doubt(|| super::NOT_READ_TWICE.to_owned());
     }
     gathering.finish()
 }

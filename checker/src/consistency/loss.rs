@@ -70,7 +70,7 @@ pub(super) fn judge(objects: &Objects<'_>, of: Of, options: &Options) -> Finding
         }
     }
     if !has_reads {
-        gathering.doubt(|| "no key was read in the end".to_owned());
+        gathering.doubt(|| super::NOT_READ.to_owned());
     }
     gathering.finish()
 }

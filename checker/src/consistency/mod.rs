@@ -41,7 +41,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::collections;
 use crate::history::{History, OpId, Value, ValueId};
-use crate::model::NilRead;
+use crate::model::{Model, NilRead};
 use ladder::{Ladder, Rung, regular};
 use objects::Objects;
 
@@ -229,6 +229,20 @@ impl Default for Options {
     }
 }
 
+impl Options {
+    /// For objects of a model, in a store with these clocks.
+    pub fn of(model: &Model, clocks: Clocks) -> Self {
+        match model {
+            Model::Register { initial, nil } | Model::CasRegister { initial, nil } => {
+                Options { clocks, initial: initial.clone(), nil: *nil }
+            }
+            // Where nobody has counted yet, the history does not show that it is a counter.
+            Model::Counter => Options { clocks, initial: Value::Int(0), ..Options::default() },
+            _ => Options { clocks, ..Options::default() },
+        }
+    }
+}
+
 /// What a history says of a promise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "verdict")]
@@ -247,6 +261,11 @@ pub enum Finding {
         why: String,
     },
 }
+
+/// Why it is unknown whether writes were lost. Any one key that was read ends this doubt.
+pub const NOT_READ: &str = "no key was read in the end";
+/// The same for convergence.
+pub const NOT_READ_TWICE: &str = "no key was read at two nodes in the end";
 
 /// A promise that was broken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -40,6 +40,7 @@ pub struct Online {
     since: usize,
     operations: u64,
     undecided: Option<Bound>,
+    is_tested: bool,
 }
 
 /// A key, from its last cut on.
@@ -122,6 +123,7 @@ impl Online {
             since: 0,
             operations: 0,
             undecided: None,
+            is_tested: false,
         })
     }
 
@@ -178,6 +180,11 @@ impl Online {
         self.operations
     }
 
+    /// Whether some answer that was judged depended on what had been done before; see [`Model::is_tested_by`].
+    pub fn is_tested(&self) -> bool {
+        self.is_tested
+    }
+
     /// The number of keys so far.
     pub fn keys(&self) -> usize {
         self.objects.len()
@@ -202,6 +209,8 @@ impl Online {
                 continue;
             }
             object.is_listed = false;
+            self.is_tested =
+                self.is_tested || self.model.is_tested_by(&History::from_events(&object.events)?);
             match object.judge(key.as_ref(), &self.model, &self.options)? {
                 Verdict::Valid(_) => {}
                 Verdict::Invalid(explanation) => {

@@ -1,13 +1,14 @@
 //! The results of a run of days, whose history fits into no memory.
 //!
-//! The verdict is that of [`rashomon_checker::online`]. Everything else is counted here while the events pass, and the
+//! The verdict is that of [`rashomon_checker::online`] or of [`ByKey`](super::ByKey).
+//! Everything else is counted here while the events pass, and the
 //! latest of them are kept for the timeline.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use hdrhistogram::Histogram;
-use rashomon_checker::consistency::{FINAL_READS, Finding};
+use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, History, Process, Value};
 
 use super::{
@@ -15,24 +16,22 @@ use super::{
     overlap, under_faults,
 };
 use crate::figures::count;
-use crate::guarantees::{LINEARIZABLE, Row};
+use crate::guarantees::Row;
 use crate::operation::is_read;
 use crate::plan::Plan;
 use crate::results::{Coverage, FunctionSummary, Latency};
 use crate::run::{Recovery, chronicle};
 
-/// What the online checker has found.
+/// What was found while the history grew.
 #[derive(Debug)]
 pub enum Found {
-    /// No violation.
-    Nothing,
-    /// It gave up on a key, for this reason.
-    Undecided(String),
+    /// No violation: each guarantee has held, or could not be decided.
+    Rows(Vec<Row>),
     /// A violation; these are all events of its key.
     Violation(Vec<Event>),
 }
 
-/// What is kept of a history of registers.
+/// What is kept of a history.
 #[derive(Debug, Default)]
 pub struct Digest {
     /// So many events of clients are kept.
@@ -116,20 +115,18 @@ impl Digest {
         found: Found,
     ) -> Result<Judged, JudgeError> {
         self.count_overlaps();
-        let (mut events, finding) = match found {
+        let (mut events, rows) = match found {
             Found::Violation(events) => (events, None),
-            Found::Undecided(why) => (self.take_latest(), Some(Finding::Unknown { why })),
-            Found::Nothing => {
-                (self.take_latest(), Some(Finding::Held { tested: self.operations() as u64 }))
-            }
+            Found::Rows(rows) => (self.take_latest(), Some(rows)),
         };
         events.append(&mut self.named);
         events.sort_by_key(|event| event.index);
+        events.dedup_by_key(|event| event.index);
         let history = History::from_events(&events)?;
-        let which = if finding.is_some() { "the last of the work" } else { "those of the key" };
+        let which = if rows.is_some() { "the last of the work" } else { "those of the key" };
         let shown = format!("the timeline has {} operations: {which}", count(history.len()));
-        let found = match finding {
-            Some(finding) => (vec![Row::of(LINEARIZABLE, true, finding, &history)], None),
+        let found = match rows {
+            Some(rows) => (rows, None),
             None => {
                 // One key says nothing of whether weaker guarantees held.
                 let scope = Scope { all: false, ..Scope::live() };

@@ -1,6 +1,8 @@
 //! The judgement of a run. For a live one it is made from the history file alone: what is on disk
 //! is what is checked. A simulated one can be had again at any time, and is judged from its events.
 
+mod by_key;
+mod key_file;
 mod long;
 
 use std::fs;
@@ -28,6 +30,7 @@ use crate::run::run_dir::RunDir;
 use crate::run::{Recovery, jepsen, name_final_readers};
 use crate::subject::{ParseSubjectError, Subject};
 
+pub use by_key::ByKey;
 pub use long::{Digest, Found};
 
 /// Why a run could not be judged.
@@ -36,6 +39,9 @@ pub enum JudgeError {
     /// Its history cannot be read.
     #[error("the run's history cannot be read")]
     Read(#[from] LoadError),
+    /// There is no room for the events of its keys.
+    #[error("cannot use a temporary file beside the history")]
+    Temporary(#[from] std::io::Error),
     /// What its cluster left to say cannot be read.
     #[error("the run's remarks.json makes no sense")]
     Remarks(#[from] serde_json::Error),
@@ -257,7 +263,7 @@ fn judge_object(
     if let Verdict::Valid(witness) = &verdict {
         linearizability::certify(history, model, witness)?;
     }
-    let options = consistency::Options { clocks: given.clocks, ..Default::default() };
+    let options = consistency::Options::of(model, given.clocks);
     let judgement = Judgement { guarantees: given, all: scope.all, options: &options };
     let finding = match &verdict {
         Verdict::Invalid(explanation) => Some(Finding::of(history, explanation)),

@@ -33,6 +33,9 @@ impl FinalReads {
 
     /// A node's answer to the read at a place.
     pub(super) fn answered(&mut self, place: usize, value: Value) {
+        if !self.patient {
+            return;
+        }
         // Values side by side and elements of sets have no order.
         let value = match (&*self.open[place].f, value.as_list()) {
             ("read", Some(items)) => {
@@ -42,7 +45,9 @@ impl FinalReads {
             }
             _ => value,
         };
-        self.answers[place].push(value);
+        // Equal lists share their memory: a long run has many keys.
+        let same = self.answers[place].last().filter(|last| **last == value).cloned();
+        self.answers[place].push(same.unwrap_or(value));
     }
 
     /// Ends a round: forgets what all nodes agree on, and says what they do not agree on, if that is

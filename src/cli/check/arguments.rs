@@ -96,6 +96,12 @@ impl JudgeArguments {
         }
     }
 
+    /// Whether a history can be read and judged line by line.
+    pub(super) fn suit_streams(&self) -> bool {
+        let is_ours = self.map.is_none() && self.format.is_none_or(|it| it == Format::Jsonl);
+        is_ours && self.keyed != Some(true) && !self.levels.are_given()
+    }
+
     /// How registers are to be understood, given the model and the clocks of the guarantees.
     pub(super) fn consistency(
         &self,
@@ -103,12 +109,9 @@ impl JudgeArguments {
         clocks: Clocks,
     ) -> consistency::Options {
         let clocks = self.clocks.unwrap_or(clocks);
-        let options = consistency::Options { clocks, ..Default::default() };
         match model {
-            Some(Model::Register { initial, nil } | Model::CasRegister { initial, nil }) => {
-                consistency::Options { initial: initial.clone(), nil: *nil, ..options }
-            }
-            _ => options,
+            Some(model) => consistency::Options::of(model, clocks),
+            None => consistency::Options { clocks, ..Default::default() },
         }
     }
 

@@ -1,6 +1,6 @@
 //! `rashomon check --follow`: a verdict on a history that is still being written.
 
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,9 +8,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_checker::History;
-use rashomon_checker::history::{Format, Loaded};
-use rashomon_checker::online::{Online, Violation};
+use rashomon_checker::history::{Event, Format, Loaded};
+use rashomon_checker::online::Online;
 use rashomon_harness::figures::{count, many};
+use rashomon_harness::guarantees::{self, Guarantees, Row};
+use rashomon_harness::judge::{ByKey, Found};
 use rashomon_harness::results::VerdictWord;
 use rashomon_harness::subject::Subject;
 
@@ -21,7 +23,7 @@ use super::sources::Source;
 use crate::cli::signals::Signals;
 use crate::cli::{complain, look, print, print_json};
 use crate::exit::Exit;
-use crate::growing::{Growing, INTERVAL, Repeated, Tail, all_of_key};
+use crate::growing::{Growing, INTERVAL, Repeated, Tail};
 
 /// How often is told how far it is.
 const REPORT: Duration = Duration::from_secs(10);
@@ -50,32 +52,42 @@ fn follow(source: &Source, arguments: &JudgeArguments, json: bool) -> Fallible<E
     let plan = beside(source);
     let subject = told(&History::default(), Format::Jsonl, plan.as_ref(), arguments);
     let subject = subject.map_or_else(|| "cas-register".parse(), Ok)?;
-    let is_strong = weaker(plan.as_ref(), arguments).is_none();
-    let model = match (subject, source.path()) {
-        (Subject::Object(model), _) if is_strong && Online::can_judge(&model) => model,
+    let mut guarantees = weaker(plan.as_ref(), arguments).unwrap_or_else(Guarantees::linearizable);
+    guarantees.clocks = arguments.consistency(None, guarantees.clocks).clocks;
+    let is_plain =
+        plan.is_some() || arguments.model.is_some() && source.path().is_none_or(has_keys);
+    let suits = |model| {
+        let are_registers = guarantees.others.is_empty() && Online::can_judge(model);
+        arguments.suit_streams()
+            && ByKey::can_judge(model, &guarantees)
+            && (are_registers || is_plain)
+    };
+    let (model, tail) = match (&subject, source.path()) {
+        (Subject::Object(model), Some(path)) if suits(model) => (model, Tail::open(path)?),
+        (Subject::Object(model), None) if suits(model) => {
+            (model, Tail::new(Box::new(io::stdin()), source.name()))
+        }
         (_, Some(path)) => return again_and_again(path, source, arguments, json),
         (other, None) => {
-            return Err(
-                format!("{other} can be followed in a file only, not on standard input").into()
-            );
+            return Err(format!(
+                "with these options {other} can be followed in a file only, not on standard input"
+            )
+            .into());
         }
     };
-    let options = arguments.options();
-    match source.path() {
-        Some(path) => {
-            let growing = Growing::new(Tail::open(path)?, model, options)?;
-            until_the_end(growing, source, arguments, json)
-        }
-        None => {
-            let growing = Growing::new(Tail::new(io::stdin(), source.name()), model, options)?;
-            until_the_end(growing, source, arguments, json)
-        }
-    }
+    let growing = Growing::new(tail, model.clone(), guarantees, arguments.options())?;
+    until_the_end(growing, source, arguments, json)
+}
+
+/// Whether a file begins with JSON lines that name their keys. Other forms can only be read as a whole.
+fn has_keys(path: &Path) -> bool {
+    let first = Tail::open(path).and_then(|mut tail| tail.more());
+    first.is_ok_and(|events| events.iter().flatten().any(|event| event.key.is_some()))
 }
 
 /// Goes on until there is a violation, or nothing more to come.
-fn until_the_end<R: Read>(
-    mut growing: Growing<R>,
+fn until_the_end(
+    mut growing: Growing,
     source: &Source,
     arguments: &JudgeArguments,
     json: bool,
@@ -83,21 +95,29 @@ fn until_the_end<R: Read>(
     let stop = Arc::new(AtomicBool::new(false));
     let _signals = Signals::listen_beside(stop.clone())?;
     let mut told = Instant::now();
-    while growing.violation().is_none() {
+    while !growing.is_broken() {
         match growing.more()? {
             Some(_) => {}
             None if source.path().is_none() || stop.load(Ordering::Relaxed) => break,
             None => thread::sleep(INTERVAL),
         }
-        if told.elapsed() >= REPORT && growing.violation().is_none() {
-            talk!("{} so far, no violation", so_far(&growing));
+        if told.elapsed() >= REPORT && !growing.is_broken() {
+            talk!("{} so far, no violation", so_far(growing.size()));
             told = Instant::now();
         }
     }
-    growing.finish()?;
-    match growing.violation() {
-        Some(violation) => tell(violation, source, arguments, json),
-        None => Ok(conclude(&growing, source, json)),
+    growing.last()?;
+    let (size, forgets) = (growing.size(), growing.forgets());
+    match growing.finish()? {
+        Found::Violation(events) => {
+            if forgets {
+                tell!(
+                    "note: what settled values of this key were is forgotten; one is told as never written"
+                );
+            }
+            tell(&events, source, arguments, json)
+        }
+        Found::Rows(rows) => Ok(conclude(&rows, size, source, json)),
     }
 }
 
@@ -148,49 +168,42 @@ fn check_so_far(source: &Source, arguments: &JudgeArguments) -> Result<Checked, 
 }
 
 /// How much was judged.
-fn so_far<R: Read>(growing: &Growing<R>) -> String {
-    let online = growing.online();
-    format!("{} operations on {}", count(online.operations() as usize), many(online.keys(), "key"))
+fn so_far((operations, keys): (u64, usize)) -> String {
+    format!("{} operations on {}", count(operations as usize), many(keys, "key"))
 }
 
 /// What it came to without a violation.
-fn conclude<R: Read>(growing: &Growing<R>, source: &Source, json: bool) -> Exit {
-    let online = growing.online();
-    let (verdict, why) = match online.undecided() {
-        Some(bound) => (VerdictWord::Unknown, bound.to_string()),
-        None if online.operations() == 0 => (VerdictWord::Unknown, "nothing was tested".to_owned()),
-        None => (VerdictWord::Valid, "linearizable".to_owned()),
+fn conclude(rows: &[Row], size: (u64, usize), source: &Source, json: bool) -> Exit {
+    let (operations, keys) = size;
+    let names: Vec<&str> = rows.iter().map(|row| &*row.guarantee).collect();
+    let (verdict, why) = match guarantees::undecided(rows) {
+        Some(row) => (VerdictWord::Unknown, guarantees::sentence(row)),
+        None if operations == 0 || guarantees::untested(rows) => {
+            (VerdictWord::Unknown, "nothing was tested".to_owned())
+        }
+        None => (VerdictWord::Valid, names.join(", ")),
     };
     if json {
         print_json(&serde_json::json!({
             "file": source.name(), "verdict": verdict, "why": why,
-            "operations": online.operations(), "keys": online.keys(),
+            "operations": operations, "keys": keys,
         }));
     } else {
-        print(&format!("{:11}{why}: {}\n", verdict.as_str(), so_far(growing)));
+        print(&format!("{:11}{why}: {}\n", verdict.as_str(), so_far(size)));
     }
     verdict.into()
 }
 
 /// Explains a violation as if the history had ended with it.
 fn tell(
-    violation: &Violation,
+    events: &[Event],
     source: &Source,
     arguments: &JudgeArguments,
     json: bool,
 ) -> Fallible<Exit> {
-    let all = match source.path() {
-        Some(path) => all_of_key(path, violation)?,
-        None => {
-            tell!(
-                "note: what settled values of this key were is forgotten; one is told as never written"
-            );
-            violation.events.clone()
-        }
-    };
-    let history = History::from_events(&all)?;
+    let history = History::from_events(events)?;
     let loaded = Loaded { history, format: Format::Jsonl, warnings: Vec::new() };
-    let Judged { checked, .. } = decide(loaded, source.name(), None, arguments, 0.0)?;
+    let Judged { checked, .. } = decide(loaded, source.name(), beside(source), arguments, 0.0)?;
     if json {
         print_json(&checked);
     } else {
