@@ -38,8 +38,7 @@ pub(super) async fn set_up(servers: Servers, places: Places) -> Result<(), Syste
             return Ok(());
         }
         if began.elapsed() > START_LIMIT {
-            let what =
-                "make a server and its copies; the logs are in `nodes` of the run's directory";
+            let what = "start a primary and its replicas";
             return Err(SystemError::TooLate {
                 what: what.into(),
                 seconds: START_LIMIT.as_secs_f64(),
