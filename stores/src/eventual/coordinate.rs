@@ -12,6 +12,7 @@
 //! moves the node's clock forward, which gives *monotonic writes* and *writes follow reads*.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::message::Body;
 use super::mutants::Bug;
@@ -198,7 +199,7 @@ impl Eventual {
         }
         let object = match self.bug(Bug::OlderRepaired) {
             true => self.written_back(key, object.clone(), out),
-            false => object.clone(),
+            false => Arc::new(object.clone()),
         };
         for to in behind {
             let (key, object) = (key.clone(), object.clone());

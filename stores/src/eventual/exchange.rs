@@ -101,7 +101,7 @@ impl Eventual {
     ) {
         self.take(&key, theirs, out);
         let own = self.object(&key);
-        if own == *theirs {
+        if *own == *theirs {
             self.confirm(from, key, out);
         } else {
             self.send(from, Body::Store { key, object: own }, out);

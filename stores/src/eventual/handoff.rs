@@ -7,6 +7,7 @@
 //! are not durable; after a crash anti-entropy does the rest.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::message::Body;
@@ -55,16 +56,18 @@ impl Hints {
 
     /// The keys that a peer has not confirmed for this time, if the peer is up.
     fn due(&self, peer: NodeId, now: Time, after: Duration) -> Vec<Key> {
+        let Some(keys) = self.keys.get(&peer).filter(|keys| !keys.is_empty()) else {
+            return Vec::new();
+        };
         let heard = self.heard.get(&peer).is_some_and(|heard| now < *heard + after * THERE);
-        let keys = self.keys.get(&peer).filter(|_| heard);
-        let due = keys.into_iter().flatten().filter(|(_, sent)| **sent + after <= now);
+        let due = keys.iter().take_while(|_| heard).filter(|(_, sent)| **sent + after <= now);
         due.take(BATCH).map(|(key, _)| key.clone()).collect()
     }
 }
 
 impl Eventual {
     /// Sends the state of a key to every other node, and remembers it until it is confirmed.
-    pub(super) fn replicate(&mut self, key: &Key, object: &Object, out: &mut Effects<Self>) {
+    pub(super) fn replicate(&mut self, key: &Key, object: &Arc<Object>, out: &mut Effects<Self>) {
         let body = Body::Store { key: key.clone(), object: object.clone() };
         self.broadcast(&body, out);
         if self.options.settings.handoff {
@@ -76,7 +79,8 @@ impl Eventual {
 
     /// Sends unconfirmed keys again to peers that are up.
     pub(super) fn hand_off(&mut self, out: &mut Effects<Self>) {
-        for peer in self.others.clone() {
+        for place in 0..self.others.len() {
+            let peer = self.others[place];
             let due = self.hints.due(peer, self.now, self.options.resend_after);
             if due.is_empty() {
                 continue;

@@ -1,5 +1,7 @@
 //! The messages between nodes.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::object::Object;
@@ -24,7 +26,7 @@ pub enum Body {
         /// The key.
         key: Key,
         /// The sender's state of it.
-        object: Object,
+        object: Arc<Object>,
     },
     /// Confirms that a state is durable.
     Stored {
@@ -47,7 +49,7 @@ pub enum Body {
         /// The number of the [`Body::Fetch`] that it answers.
         read: u64,
         /// The sender's state.
-        object: Object,
+        object: Arc<Object>,
     },
     /// The leaves of the sender's tree of digests.
     Leaves(Vec<u64>),
@@ -63,7 +65,7 @@ pub enum Body {
         /// The key.
         key: Key,
         /// The sender's state of it; empty if there is none.
-        object: Object,
+        object: Arc<Object>,
     },
     /// Asks whether the receiver has the same state of a deleted key.
     Dead {

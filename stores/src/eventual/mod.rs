@@ -43,6 +43,7 @@ pub mod settings;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -132,7 +133,7 @@ pub enum Record {
         at: Stamp,
     },
     /// The state of a key.
-    Object(Object),
+    Object(Arc<Object>),
 }
 
 const NODE: Slot = Slot::Numbered(0, 0);
@@ -146,7 +147,7 @@ pub fn slot(key: &Key) -> Slot {
 /// A key's state, with its digest.
 #[derive(Clone, Debug)]
 struct Held {
-    object: Object,
+    object: Arc<Object>,
     digest: u64,
     /// The batch that wrote it.
     ticket: Ticket,
@@ -258,7 +259,7 @@ impl Replica for Eventual {
 impl Eventual {
     /// All keys with their states, deleted ones included.
     pub fn objects(&self) -> impl Iterator<Item = (&Key, &Object)> {
-        self.objects.iter().map(|(key, held)| (key, &held.object))
+        self.objects.iter().map(|(key, held)| (key, &*held.object))
     }
 }
 
@@ -339,11 +340,12 @@ impl Eventual {
 
     /// Merges another node's state of a key; returns whether that changed this node's.
     fn take(&mut self, key: &Key, theirs: &Object, out: &mut Effects<Self>) -> bool {
-        let mut object = self.object(key);
+        let held = self.held(key);
+        let mut object = held.cloned().unwrap_or_default();
         object.merge(theirs, self.rule());
-        let changed = self.held(key) != Some(&object) && object != Object::default();
+        let changed = held != Some(&object) && object != Object::default();
         if changed {
-            self.keep(key, object, Vec::new(), out);
+            self.keep(key, Arc::new(object), Vec::new(), out);
         }
         changed
     }
@@ -358,9 +360,10 @@ impl Eventual {
         self.count += 1;
         let dot = Dot { node: self.id, count: self.count };
         let at = self.stamp();
-        let mut object = self.object(key);
+        let mut object = self.held(key).cloned().unwrap_or_default();
         make(&mut object, dot, at, self.rule());
         object.seen.learn(dot);
+        let object = Arc::new(object);
         let node = Record::Node { count: self.count, at };
         self.keep(key, object.clone(), vec![Write::Put(NODE, node)], out);
         Changed { object, dot, at }
@@ -370,7 +373,7 @@ impl Eventual {
     fn keep(
         &mut self,
         key: &Key,
-        object: Object,
+        object: Arc<Object>,
         mut writes: Vec<Write<Record>>,
         out: &mut Effects<Self>,
     ) {
@@ -403,7 +406,7 @@ impl Eventual {
         out.note(Note::Collected { key: key.clone(), seen, had_value });
     }
 
-    fn hold(&mut self, key: &Key, object: Object, ticket: Ticket) {
+    fn hold(&mut self, key: &Key, object: Arc<Object>, ticket: Ticket) {
         let digest = object.digest(key);
         self.bury(key, &object, digest);
         self.tree.toggle(key, digest);
@@ -420,12 +423,12 @@ impl Eventual {
     }
 
     fn held(&self, key: &Key) -> Option<&Object> {
-        self.objects.get(key).map(|held| &held.object)
+        self.objects.get(key).map(|held| &*held.object)
     }
 
     /// The state of a key; empty if there is none.
-    fn object(&self, key: &Key) -> Object {
-        self.held(key).cloned().unwrap_or_default()
+    fn object(&self, key: &Key) -> Arc<Object> {
+        self.objects.get(key).map(|held| held.object.clone()).unwrap_or_default()
     }
 
     fn digest(&self, key: &Key) -> u64 {
@@ -469,8 +472,8 @@ impl Eventual {
 
     /// Sends to every other node.
     fn broadcast(&mut self, body: &Body, out: &mut Effects<Self>) {
-        for to in self.others.clone() {
-            self.send(to, body.clone(), out);
+        for place in 0..self.others.len() {
+            self.send(self.others[place], body.clone(), out);
         }
     }
 
@@ -487,7 +490,7 @@ impl Eventual {
 #[derive(Debug)]
 struct Changed {
     /// The state of its key afterwards.
-    object: Object,
+    object: Arc<Object>,
     /// Its name.
     dot: Dot,
     /// Its time.

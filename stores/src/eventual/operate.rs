@@ -7,6 +7,8 @@
 //! concurrent writes is lost. Append is refused, because concurrent appends would be lost; sets can
 //! be used instead.
 
+use std::sync::Arc;
+
 use super::object::{Object, Replaced, Version};
 use super::settings::Conflicts;
 use super::{Changed, Eventual};
@@ -25,7 +27,7 @@ pub(super) struct Operated {
     /// The versions that the client has seen by that.
     pub(super) context: Context,
     /// The state to send to the other nodes, if it has changed.
-    pub(super) object: Option<Object>,
+    pub(super) object: Option<Arc<Object>>,
 }
 
 impl Operated {
@@ -133,7 +135,7 @@ impl Eventual {
     fn add(
         &mut self,
         key: &Key,
-        own: Object,
+        own: Arc<Object>,
         element: &Value,
         out: &mut Effects<Self>,
     ) -> Operated {

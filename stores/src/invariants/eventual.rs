@@ -190,7 +190,7 @@ mod tests {
         if seen {
             object.seen.add(dot);
         }
-        [(slot(&KEY.into()), Record::Object(object))].into_iter().collect()
+        [(slot(&KEY.into()), Record::Object(object.into()))].into_iter().collect()
     }
 
     fn core(id: u16, disk: Records<Eventual>) -> Eventual {

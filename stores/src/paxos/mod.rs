@@ -529,8 +529,10 @@ impl Paxos {
             } else if let Some(key) = self.touched.pop() {
                 self.plan_collection(&key);
                 let Some(line) = self.lines.get(&key) else { continue };
-                if !line.queue.is_empty() {
+                if !line.queue.is_empty() && line.is_done() {
                     self.serve(&key, out);
+                } else if line.alarm == line.next_alarm() && !line.is_empty() {
+                    continue;
                 }
                 self.set_alarm(&key);
             } else {

@@ -83,13 +83,13 @@ impl Paxos {
     /// Proposes the queued requests, if there is no proposal for the key yet, or has another node do it.
     pub(super) fn serve(&mut self, key: &Key, out: &mut Effects<Self>) {
         self.entrust(key, out);
-        let promised = self.acceptor.promised(key);
         let Some(line) = self.lines.get_mut(key) else { return };
         let waits = line.rests_until.is_some() || line.yields_until.is_some();
         if line.queue.is_empty() || waits || !line.is_done() {
             return;
         }
         line.round = None;
+        let promised = self.acceptor.promised(key);
         // If this node has promised a higher ballot to another, the cache is useless.
         match line.cache.take().filter(|cache| cache.ballot >= promised) {
             Some(cache) => {

@@ -11,6 +11,8 @@ mod controls;
 mod repair;
 mod replies;
 
+use std::sync::Arc;
+
 use std::str::FromStr;
 
 use super::Eventual;
@@ -134,8 +136,8 @@ impl Eventual {
         key: &Key,
         object: Object,
         out: &mut Effects<Self>,
-    ) -> Object {
-        let Some(value) = self.older.remove(key) else { return object };
+    ) -> Arc<Object> {
+        let Some(value) = self.older.remove(key) else { return Arc::new(object) };
         let write = |object: &mut Object, dot, at, rule| {
             let seen = object.seen.clone();
             object.write(Version { dot, at, value }, Replaced::Seen(&seen), rule);
