@@ -99,6 +99,7 @@ impl Store {
                 }
                 if small_limits.is_some() {
                     options.requests_max = rng.random_range(1..=4);
+                    options.sessions_max = small_limits;
                 }
                 visitor.visit::<Paxos, _>(options, PaxosWitness::default())
             }
@@ -110,6 +111,7 @@ impl Store {
                 if small_limits.is_some() {
                     options.requests_max = rng.random_range(1..=4);
                     options.hints_max = rng.random_range(1..=4);
+                    options.siblings_max = rng.random_range(2..=3);
                 }
                 visitor.visit::<Eventual, _>(options, EventualWitness::new(settings))
             }

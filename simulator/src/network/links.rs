@@ -156,7 +156,7 @@ impl Drag {
     }
 }
 
-/// How many bytes a message has on a live link, about.
+/// How many bytes a message has in JSON: somewhat more than on a live link.
 fn size<M: Serialize>(message: &M) -> usize {
     let mut counter = Counter(0);
     match serde_json::to_writer(&mut counter, message) {

@@ -91,6 +91,8 @@ pub struct Options {
     pub requests_max: usize,
     /// How many unconfirmed keys are remembered for each peer.
     pub hints_max: usize,
+    /// With this many siblings, writes are refused that do not replace any.
+    pub siblings_max: usize,
     /// A planted bug, if the core is to be wrong.
     pub bug: Option<Bug>,
 }
@@ -108,6 +110,7 @@ impl Default for Options {
             keys_max: 512,
             requests_max: 4096,
             hints_max: 10_000,
+            siblings_max: 128,
             bug: None,
         }
     }

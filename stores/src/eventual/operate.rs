@@ -16,9 +16,6 @@ use crate::clock::dotted::Dotted;
 use crate::kv::{self, APPENDED_MAX, Context, Key, Op, Output, Rejection, Value};
 use crate::replica::{Effects, Refusal};
 
-/// With this many siblings, writes are refused that do not replace any.
-pub(super) const SIBLINGS_MAX: usize = 128;
-
 /// The result of a command.
 #[derive(Debug)]
 pub(super) struct Operated {
@@ -96,10 +93,11 @@ impl Eventual {
         seen: &Dotted,
         out: &mut Effects<Self>,
     ) -> Result<Operated, Refusal> {
-        let crowded = self.held(key).is_some_and(|own| own.versions.len() >= SIBLINGS_MAX);
+        let most = self.options.siblings_max;
+        let crowded = self.held(key).is_some_and(|own| own.versions.len() >= most);
         if crowded && seen.is_empty() {
             let why = format!(
-                "the key has {SIBLINGS_MAX} concurrent values; read it, and write with the context"
+                "the key has {most} concurrent values; read it, and write with the context"
             );
             return Err(Refusal::Inapplicable { why });
         }

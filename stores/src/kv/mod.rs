@@ -215,10 +215,7 @@ impl Store {
 
     /// The same with room for so many sessions, all of it taken by clients that are gone, as after a long life.
     pub fn crowded(mut self, sessions_max: Option<usize>) -> Self {
-        for number in 0..sessions_max.unwrap_or(0) {
-            let session = Session { client: format!("gone {number}").into(), sequence: 1 };
-            self.sessions.remember(&session, Output::Done);
-        }
+        self.sessions.fill(sessions_max.unwrap_or(0));
         Store { sessions_max, ..self }
     }
 

@@ -28,12 +28,18 @@ impl Register {
 
     /// Executes a command on this key, once per session and sequence number.
     pub fn apply(&mut self, command: &Command) -> Output {
+        self.apply_crowded(command, None)
+    }
+
+    /// The same with room for so many sessions; see [`Store::crowded`](super::Store::crowded).
+    pub(crate) fn apply_crowded(&mut self, command: &Command, most: Option<usize>) -> Output {
         let Some(session) = &command.session else { return self.execute(&command.op) };
+        self.sessions.fill(most.unwrap_or(0));
         if let Some(answer) = self.sessions.look_up(session).answer() {
             return answer;
         }
         let output = self.execute(&command.op);
-        self.sessions.remember_at_most(session, output.clone(), KEY_SESSIONS_MAX);
+        self.sessions.remember_at_most(session, output.clone(), most.unwrap_or(KEY_SESSIONS_MAX));
         output
     }
 

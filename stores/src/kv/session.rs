@@ -149,6 +149,14 @@ impl Sessions {
         }
     }
 
+    /// Adds sessions of clients that are gone, until there are so many.
+    pub(super) fn fill(&mut self, count: usize) {
+        for number in self.len()..count {
+            let session = Session { client: format!("gone {number}").into(), sequence: 1 };
+            self.remember(&session, Output::Done);
+        }
+    }
+
     /// The last command of each client and its output, the one unused for longest first.
     pub fn iter(&self) -> impl Iterator<Item = (Session, &Output)> {
         let mut by_use: Vec<&Client> = self.clients.iter().collect();

@@ -98,6 +98,8 @@ pub struct Options {
     pub batch_max: usize,
     /// How many requests may be pending at once.
     pub requests_max: usize,
+    /// The size of a small table of sessions for each key, which is full from the start.
+    pub sessions_max: Option<usize>,
     /// How many keys are listed at a time when members change.
     pub listed_max: usize,
     /// The age at which a tombstone is collected; up to a quarter is added at random.
@@ -123,6 +125,7 @@ impl Default for Options {
             change_limit: Duration::from_secs(2),
             batch_max: 256,
             requests_max: 4096,
+            sessions_max: None,
             listed_max: change::LISTED_MAX,
             collect_after: Duration::from_secs(2),
             bug: None,

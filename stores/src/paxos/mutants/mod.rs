@@ -134,7 +134,7 @@ impl Paxos {
     /// Executes a command on a key.
     pub(super) fn apply(&self, command: &Command, register: &mut Register) -> Output {
         if !self.bug(Bug::AppliedAgain) {
-            return register.apply(command);
+            return register.apply_crowded(command, self.options.sessions_max);
         }
         register.apply(&Command { session: None, op: command.op.clone() })
     }
