@@ -19,7 +19,7 @@ use rashomon_checker::history::Rotated;
 /// A member is written when it has so many bytes, or when its first event is so old.
 const MEMBER: usize = 1 << 20;
 const AGE: Duration = Duration::from_secs(1);
-/// A file with so many bytes takes no more members: some seven million operations.
+/// A file with so many bytes takes no more members: some five million operations.
 pub(super) const PART: usize = 256 << 20;
 /// So many may wait for the disk, then the clients do.
 const WAITING: usize = 8;
