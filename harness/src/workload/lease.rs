@@ -25,6 +25,8 @@ const TTL: i64 = 2_000;
 const AT_ONCE: usize = 8;
 /// A lease is replaced when it was found gone so often: it must not come back after the first time.
 const FOUND_GONE: u32 = 5;
+/// One of so many leases is revoked without a renewal, so that a short run sees leases end, too.
+const SHORT_EVERY: u64 = 4;
 
 #[derive(Debug, Default)]
 struct Leases {
@@ -45,8 +47,11 @@ impl Generator for Leases {
         self.in_use.retain(|lease| lease.found_gone < FOUND_GONE);
         if self.in_use.len() < AT_ONCE {
             let key = Value::text(format!("x{}", self.granted));
+            let (renewals_left, is_to_be_revoked) = match self.granted % SHORT_EVERY {
+                0 => (0, true),
+                _ => (rng.random_range(0..60), rng.random_bool(0.5)),
+            };
             self.granted += 1;
-            let (renewals_left, is_to_be_revoked) = (rng.random_range(0..60), rng.random_bool(0.5));
             self.in_use.push(Lease {
                 key: key.clone(),
                 renewals_left,
@@ -71,6 +76,26 @@ impl Generator for Leases {
         let lease = self.in_use.iter_mut().find(|it| operation.key.as_ref() == Some(&it.key));
         if let (Some(lease), Outcome::Ok(Value::Bool(false))) = (lease, outcome) {
             lease.found_gone += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+
+    use super::*;
+
+    #[test]
+    fn with_every_seed_a_short_run_renews_a_lease_and_asks_for_a_revoked_one() {
+        for seed in 0..1_000 {
+            let (mut leases, mut rng) = (Leases::default(), ChaCha8Rng::seed_from_u64(seed));
+            let operations: Vec<Operation> = (0..200).map(|_| leases.next(&mut rng)).collect();
+            for f in ["renew", "revoke"] {
+                let mut rest = operations.iter();
+                let first = rest.find(|it| &*it.f == f).map(|it| &it.key);
+                assert!(rest.any(|it| it.is_read() && Some(&it.key) == first), "{f}, seed {seed}");
+            }
         }
     }
 }
