@@ -37,7 +37,7 @@ impl Latency {
     pub(crate) fn draw(self, rng: &mut ChaCha8Rng) -> u64 {
         let bits = rng.next_u64();
         let doublings = (bits >> 32).trailing_zeros().min(Self::DOUBLINGS);
-        let within = ((bits & 0xffff_ffff) * self.spread) >> 32;
+        let within = ((u128::from(bits as u32) * u128::from(self.spread)) >> 32) as u64;
         self.least + (within << doublings)
     }
 }
@@ -163,6 +163,16 @@ mod tests {
         assert!(Chance(10_000).happens(u16::MAX) && !Chance::NEVER.happens(0));
         let happened = (0..=u16::MAX).filter(|bits| Chance(250).happens(*bits)).count();
         assert_eq!(happened, 1_639, "2.5 % of 65,536");
+    }
+
+    #[test]
+    fn latencies_of_every_size_cover_their_spread() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        for spread in (0..32).map(|halvings| Latency::LONGEST >> halvings) {
+            let latency = Latency { least: 0, spread };
+            let long = (0..1_000).filter(|_| latency.draw(&mut rng) > spread / 2).count();
+            assert!((600..750).contains(&long), "{long} in the upper half of {latency}, or beyond");
+        }
     }
 
     #[test]
