@@ -414,7 +414,7 @@ pub struct Status {
     /// The last entry that its snapshot covers; 0 if it has none.
     #[serde(default)]
     pub snapshot_index: u64,
-    /// The last entry of its log.
+    /// The last entry of its log. A store has recovered only when that is committed.
     pub last_index: u64,
     /// The last entry it knows to be committed.
     pub commit_index: u64,

@@ -22,6 +22,10 @@ fn difference(statuses: &[(Node, Option<Status>)]) -> Option<String> {
         if status.applied_index != status.commit_index {
             return Some(format!("{node} has not applied all that is committed"));
         }
+        // Nodes that have all started again are alike long before they know what was committed.
+        if status.commit_index < status.last_index {
+            return Some(format!("{node} has entries that it does not know to be committed"));
+        }
         let Some((other, known)) = &first else {
             first = Some((*node, status));
             continue;
