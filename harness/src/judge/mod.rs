@@ -170,6 +170,10 @@ fn judge_guarantees(
     history: &History,
     scope: &Scope,
 ) -> Result<(Vec<Row>, Option<Finding>), JudgeError> {
+    // A short run may end before its first operation. It has tested nothing, which is no error.
+    if history.is_empty() {
+        return Ok((Vec::new(), None));
+    }
     let given = &plan.guarantees;
     match subject {
         Subject::Object(model) => judge_object(history, model, given, scope),

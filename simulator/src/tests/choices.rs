@@ -60,6 +60,33 @@ fn sound_stores_are_never_blamed() {
     }
 }
 
+/// Nodes that have just started may all be alike, and yet have less than they will serve soon.
+#[test]
+fn no_store_is_blamed_when_all_its_nodes_are_down_at_the_end() {
+    for store in ["raft:reads=local", "raft:reads=lease", "paxos", "eventual"] {
+        let settings = Settings {
+            profile: profile(store, 2),
+            nodes: 2,
+            schedule: Some("at 1.9s kill everyone".parse().expect("a schedule")),
+            time_limit: Duration::from_secs(2),
+            ..settings(workload("set"), "none", None)
+        };
+        assert_eq!(explored(&settings, seeds(150), 2, true).violations, [0; 0], "{store}");
+    }
+}
+
+#[test]
+fn a_run_without_operations_has_tested_nothing() {
+    for store in ["raft", "paxos", "eventual", "single"] {
+        let settings = Settings { time_limit: Duration::from_micros(1), ..open(store, None) };
+        for seed in 1..=40 {
+            let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("it is judged");
+            let results = run.judged.results;
+            assert!(results.untested, "{}: {}", results.reproduce, results.why);
+        }
+    }
+}
+
 #[test]
 fn shrinking_keeps_only_the_choices_that_a_bug_needs() {
     let bug = Some("sessionless-twice");
