@@ -194,40 +194,26 @@ pub fn explore_of(
     seeds: RangeInclusive<u64>,
     manner: Manner<'_>,
 ) -> Result<Exploration, SeedError> {
-    let next = AtomicU64::new(*seeds.start());
-    // Seeds beyond this one count for nothing.
-    let last = AtomicU64::new(*seeds.end());
-    let kept: Mutex<BTreeMap<u64, Result<Kept, SeedError>>> = Mutex::default();
+    let progress = Mutex::new(Progress::new(seeds, manner.keep_going));
+    let lock = || progress.lock().expect("no thread panics with the lock held");
+    let next = || lock().begin();
     let first: Mutex<Option<Box<Seed>>> = Mutex::default();
     thread::scope(|scope| {
         for _ in 0..manner.jobs {
             scope.spawn(|| {
-                while !manner.stop.load(Ordering::Relaxed) {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed > last.load(Ordering::Relaxed) {
-                        return;
-                    }
+                while !manner.stop.load(Ordering::Relaxed)
+                    && let Some(seed) = next()
+                {
                     let result = run_seed_of(system, settings, seed, RecordOptions::NOTHING);
                     let result = result.map(|run| keep(run, &first));
                     manner.done.fetch_add(1, Ordering::Relaxed);
-                    let ends = match &result {
-                        Ok(kept) => kept.violation && !manner.keep_going,
-                        Err(_) => true,
-                    };
-                    if ends {
-                        last.fetch_min(seed, Ordering::Relaxed);
-                    }
-                    let mut kept = kept.lock().expect("no thread panics with the lock held");
-                    kept.insert(seed, result);
+                    lock().add(seed, result);
                 }
             });
         }
     });
-    let kept = kept.into_inner().expect("no thread has panicked");
-    let first = first.into_inner().expect("no thread has panicked");
-    let mut exploration = sum(kept, last.into_inner())?;
-    exploration.first = first;
-    Ok(exploration)
+    let sum = progress.into_inner().expect("no thread has panicked").sum?;
+    Ok(Exploration { first: first.into_inner().expect("no thread has panicked"), ..sum })
 }
 
 /// Keeps of a run what is to be summed up, and all of the violation with the least seed.
@@ -248,15 +234,80 @@ fn keep(run: Seed, first: &Mutex<Option<Box<Seed>>>) -> Kept {
     kept
 }
 
-fn sum(kept: BTreeMap<u64, Result<Kept, SeedError>>, last: u64) -> Result<Exploration, SeedError> {
-    let mut exploration = Exploration::default();
-    for (seed, kept) in kept.into_iter().take_while(|(seed, _)| *seed <= last) {
-        let kept = kept?;
-        exploration.coverage.add(kept.coverage);
-        exploration.unknown.extend(kept.unknown.map(|why| (seed, why)));
-        if kept.violation {
-            exploration.violations.push(seed);
+/// Seeds are summed up in their order as soon as they can be, so a search of days takes no more memory than a short one.
+struct Progress {
+    to_run: RangeInclusive<u64>,
+    /// Seeds beyond this one count for nothing.
+    last: u64,
+    keep_going: bool,
+    /// Seeds that still run, and later ones that wait for them.
+    open: BTreeMap<u64, Option<Result<Kept, SeedError>>>,
+    sum: Result<Exploration, SeedError>,
+}
+
+impl Progress {
+    fn new(to_run: RangeInclusive<u64>, keep_going: bool) -> Self {
+        let (last, open, sum) = (*to_run.end(), BTreeMap::new(), Ok(Exploration::default()));
+        Progress { to_run, last, keep_going, open, sum }
+    }
+
+    /// The next seed to run.
+    fn begin(&mut self) -> Option<u64> {
+        let seed = self.to_run.next().filter(|seed| *seed <= self.last)?;
+        self.open.insert(seed, None);
+        Some(seed)
+    }
+
+    fn add(&mut self, seed: u64, result: Result<Kept, SeedError>) {
+        if !result.as_ref().is_ok_and(|kept| self.keep_going || !kept.violation) {
+            self.last = self.last.min(seed);
+        }
+        self.open.insert(seed, Some(result));
+        while let Ok(sum) = &mut self.sum
+            && let Some(mut first) = self.open.first_entry().filter(|it| *it.key() <= self.last)
+            && let Some(result) = first.get_mut().take()
+        {
+            let (seed, _) = first.remove_entry();
+            match result {
+                Ok(kept) => {
+                    sum.coverage.add(kept.coverage);
+                    sum.unknown.extend(kept.unknown.map(|why| (seed, why)));
+                    sum.violations.extend(kept.violation.then_some(seed));
+                }
+                Err(error) => self.sum = Err(error),
+            }
         }
     }
-    Ok(exploration)
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    #[test]
+    fn seeds_that_end_in_any_order_are_summed_in_theirs_and_not_kept() {
+        for case in 0..200 {
+            let mut rng = ChaCha8Rng::seed_from_u64(case);
+            let (seeds, keep_going) = (u64::MAX - 40..=u64::MAX, rng.random());
+            let mut wrong: Vec<u64> = seeds.clone().filter(|_| rng.random_bool(0.1)).collect();
+            let mut progress = Progress::new(seeds.clone(), keep_going);
+            let mut running: Vec<u64> = (0..4).filter_map(|_| progress.begin()).collect();
+            while !running.is_empty() {
+                let seed = running.remove(rng.random_range(0..running.len()));
+                let coverage = Coverage { seeds: 1, ..Coverage::default() };
+                let violation = wrong.contains(&seed);
+                progress.add(seed, Ok(Kept { coverage, unknown: None, violation }));
+                running.extend(progress.begin());
+                let oldest = progress.open.keys().next();
+                assert!(oldest == running.first() || oldest > Some(&progress.last), "case {case}");
+            }
+            let last = wrong.first().copied().filter(|_| !keep_going).unwrap_or(u64::MAX);
+            wrong.retain(|seed| *seed <= last);
+            let sum = progress.sum.expect("no seed has failed");
+            assert_eq!((sum.coverage.seeds, sum.violations), (last - seeds.start() + 1, wrong));
+        }
+    }
 }
