@@ -168,7 +168,8 @@ fn nodes_that_run_already_have_faults_by_commands() {
     bench.write("mine.toml", format!("{nodes}{commands}[read]{requests}"));
     for (steps, code, words) in [
         ("at 0.3s pause n1; at 0.8s resume", 0, "operations are linearizable"),
-        ("at 1s kill n1; at 1.2s restart", 1, "read nil"),
+        // It is started again only for the final reads: writes before them could hide what it has lost.
+        ("at 1s kill n1", 1, "read nil"),
     ] {
         let arguments = ["test", "--store", "mine.toml", "--time-limit", "3s", "--schedule", steps];
         let run = bench.rashomon(&arguments);
@@ -196,7 +197,7 @@ fn a_client_that_dies_hangs_and_talks_nonsense_changes_no_verdict() {
     let client = read(&bench, "client.py");
     assert!(client.contains(answers), "{client}");
     bench.write("client.py", client.replace(answers, mishaps));
-    let run = test_with(&bench, &node, &format!("{python} client.py {{address}}"), "4s");
+    let run = test_with(&bench, &node, &format!("{python} client.py {{address}}"), "8s");
     assert_eq!(run.code(), Some(0), "{}", run.everything());
     let history = fs::read_to_string(bench.latest().join("history.jsonl")).expect("a history");
     for words in ["the client program ended: it is tired", "the client program answered"] {

@@ -89,12 +89,14 @@ fn etcd_can_be_tested_by_a_file() {
     let bench = Bench::new();
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/etcd.toml");
     // On a busy machine an election takes several tries.
-    let schedule = "at 0.5s cut leader | rest; at 6.5s heal";
-    let arguments = ["-v", "--time-limit", "7s", "--workload", "delete", "--schedule", schedule];
+    let schedule = "at 0.5s cut leader | rest; at 9.5s heal";
+    let arguments = ["-v", "--time-limit", "10s", "--workload", "delete", "--schedule", schedule];
     let Some(run) = test(&bench, file, &arguments) else { return };
     assert_eq!(run.code(), Some(0), "{}", run.everything());
     assert!(run.stdout.contains("(leader) and"), "{}", run.everything());
-    assert!(run.stdout.contains("1 after the first"), "{}", run.everything());
+    // Another election may follow when the old leader comes back.
+    let cut = run.stdout.lines().find(|line| line.contains("no messages between"));
+    assert!(cut.is_some_and(|line| line.contains("elected")), "{}", run.everything());
 }
 
 /// etcd refuses with the status 200. A file that does not say so must not make that a violation.

@@ -7,11 +7,12 @@ fn breaks(bench: &Bench, store: &str, arguments: &[&str], words: &str) {
     for seed in ["1", "2", "3", "4"] {
         let arguments = [arguments, &["--seed", seed]].concat();
         let Some(run) = bench.test_installed(store, &arguments) else { return };
-        if run.code() == Some(1) {
-            assert!(run.stdout.contains(words), "{}", run.everything());
+        if run.code() == Some(1) && run.stdout.contains(words) {
             return;
         }
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        // Now and then the shortest proof is that two reads saw two writes in either order.
+        let is_cycle = run.stdout.contains("would have to come first");
+        assert_eq!(run.code(), Some(is_cycle.into()), "{}", run.everything());
     }
     panic!("nothing was seen in four runs");
 }

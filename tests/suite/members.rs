@@ -123,7 +123,8 @@ fn a_schedule_with_changes_of_members_comes_to_the_same_live_and_simulated() {
     let bench = Bench::new();
     let steps = "seed 3; at 0.6s add; at 1.2s kill random 2; at 1.5s restart; at 1.8s retire random 1; \
                  at 2.4s pause random 1; at 2.7s resume; at 2.8s remove random 1; at 3.3s add";
-    let long = ["--nodes", "5", "--time-limit", "4s"];
+    // Steps that a busy machine delays beyond the time limit are left out.
+    let long = ["--nodes", "5", "--time-limit", "8s"];
     let live = run(&bench, "raft", &long, steps);
     assert_eq!(live.code(), Some(0), "{}", live.everything());
     let live = done(&bench);

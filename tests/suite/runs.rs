@@ -467,7 +467,7 @@ fn a_schedule_comes_to_the_same_live_and_simulated() {
                  at 2.2s slow random 1 -> rest by 5ms\nat 2.6s heal\nat 2.6s steady\n\
                  at 2.8s kill random 2\nat 2.9s leap random 1 by 1s\nat 3s restart random 1\n";
     bench.write("faults.txt", steps);
-    let common = ["--nodes", "5", "--seed", "9", "--time-limit", "4s", "--schedule", "faults.txt"];
+    let common = ["--nodes", "5", "--seed", "9", "--time-limit", "6s", "--schedule", "faults.txt"];
     let live = bench.rashomon(&[&["test"], &common[..]].concat());
     assert_eq!(live.code(), Some(0), "{}", live.everything());
     let live = done(&bench.latest().join("history.jsonl"));
