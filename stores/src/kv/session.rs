@@ -142,7 +142,8 @@ impl Sessions {
             Ok(place) => self.clients[place].1 = last,
             Err(place) => self.clients.insert(place, (session.client.clone(), last)),
         }
-        if self.len() > most
+        // The newest stays in any case: a table that is read back counts on from it.
+        if self.len() > most.max(1)
             && let Some(oldest) = (0..self.len()).min_by_key(|place| self.clients[*place].1.used)
         {
             self.clients.remove(oldest);
@@ -200,5 +201,18 @@ mod tests {
         assert_eq!(sessions.look_up(&session(2, 1)), Lookup::Repeated(Output::Done));
         let json = serde_json::to_string(&sessions).expect("JSON");
         assert_eq!(serde_json::from_str::<Sessions>(&json).expect("sessions"), sessions);
+    }
+
+    #[test]
+    fn a_table_of_any_size_is_read_back_as_it_was() {
+        for most in 0..5 {
+            let mut sessions = Sessions::default();
+            for sequence in 1..20 {
+                let client = (sequence * sequence % 7).to_string().into();
+                sessions.remember_at_most(&Session { client, sequence }, Output::Done, most);
+                let text = serde_json::to_string(&sessions).expect("it has a JSON form");
+                assert_eq!(serde_json::from_str(&text).ok().as_ref(), Some(&sessions), "{most}");
+            }
+        }
     }
 }
