@@ -502,6 +502,7 @@ fn what_cannot_be_judged_while_it_is_written_is_refused() {
         (&["queue.jsonl"][..], "enqueue"),
         (&["queue.jsonl", "--model", "queue"], "queue"),
         (&["queue.jsonl", "nothing.jsonl"], "one file"),
+        (&["nothing.jsonl"], "there is no file nothing.jsonl"),
     ] {
         let run = bench.rashomon(&[&["check", "--follow"], arguments].concat());
         assert_eq!(run.code(), Some(2), "{}", run.everything());

@@ -34,6 +34,10 @@ pub(super) fn run(paths: &[PathBuf], arguments: &JudgeArguments, json: bool) -> 
     let source = match paths {
         [path] if path.as_os_str() == "-" => Source::Stdin,
         [path] if path.is_file() => Source::File(path.clone()),
+        [path] if !path.exists() => {
+            tell!("error: there is no file {}; start what writes it first", path.display());
+            return Exit::Usage;
+        }
         _ => {
             tell!("error: --follow takes one file of JSON lines, or - for standard input");
             return Exit::Usage;
@@ -112,7 +116,7 @@ fn until_the_end(
         Found::Violation(events) => {
             if forgets {
                 tell!(
-                    "note: what settled values of this key were is forgotten; one is told as never written"
+                    "note: old operations of standard input are not kept, so a stale value may be reported as never written"
                 );
             }
             tell(&events, source, arguments, json)
