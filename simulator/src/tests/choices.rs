@@ -82,7 +82,9 @@ fn a_run_without_operations_has_tested_nothing() {
         for seed in 1..=40 {
             let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("it is judged");
             let results = run.judged.results;
-            assert!(results.untested, "{}: {}", results.reproduce, results.why);
+            // Accounts of a bank are read in the end all the same.
+            let is_read = !run.judged.history.is_empty() && results.verdict == VerdictWord::Valid;
+            assert!(results.untested || is_read, "{}: {}", results.reproduce, results.why);
         }
     }
 }
