@@ -40,12 +40,20 @@ impl Doctor {
 
     /// Waits until its journal has this, and a while longer; says whether it came to that.
     fn reaches(&mut self, words: &str, and: Duration) -> bool {
+        let has_words = |folder: &Path| {
+            let folders = fs::read_dir(folder).expect("it is there").flatten();
+            let mut journals = folders.map(|folder| folder.path().join("leases.jsonl"));
+            journals.any(|it| fs::read_to_string(it).is_ok_and(|text| text.contains(words)))
+        };
+        self.runs_until(has_words, and)
+    }
+
+    /// The same for anything that may become true of its folder.
+    fn runs_until(&mut self, is_reached: impl Fn(&Path) -> bool, and: Duration) -> bool {
         let began = Instant::now();
         while self.child.try_wait().expect("it is ours").is_none() {
             assert!(began.elapsed() < PATIENCE, "it does not end");
-            let folders = fs::read_dir(&self.folder).expect("it is there").flatten();
-            let mut journals = folders.map(|folder| folder.path().join("leases.jsonl"));
-            if journals.any(|it| fs::read_to_string(it).is_ok_and(|text| text.contains(words))) {
+            if is_reached(&self.folder) {
                 thread::sleep(and);
                 return true;
             }
@@ -97,12 +105,15 @@ impl Drop for Doctor {
     }
 }
 
+fn mounts(folder: &Path) -> impl Iterator<Item = PathBuf> {
+    let mounts = Process::myself().and_then(|this| this.mountinfo()).into_iter().flatten();
+    mounts.map(|mount| mount.mount_point).filter(move |point| point.starts_with(folder))
+}
+
 fn left(folder: &Path) -> Vec<String> {
     let files = fs::read_dir(folder).expect("it is there").flatten();
     let mut left: Vec<String> = files.map(|file| file.path().display().to_string()).collect();
-    let mounts = Process::myself().and_then(|this| this.mountinfo()).into_iter().flatten();
-    let mounts = mounts.filter(|mount| mount.mount_point.starts_with(folder));
-    left.extend(mounts.map(|mount| format!("mounted {}", mount.mount_point.display())));
+    left.extend(mounts(folder).map(|point| format!("mounted {}", point.display())));
     for device in fs::read_dir("/sys/block").into_iter().flatten().flatten() {
         let file = fs::read_to_string(device.path().join("loop/backing_file")).unwrap_or_default();
         if Path::new(&file).starts_with(folder) {
@@ -155,7 +166,7 @@ fn nothing_is_left_of_a_doctor_that_a_signal_ends() {
 
 #[test]
 fn a_killed_doctor_is_healed_at_any_moment() {
-    let (mut found, mut mounted) = (0, 0);
+    let mut found = 0;
     for (words, and) in moments() {
         let bench = Bench::new();
         let mut doctor = Doctor::start(&bench);
@@ -168,9 +179,25 @@ fn a_killed_doctor_is_healed_at_any_moment() {
         let said = String::from_utf8_lossy(&healed.stdout);
         assert_eq!(healed.status.code(), Some(0), "{healed:?}");
         assert_eq!(doctor.left(), [""; 0], "at {words} and {and:?}: {said}");
-        mounted += usize::from(said.contains("unmounted "));
     }
     assert!(found > 0, "nothing was left to be healed");
     let is_root = rustix::process::geteuid().is_root();
-    assert!(mounted > 0 || !is_root || !Path::new("/dev/loop-control").exists());
+    if is_root && Path::new("/dev/loop-control").exists() {
+        // It may unmount by itself just before the signal arrives.
+        assert!((0..20).any(|_| a_mount_is_healed()), "no mount was left to be healed");
+    }
+}
+
+/// Kills a doctor as soon as it has mounted a disk: on a busy machine no fixed delay hits that moment.
+fn a_mount_is_healed() -> bool {
+    let bench = Bench::new();
+    let mut doctor = Doctor::start(&bench);
+    if !doctor.runs_until(|folder| mounts(folder).next().is_some(), Duration::ZERO) {
+        return false;
+    }
+    doctor.end_by("-KILL");
+    let healed = doctor.heal();
+    assert_eq!(healed.status.code(), Some(0), "{healed:?}");
+    assert_eq!(doctor.left(), [""; 0], "{healed:?}");
+    String::from_utf8_lossy(&healed.stdout).contains("unmounted ")
 }
