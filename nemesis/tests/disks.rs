@@ -118,6 +118,15 @@ fn a_disk_is_full_or_read_only_until_it_is_mended() {
 }
 
 #[test]
+fn a_full_disk_is_mended_although_what_fills_it_is_open() {
+    let Some(mut disk) = Disk::new() else { return };
+    disk.volume.fill().expect("root may");
+    let _open = fs::File::open(disk.file(".rashomon-ballast")).expect("it fills the disk");
+    disk.volume.clear().expect("root may");
+    write(&disk.file("file"), &[1; 100_000]).expect("there is room again");
+}
+
+#[test]
 fn who_writes_to_a_disk_that_hangs_waits_and_goes_on() {
     let Some(mut disk) = Disk::new() else { return };
     let path = disk.file("file");

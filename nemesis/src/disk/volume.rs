@@ -176,6 +176,10 @@ impl Volume {
     /// When it cannot be removed.
     pub fn clear(&mut self) -> Result<(), DiskError> {
         let path = self.at.join(BALLAST);
+        // Removing it frees nothing while another process has it open, as a child has until its exec, nor before
+        // the journal is committed. If this fails, removing says why.
+        let ballast = File::options().write(true).truncate(true).open(&path);
+        let _ = ballast.and_then(|emptied| emptied.sync_all());
         match fs::remove_file(&path) {
             Err(source) if source.kind() != io::ErrorKind::NotFound => {
                 Err(DiskError::Io { path, source })
