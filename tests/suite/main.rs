@@ -6,6 +6,7 @@ mod campaign;
 mod check;
 mod cluster;
 mod compare;
+mod compat;
 mod convert;
 mod described;
 mod determinism;

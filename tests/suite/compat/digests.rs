@@ -1,0 +1,80 @@
+//! A seed still produces the history that it produced in the release, byte for byte.
+//!
+//! The simulator's benchmark hashes `Debug` output with the standard library's hasher, and neither
+//! is stable. These digests are the CRC-32 and the length of the history file instead. Each was
+//! computed from the file that the release's binary wrote for this command:
+//!
+//! ```text
+//! rashomon sim --store STORE --workload WORKLOAD --nemesis FAULTS --seed SEED \
+//!     --concurrency 4 --rate 40 --time-limit 5s --out runs
+//! ```
+
+use std::time::Duration;
+
+use flate2::Crc;
+use rashomon_harness::workload::WorkloadName;
+use rashomon_simulator::environment::suiting;
+use rashomon_simulator::verdict::write_history;
+use rashomon_simulator::{Choices, RecordOptions, Scenario, Settings, Simulated, Stores};
+
+use super::{data, read};
+
+/// Returns the digest for one line of `digests/STORE.txt`, given its first three columns: the
+/// workload, the faults and the seed. With the workload `any`, the seed also picks the store's
+/// settings and the number of nodes.
+fn digest(store: &str, workload: &str, faults: &str, seed: &str) -> String {
+    let is_any = workload == "any";
+    let named = WorkloadName::all().find(|it| it.to_string() == workload);
+    let profile = Stores.profile(store, 5).expect("a built-in store");
+    let all = "all".parse().expect("valid fault kinds");
+    let settings = Settings {
+        nemesis: suiting(all, &profile).expect("the store supports some faults"),
+        profile,
+        bug: None,
+        workload: if is_any { WorkloadName::default() } else { named.expect("a workload") },
+        schedule: None,
+        swarm: faults == "swarm",
+        choices: Choices::new(store, None, Some(4), Some(40.0)).filter(|_| is_any),
+        nodes: 5,
+        concurrency: 4,
+        rate: 40.0,
+        time_limit: Duration::from_secs(5),
+    };
+    let scenario = Scenario::generate(seed.parse().expect("a seed"), &settings);
+    let recorded = Stores.simulate(&scenario, RecordOptions::NOTHING).expect("the scenario runs");
+    let (mut history, mut crc) = (Vec::new(), Crc::new());
+    write_history(&recorded.events, &mut history).expect("writing to memory succeeds");
+    crc.update(&history);
+    format!("{:08x} {}", crc.sum(), history.len())
+}
+
+/// Returns the lines of the store's digest file that this build does not reproduce.
+fn changed(store: &str) -> Vec<String> {
+    let path = data(&format!("digests/{store}.txt"));
+    let expected = read(&path);
+    assert!(!expected.is_empty(), "{} lists no seeds", path.display());
+    let recompute = |line: &str| match line.split(' ').collect::<Vec<_>>()[..] {
+        [workload, faults, seed, ..] => {
+            format!("{workload} {faults} {seed} {}", digest(store, workload, faults, seed))
+        }
+        _ => panic!("expected a workload, faults and a seed: {line}"),
+    };
+    let actual: Vec<String> = expected.lines().map(recompute).collect();
+    let pairs = expected.lines().zip(&actual).filter(|(old, new)| old != new);
+    pairs.map(|(old, new)| format!("{old} is now {new}")).collect()
+}
+
+#[test]
+fn raft_histories_are_unchanged() {
+    assert_eq!(changed("raft"), [""; 0]);
+}
+
+#[test]
+fn paxos_histories_are_unchanged() {
+    assert_eq!(changed("paxos"), [""; 0]);
+}
+
+#[test]
+fn eventual_histories_are_unchanged() {
+    assert_eq!(changed("eventual"), [""; 0]);
+}

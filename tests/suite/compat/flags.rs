@@ -1,0 +1,133 @@
+//! Every subcommand, flag and listed value in the release's `help.txt` is still accepted.
+//!
+//! Each probe ends with `--help`. The parser rejects an unknown flag or an invalid value before it
+//! reaches `--help`, so exit code 0 means accepted. Hidden aliases pass, and no command runs.
+
+use std::process::{Command, Output, Stdio};
+
+use super::{Workspace, assert_no_failures, data, read};
+
+/// Aliases that the release accepted but does not list as flags of their own.
+const ALIASES: [&str; 4] = [
+    "check --promises all",
+    "report --promises all",
+    "check --consistency serializable",
+    "report --consistency serializable",
+];
+
+fn probe(workspace: &Workspace, words: &str) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
+    command.args(words.split_whitespace()).arg("--help").stdin(Stdio::null());
+    command.current_dir(workspace.bench.path()).output().expect("the binary starts")
+}
+
+/// Returns a valid value for a flag whose help lists neither a default nor possible values.
+fn sample(flag: &str, placeholder: &str) -> &'static str {
+    match (flag, placeholder) {
+        (_, "<DIR>" | "<FILE>" | "<PATH>" | "<DIR|FILE>" | "<COMMAND>") => "name",
+        (_, "<TIME_LIMIT>" | "<TIME_BUDGET>") => "3s",
+        ("--store", _) => "raft",
+        ("--bug", _) => "stale-read",
+        ("--expect", "<STORE=GUARANTEES>") => "raft=linearizable",
+        ("--expect" | "--guarantees", _) => "linearizable",
+        ("--workload" | "--model", _) => "register",
+        ("--nemesis", _) => "partition",
+        ("--schedule", _) => "41b64f6/schedule.txt",
+        ("--seeds", _) => "1..2",
+        ("--shard", _) => "1/2",
+        ("--format" | "--from", _) => "edn",
+        ("--map", _) => "process=client",
+        ("--engine", _) => "zones",
+        ("--clocks", _) => "hybrid",
+        ("--consistency-models", _) => "serializable",
+        ("--anomalies", _) => "G1c",
+        ("--availability", _) => "total",
+        ("--order", _) => "n1:1 n2:1",
+        ("--memory-limit", _) => "1024",
+        _ => "3",
+    }
+}
+
+/// Returns the text between `[label: ` and `]`.
+fn bracketed<'a>(entry: &'a str, label: &str) -> Option<&'a str> {
+    Some(entry.split_once(&format!("[{label}: "))?.1.split_once(']')?.0)
+}
+
+/// Splits one command's help into entries for flags and arguments, each joined into one line.
+fn entries(help: &str) -> Vec<String> {
+    let (mut entries, mut in_entry) = (Vec::<String>::new(), false);
+    for line in help.lines().filter(|line| !line.trim().is_empty()) {
+        let text = line.trim();
+        // Descriptions are indented further than the flags they belong to.
+        if line.len() - line.trim_start().len() <= 6 {
+            in_entry = text.starts_with(['-', '<', '[']);
+            entries.extend(in_entry.then(|| text.to_owned()));
+        } else if let Some(entry) = entries.last_mut().filter(|_| in_entry) {
+            *entry += &format!(" {text}");
+        }
+    }
+    entries
+}
+
+/// Returns the arguments that exercise one entry: each spelling, and each listed value.
+fn uses(entry: &str) -> Vec<String> {
+    let mut values: Vec<&str> =
+        bracketed(entry, "possible values").map_or(Vec::new(), |it| it.split(", ").collect());
+    let described = entry.split_once("Possible values:").map_or("", |(_, list)| list);
+    values.extend(described.split(" - ").filter_map(|item| Some(item.split_once(':')?.0)));
+    if !entry.starts_with('-') {
+        // A store's name is also valid as a path or a word.
+        values.extend(values.is_empty().then_some("raft"));
+        return values.into_iter().map(str::to_owned).collect();
+    }
+    let mut words = entry.split(' ').map(|word| word.trim_end_matches(','));
+    let first = words.next().expect("an entry starts with a flag");
+    let short = (!first.starts_with("--")).then_some(first);
+    let long = short.map_or(Some(first), |_| words.next()).expect("every flag has a long name");
+    match words.next().filter(|word| word.starts_with('<')) {
+        None => values = vec![""],
+        Some(_) if !values.is_empty() => {}
+        Some(placeholder) => {
+            values.push(bracketed(entry, "default").unwrap_or_else(|| sample(long, placeholder)));
+        }
+    }
+    let short = short.map(|short| format!("{short} {}", values[0]));
+    values.iter().map(|value| format!("{long} {value}")).chain(short).collect()
+}
+
+fn probes() -> Vec<String> {
+    let mut probes = Vec::from(ALIASES.map(str::to_owned));
+    for section in read(&data("help.txt")).split("===== rashomon ").skip(1) {
+        let (command, help) = section.split_once("--help").expect("a heading");
+        probes.push(command.to_owned());
+        // Arguments that follow `--` would swallow `--help`, and start a real run.
+        for entry in entries(help).iter().filter(|entry| !entry.starts_with("[ARGUMENTS]")) {
+            probes.extend(uses(entry).iter().map(|words| format!("{command}{words}")));
+        }
+    }
+    probes
+}
+
+#[test]
+fn every_subcommand_flag_and_value_is_accepted() {
+    let (workspace, probes) = (Workspace::new(), probes());
+    for known in ["node --config name", "sim --keep-going ", "list bugs", "test --workload watch"] {
+        assert!(probes.iter().any(|it| it == known), "help.txt was misread: {known:?} is missing");
+    }
+    let failure = |words: &String| {
+        let output = probe(&workspace, words);
+        (!output.status.success())
+            .then(|| format!("rashomon {words}\n{}", String::from_utf8_lossy(&output.stderr)))
+    };
+    assert_no_failures(&probes.iter().filter_map(failure).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_probe_fails_for_an_unknown_subcommand_flag_or_value() {
+    let workspace = Workspace::new();
+    for words in
+        ["absent", "cluster absent", "test --absent", "test --workload absent", "list absent"]
+    {
+        assert_eq!(probe(&workspace, words).status.code(), Some(2), "rashomon {words}");
+    }
+}

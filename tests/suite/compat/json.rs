@@ -1,0 +1,188 @@
+//! Every JSON field that the release printed or wrote is still there, with the same type.
+//!
+//! `json/cases.toml` lists the commands. Each output has a file with one line per field, such as
+//! `.histories[].verdict string`. `[]` stands for any element of an array, and `*` for any key of a
+//! map. The type `any` requires only that the field exists. New fields are allowed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Workspace, assert_no_failures, data, lacks_python, read, recording_binary};
+
+/// Paths of objects whose keys are data, such as node names, and not field names.
+const MAPS: [&str; 7] = [
+    ".bytes",
+    ".channels",
+    ".coverage.faults",
+    ".engines",
+    ".not_guaranteed",
+    ".runs",
+    ".sometimes",
+];
+
+/// How often a case runs when recording. Only fields that appear every time are pinned.
+const RECORDINGS: usize = 3;
+
+/// Lines of the form `PATH TYPE`.
+type Fields = BTreeSet<String>;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Case {
+    command: String,
+    exit: Option<i32>,
+    outputs: BTreeMap<String, String>,
+    #[serde(default)]
+    varies: Vec<String>,
+}
+
+/// Adds `value` and everything in it to `fields`, both with its type and as `any`.
+fn collect(value: &Value, path: &str, fields: &mut Fields) {
+    let kind = match value {
+        // An optional field that was null may have a value now.
+        Value::Null => "any",
+        Value::Bool(_) => "boolean",
+        Value::Number(_) => "number",
+        Value::String(_) => "string",
+        Value::Array(items) => {
+            items.iter().for_each(|item| collect(item, &format!("{path}[]"), fields));
+            "array"
+        }
+        Value::Object(members) => {
+            let is_map = MAPS.iter().any(|suffix| path.ends_with(suffix));
+            for (key, member) in members {
+                collect(member, &format!("{path}.{}", if is_map { "*" } else { key }), fields);
+            }
+            "object"
+        }
+    };
+    let path = if path.is_empty() { "." } else { path };
+    fields.extend([format!("{path} {kind}"), format!("{path} any")]);
+}
+
+impl Case {
+    /// Runs the command, and returns the fields of each output.
+    fn run(&self, workspace: &Workspace) -> Result<BTreeMap<&str, Fields>, String> {
+        let run = workspace.shell(&self.command);
+        let failure =
+            |problem: String| format!("{}\n{problem}: {}", self.command, run.everything());
+        if let Some(exit) = self.exit.filter(|exit| run.code() != Some(*exit)) {
+            return Err(failure(format!("expected exit {exit}")));
+        }
+        let mut outputs = BTreeMap::new();
+        for (name, file) in &self.outputs {
+            let text = match file.as_str() {
+                "-" => run.stdout.clone(),
+                _ => fs::read_to_string(workspace.bench.path().join(file))
+                    .map_err(|error| failure(format!("{file}: {error}")))?,
+            };
+            let documents =
+                if file.ends_with(".jsonl") { text.lines().collect() } else { vec![&*text] };
+            let mut fields = Fields::new();
+            for document in documents {
+                let value = serde_json::from_str(document)
+                    .map_err(|error| failure(format!("{name} is not JSON: {error}")))?;
+                collect(&value, "", &mut fields);
+            }
+            outputs.insert(name.as_str(), fields);
+        }
+        Ok(outputs)
+    }
+
+    fn failures(&self) -> Vec<String> {
+        let failure = |(name, actual): (&str, Fields)| {
+            let expected = read(&data(&format!("json/{name}.txt")));
+            assert!(!expected.is_empty(), "{name}.txt lists no fields");
+            let missing: Vec<&str> = expected.lines().filter(|it| !actual.contains(*it)).collect();
+            (!missing.is_empty())
+                .then(|| format!("{}\n{name} lacks:\n  {}", self.command, missing.join("\n  ")))
+        };
+        match self.run(&Workspace::new()) {
+            Ok(outputs) => outputs.into_iter().filter_map(failure).collect(),
+            Err(failure) => vec![failure],
+        }
+    }
+
+    fn record(&self, binary: &Path) {
+        let run = |_| self.run(&Workspace::with_binary(binary)).unwrap_or_else(|it| panic!("{it}"));
+        let runs: Vec<_> = (0..RECORDINGS).map(run).collect();
+        for (name, first) in &runs[0] {
+            let is_stable = |field: &&String| {
+                let inside = |path: &String| field.strip_prefix(path.as_str());
+                runs.iter().all(|run| run[name].contains(*field))
+                    && !self
+                        .varies
+                        .iter()
+                        .filter_map(inside)
+                        .any(|rest| rest.starts_with([' ', '.', '[']))
+            };
+            let stable: Vec<&String> = first.iter().filter(is_stable).collect();
+            let is_implied = |field: &str| {
+                let Some(path) = field.strip_suffix("any").filter(|it| it.ends_with(' ')) else {
+                    return false;
+                };
+                stable.iter().any(|other| *other != field && other.starts_with(path))
+            };
+            let lines = stable.iter().filter(|it| !is_implied(it)).map(|it| format!("{it}\n"));
+            fs::write(data(&format!("json/{name}.txt")), lines.collect::<String>())
+                .expect("the source tree is writable");
+        }
+    }
+}
+
+fn failures(group: &str) -> Vec<String> {
+    let groups: BTreeMap<String, Vec<Case>> =
+        toml::from_str(&read(&data("json/cases.toml"))).expect("valid cases");
+    assert!(groups.keys().eq(["check", "listings", "live", "simulated"]), "a group has no test");
+    let mut failures = Vec::new();
+    for case in groups[group].iter().filter(|case| !lacks_python(&case.command)) {
+        if let Some(binary) = recording_binary() {
+            case.record(&binary);
+        }
+        failures.extend(case.failures());
+    }
+    failures
+}
+
+#[test]
+fn check_keeps_its_fields() {
+    assert_no_failures(&failures("check"));
+}
+
+#[test]
+fn simulated_runs_comparisons_and_campaigns_keep_their_fields() {
+    assert_no_failures(&failures("simulated"));
+}
+
+#[test]
+fn live_runs_comparisons_and_campaigns_keep_their_fields() {
+    assert_no_failures(&failures("live"));
+}
+
+#[test]
+fn listings_keep_their_fields() {
+    assert_no_failures(&failures("listings"));
+}
+
+#[test]
+fn removed_and_retyped_fields_are_noticed_and_new_ones_are_not() {
+    let fields = |value: Value| {
+        let mut fields = Fields::new();
+        collect(&value, "", &mut fields);
+        fields
+    };
+    let old = fields(json!({"a": [{"b": 1}], "c": null, "bytes": {"n1": 1}}));
+    assert!(old.is_subset(&fields(json!({"a": [{"b": 2, "d": 3}], "c": 4, "bytes": {"n2": 5}}))));
+    for broken in [
+        json!({"a": [{"b": "1"}], "c": null, "bytes": {"n1": 1}}),
+        json!({"a": [{"b": null}], "c": null, "bytes": {"n1": 1}}),
+        json!({"a": [], "c": null, "bytes": {"n1": 1}}),
+        json!({"a": [{"b": 1}], "bytes": {"n1": 1}}),
+    ] {
+        assert!(!old.is_subset(&fields(broken.clone())), "{broken}");
+    }
+}

@@ -1,0 +1,113 @@
+//! Compatibility with release 41b64f6: its stored files, flags, JSON fields and simulated histories.
+//!
+//! The expectations in `tests/data/compat` come from that release. A failure here means that a
+//! change breaks existing users. `CONTRIBUTING.md` explains how to record new expectations.
+
+mod digests;
+mod flags;
+mod json;
+mod stored;
+
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
+use std::time::{Duration, SystemTime};
+use std::{env, fs};
+
+use crate::support::{Bench, Finished};
+
+/// Returns the path of `name` in the directory of pinned data.
+fn data(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/compat").join(name)
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// The release's binary, if expectations are being recorded from it instead of checked.
+fn recording_binary() -> Option<PathBuf> {
+    let path = env::var_os("RASHOMON_COMPAT_RECORD")?;
+    Some(fs::canonicalize(path).expect("RASHOMON_COMPAT_RECORD is the path of a binary"))
+}
+
+/// Reports a skipped check on the real standard error, which the test harness does not capture.
+fn not_tested(command: &str, reason: &str) {
+    let _ = writeln!(io::stderr(), "NOT TESTED: {command}: {reason}");
+}
+
+/// The Python interpreter itself. `python3` on the path may be a wrapper that starts slowly.
+static PYTHON: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
+    let script = "import sys; print(sys.executable)";
+    let output = Command::new("python3").args(["-c", script]).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().into())
+});
+
+/// Returns `true`, and reports the skip, if `command` needs Python and there is none.
+fn lacks_python(command: &str) -> bool {
+    let needs_python = ["/own-", "/store.toml", "echo.py", "/maelstrom-echo"];
+    let lacks = !command.starts_with("rashomon check")
+        && needs_python.iter().any(|name| command.contains(name))
+        && PYTHON.is_none();
+    if lacks {
+        not_tested(command, "python3 is not installed");
+    }
+    lacks
+}
+
+/// A temporary copy of the release's stored files, in which shell commands can call `rashomon`.
+struct Workspace {
+    bench: Bench,
+    search_path: OsString,
+}
+
+impl Workspace {
+    fn new() -> Self {
+        Self::with_binary(Path::new(env!("CARGO_BIN_EXE_rashomon")))
+    }
+
+    fn with_binary(binary: &Path) -> Self {
+        let bench = Bench::new();
+        copy_directory(&data("stored"), bench.path()).expect("the stored files can be copied");
+        let bin = bench.path().join("bin");
+        fs::create_dir(&bin).expect("the directory is writable");
+        symlink(binary, bin.join("rashomon")).expect("the directory is writable");
+        if let Some(python) = &*PYTHON {
+            symlink(python, bin.join("python3")).expect("the directory is writable");
+        }
+        let inherited = env::var_os("PATH").unwrap_or_default();
+        let search_path = env::join_paths([bin].into_iter().chain(env::split_paths(&inherited)));
+        Workspace { bench, search_path: search_path.expect("no directory name contains a colon") }
+    }
+
+    fn shell(&self, script: &str) -> Finished {
+        let mut command = Command::new("sh");
+        command.args(["-c", script]).env("PATH", &self.search_path).stdin(Stdio::null());
+        self.bench.spawn(&mut command).finish()
+    }
+}
+
+fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy_directory(&entry.path(), &target)?;
+        } else {
+            fs::copy(entry.path(), &target)?;
+            // `rashomon runs` lists an unfinished run as running while its history is recent.
+            fs::File::open(target)?.set_modified(SystemTime::now() - Duration::from_secs(3600))?;
+        }
+    }
+    Ok(())
+}
+
+/// Fails with all `failures` at once, so that one run shows everything that a change broke.
+#[track_caller]
+fn assert_no_failures(failures: &[String]) {
+    assert!(failures.is_empty(), "{} broken:\n\n{}", failures.len(), failures.join("\n\n"));
+}

@@ -1,0 +1,155 @@
+//! Files written by the release can still be checked, replayed, merged and opened by a node.
+//!
+//! Each row of `stored/index.tsv` has a shell command, its exit code, and text that it must print.
+
+use std::fs::{self, File};
+use std::io;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use flate2::read::GzDecoder;
+use reqwest::StatusCode;
+use serde_json::Value;
+
+use super::{Workspace, assert_no_failures, data, lacks_python, not_tested, read};
+
+/// The prefix of rows that start a node on a stored data directory and read its keys.
+const READ_NODE: &str = "read-node ";
+
+/// How long a node may take to start and answer. Only a hang reaches this limit.
+const NODE_DEADLINE: Duration = Duration::from_secs(120);
+
+struct Row {
+    command: String,
+    exit: i32,
+    text: String,
+}
+
+/// Splits the rows between tests, which run in parallel.
+#[derive(PartialEq)]
+enum Group {
+    Node,
+    /// Runs of nodes written in Python, most of which also need network namespaces.
+    Python,
+    Again,
+    Other,
+}
+
+impl Row {
+    fn group(&self) -> Group {
+        let command = &self.command;
+        let is_again = command.starts_with("rashomon again");
+        if command.starts_with(READ_NODE) {
+            Group::Node
+        } else if command.starts_with("rashomon test --store")
+            || is_again && (command.contains("/own-") || command.contains("/maelstrom-"))
+        {
+            Group::Python
+        } else if is_again {
+            Group::Again
+        } else {
+            Group::Other
+        }
+    }
+
+    /// Runs the command in a fresh workspace. Returns a description of the failure, if any.
+    fn failure(&self) -> Option<String> {
+        let Row { command, exit, text } = self;
+        let run = Workspace::new().shell(command);
+        let lacks_namespaces =
+            ["no sandbox", "not permitted", "unshare"].iter().any(|it| run.stderr.contains(it));
+        if self.group() == Group::Python && run.code() == Some(4) && lacks_namespaces {
+            not_tested(command, run.stderr.trim());
+            return None;
+        }
+        let has_text = run.stdout.contains(text) || run.stderr.contains(text);
+        (run.code() != Some(*exit) || !has_text)
+            .then(|| format!("{command}\nexpected exit {exit} and {text:?}: {}", run.everything()))
+    }
+}
+
+fn rows(group: &Group) -> Vec<Row> {
+    let parse = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
+        [command, exit, text] => Row {
+            command: command.to_owned(),
+            exit: exit.parse().expect("an exit code"),
+            text: text.to_owned(),
+        },
+        _ => panic!("expected three columns: {line}"),
+    };
+    let index = read(&data("stored/index.tsv"));
+    let rows: Vec<Row> =
+        index.lines().skip(1).map(parse).filter(|it| it.group() == *group).collect();
+    assert!(!rows.is_empty(), "the index has no rows of this group");
+    rows
+}
+
+fn failures(group: &Group) -> Vec<String> {
+    rows(group).iter().filter(|row| !lacks_python(&row.command)).filter_map(Row::failure).collect()
+}
+
+#[test]
+fn stored_histories_scenarios_and_campaigns_give_the_same_results() {
+    assert_no_failures(&failures(&Group::Other));
+}
+
+#[test]
+fn stored_runs_of_built_in_stores_can_be_repeated() {
+    assert_no_failures(&failures(&Group::Again));
+}
+
+#[test]
+fn stored_runs_of_external_stores_can_be_repeated() {
+    assert_no_failures(&failures(&Group::Python));
+}
+
+#[test]
+fn nodes_read_stored_data_directories() {
+    for row in rows(&Group::Node) {
+        let directory = &row.command[READ_NODE.len()..];
+        let Workspace { bench, .. } = Workspace::new();
+        let node = bench.path().join(directory);
+        let compressed = File::open(node.join("data/node.redb.gz")).expect("a stored database");
+        let mut database = File::create(node.join("data/node.redb")).expect("a writable copy");
+        io::copy(&mut GzDecoder::new(compressed), &mut database).expect("valid gzip");
+        drop(database);
+
+        // The node runs until its standard input closes.
+        let (stdin, keep_alive) = io::pipe().expect("a pipe");
+        let config = format!("{directory}/config.json");
+        let running = bench.start_with(&["node", "--config", &config], stdin);
+        let began = Instant::now();
+        let values = loop {
+            let address = fs::read_to_string(node.join("address")).ok();
+            let values = address.and_then(|address| read_keys(address.trim()));
+            if values.is_some() || began.elapsed() > NODE_DEADLINE {
+                break values;
+            }
+            thread::sleep(Duration::from_millis(50));
+        };
+        drop(keep_alive);
+        let run = running.finish();
+        let expected = (Some(row.exit), Some(row.text));
+        assert_eq!((run.code(), values), expected, "{directory}: {}", run.everything());
+    }
+}
+
+/// Reads the three stored keys. Returns `None` while the node is unreachable or has no leader.
+fn read_keys(address: &str) -> Option<String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let client = reqwest::Client::builder().no_proxy().timeout(NODE_DEADLINE).build();
+    let client = client.expect("an HTTP client");
+    runtime.expect("a runtime").block_on(async {
+        let mut values = String::new();
+        for key in ["x", "name", "list"] {
+            let response = client.get(format!("http://{address}/kv/{key}")).send().await.ok()?;
+            let status = response.status();
+            if status == StatusCode::MISDIRECTED_REQUEST || status.is_server_error() {
+                return None;
+            }
+            let body: Value = response.json().await.ok()?;
+            values += &format!("{{\"value\":{}}}", body["value"]);
+        }
+        Some(values)
+    })
+}
