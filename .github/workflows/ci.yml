@@ -15,16 +15,14 @@ jobs:
       - uses: actions/checkout@v4
       - run: .ci/run
 
-  # What breaks programs that use the library must raise its version.
+  # No crate's public API may break programs written for the last release.
   api:
     if: github.event_name == 'pull_request'
     runs-on: ubuntu-latest
-    timeout-minutes: 20
+    timeout-minutes: 40
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      - uses: obi1kenobi/cargo-semver-checks-action@v2
-        with:
-          package: rashomon-checker
-          baseline-rev: ${{ github.event.pull_request.base.sha }}
+      - run: cargo install --locked cargo-semver-checks
+      - run: .ci/semver
