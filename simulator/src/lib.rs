@@ -15,6 +15,7 @@
 //! | [`choices`], `values` | all else that it draws: nodes, workload, clients, values |
 //! | `cuts` | consistent snapshots during a run |
 //! | [`verdict`], [`explore`] | one run with its verdict, and many on all processors |
+//! | [`pool`] | the threads that run seeds in parallel |
 //! | [`shrink`], [`checkpoints`] | smaller scenarios with the same violation, and runs that begin in the middle |
 //! | `labs` | the lab tests of MIT's course on distributed systems; needs the feature `labs` |
 //!
@@ -35,6 +36,7 @@ mod guard;
 #[cfg(any(test, feature = "labs"))]
 pub mod labs;
 mod network;
+pub mod pool;
 mod queue;
 pub mod random_faults;
 mod run;
