@@ -6,16 +6,15 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ops::ControlFlow::{Break, Continue};
 use std::ops::RangeInclusive;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread;
 
 use serde::{Deserialize, Serialize};
 
 use super::system::{Simulated, Stores};
 use super::verdict::{Seed, SeedError, run_seed_of};
-use super::{Hardship, RecordOptions, Settings, Traffic};
+use super::{Hardship, RecordOptions, Settings, Traffic, pool};
 use rashomon_harness::guarantees::{self, Row};
 use rashomon_harness::results::VerdictWord;
 
@@ -150,6 +149,14 @@ impl Exploration {
             self.first = Some(Box::new(run));
         }
     }
+
+    /// Adds the results of later seeds.
+    fn append(&mut self, later: Exploration) {
+        self.coverage.add(later.coverage);
+        self.violations.extend(later.violations);
+        self.unknown.extend(later.unknown);
+        self.first = self.first.take().or(later.first);
+    }
 }
 
 /// How to go about it.
@@ -163,13 +170,6 @@ pub struct Manner<'a> {
     pub stop: &'a AtomicBool,
     /// Counts the seeds that were run, for whoever watches.
     pub done: &'a AtomicU64,
-}
-
-/// What is kept of a seed.
-struct Kept {
-    coverage: Coverage,
-    unknown: Option<String>,
-    violation: bool,
 }
 
 /// Runs seeds of a store of the project and sums up what came out.
@@ -194,120 +194,104 @@ pub fn explore_of(
     seeds: RangeInclusive<u64>,
     manner: Manner<'_>,
 ) -> Result<Exploration, SeedError> {
-    let progress = Mutex::new(Progress::new(seeds, manner.keep_going));
-    let lock = || progress.lock().expect("no thread panics with the lock held");
-    let next = || lock().begin();
-    let first: Mutex<Option<Box<Seed>>> = Mutex::default();
-    thread::scope(|scope| {
-        for _ in 0..manner.jobs {
-            scope.spawn(|| {
-                while !manner.stop.load(Ordering::Relaxed)
-                    && let Some(seed) = next()
-                {
-                    let result = run_seed_of(system, settings, seed, RecordOptions::NOTHING);
-                    let result = result.map(|run| keep(run, &first));
-                    manner.done.fetch_add(1, Ordering::Relaxed);
-                    lock().add(seed, result);
-                }
-            });
-        }
-    });
-    let sum = progress.into_inner().expect("no thread has panicked").sum?;
-    Ok(Exploration { first: first.into_inner().expect("no thread has panicked"), ..sum })
-}
-
-/// Keeps of a run what is to be summed up, and all of the violation with the least seed.
-fn keep(run: Seed, first: &Mutex<Option<Box<Seed>>>) -> Kept {
-    let (verdict, why) = (run.judged.results.verdict, &run.judged.results.why);
-    let kept = Kept {
-        coverage: Coverage::of(&run),
-        unknown: (verdict == VerdictWord::Unknown && !run.judged.results.untested)
-            .then(|| why.clone()),
-        violation: verdict == VerdictWord::Violation,
+    // Seeds start in order, so once one has ended the exploration, all that count have started.
+    let has_ended = AtomicBool::new(false);
+    let stop = || manner.stop.load(Ordering::Relaxed) || has_ended.load(Ordering::Relaxed);
+    let is_last = |one: &Exploration| !manner.keep_going && !one.violations.is_empty();
+    let least_violation = AtomicU64::new(u64::MAX);
+    let explore_seed = |seed| {
+        let result = run_seed_of(system, settings, seed, RecordOptions::NOTHING).map(|run| {
+            let mut one = Exploration::default();
+            one.add(seed, run);
+            // Results may wait for earlier seeds. Keep a whole run only if it may be the first.
+            one.first.take_if(|_| least_violation.fetch_min(seed, Ordering::Relaxed) < seed);
+            one
+        });
+        manner.done.fetch_add(1, Ordering::Relaxed);
+        has_ended.fetch_or(result.as_ref().map_or(true, is_last), Ordering::Relaxed);
+        result
     };
-    if kept.violation {
-        let mut first = first.lock().expect("no thread panics with the lock held");
-        if first.as_ref().is_none_or(|known| run.seed < known.seed) {
-            *first = Some(Box::new(run));
+    let mut sum = Exploration::default();
+    let outcome = pool::ordered(manner.jobs, seeds, stop, explore_seed, |result| match result {
+        Ok(one) => {
+            sum.append(one);
+            if is_last(&sum) { Break(Ok(())) } else { Continue(()) }
         }
-    }
-    kept
-}
-
-/// Seeds are summed up in their order as soon as they can be, so a search of days takes no more memory than a short one.
-struct Progress {
-    to_run: RangeInclusive<u64>,
-    /// Seeds beyond this one count for nothing.
-    last: u64,
-    keep_going: bool,
-    /// Seeds that still run, and later ones that wait for them.
-    open: BTreeMap<u64, Option<Result<Kept, SeedError>>>,
-    sum: Result<Exploration, SeedError>,
-}
-
-impl Progress {
-    fn new(to_run: RangeInclusive<u64>, keep_going: bool) -> Self {
-        let (last, open, sum) = (*to_run.end(), BTreeMap::new(), Ok(Exploration::default()));
-        Progress { to_run, last, keep_going, open, sum }
-    }
-
-    /// The next seed to run.
-    fn begin(&mut self) -> Option<u64> {
-        let seed = self.to_run.next().filter(|seed| *seed <= self.last)?;
-        self.open.insert(seed, None);
-        Some(seed)
-    }
-
-    fn add(&mut self, seed: u64, result: Result<Kept, SeedError>) {
-        if !result.as_ref().is_ok_and(|kept| self.keep_going || !kept.violation) {
-            self.last = self.last.min(seed);
-        }
-        self.open.insert(seed, Some(result));
-        while let Ok(sum) = &mut self.sum
-            && let Some(mut first) = self.open.first_entry().filter(|it| *it.key() <= self.last)
-            && let Some(result) = first.get_mut().take()
-        {
-            let (seed, _) = first.remove_entry();
-            match result {
-                Ok(kept) => {
-                    sum.coverage.add(kept.coverage);
-                    sum.unknown.extend(kept.unknown.map(|why| (seed, why)));
-                    sum.violations.extend(kept.violation.then_some(seed));
-                }
-                Err(error) => self.sum = Err(error),
-            }
-        }
-    }
+        Err(error) => Break(Err(error)),
+    });
+    outcome.break_value().transpose()?;
+    Ok(sum)
 }
 
 #[cfg(test)]
 mod tests {
-    use rand::{RngExt, SeedableRng};
-    use rand_chacha::ChaCha8Rng;
+    use std::time::Duration;
+
+    use rashomon_harness::system::Profile;
 
     use super::*;
+    use crate::system::SimError;
+    use crate::{Recorded, Scenario};
+
+    /// The built-in stores, except that seeds from the given one on cannot be simulated.
+    struct FailsFrom(u64);
+
+    impl Simulated for FailsFrom {
+        fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
+            Stores.profile(name, nodes)
+        }
+
+        fn simulate(
+            &self,
+            scenario: &Scenario,
+            record: RecordOptions,
+        ) -> Result<Recorded, SimError> {
+            if scenario.seed >= self.0 {
+                Stores.profile("no-such-store", 1)?;
+            }
+            Stores.simulate(scenario, record)
+        }
+    }
 
     #[test]
-    fn seeds_that_end_in_any_order_are_summed_in_theirs_and_not_kept() {
-        for case in 0..200 {
-            let mut rng = ChaCha8Rng::seed_from_u64(case);
-            let (seeds, keep_going) = (u64::MAX - 40..=u64::MAX, rng.random());
-            let mut wrong: Vec<u64> = seeds.clone().filter(|_| rng.random_bool(0.1)).collect();
-            let mut progress = Progress::new(seeds.clone(), keep_going);
-            let mut running: Vec<u64> = (0..4).filter_map(|_| progress.begin()).collect();
-            while !running.is_empty() {
-                let seed = running.remove(rng.random_range(0..running.len()));
-                let coverage = Coverage { seeds: 1, ..Coverage::default() };
-                let violation = wrong.contains(&seed);
-                progress.add(seed, Ok(Kept { coverage, unknown: None, violation }));
-                running.extend(progress.begin());
-                let oldest = progress.open.keys().next();
-                assert!(oldest == running.first() || oldest > Some(&progress.last), "case {case}");
+    fn any_number_of_threads_gives_the_result_of_a_sequential_loop() {
+        let settings = Settings {
+            profile: Stores.profile("raft", 3).expect("a built-in store"),
+            bug: Some("follower-read".to_owned()),
+            workload: Default::default(),
+            nemesis: "kill".parse().expect("a fault kind"),
+            schedule: None,
+            swarm: false,
+            choices: None,
+            nodes: 3,
+            concurrency: 3,
+            rate: 15.0,
+            time_limit: Duration::from_secs(2),
+        };
+        let sequential = |last| {
+            let mut sum = Exploration::default();
+            for seed in 1..=last {
+                let run = run_seed_of(&Stores, &settings, seed, RecordOptions::NOTHING);
+                sum.add(seed, run.expect("the seed runs"));
             }
-            let last = wrong.first().copied().filter(|_| !keep_going).unwrap_or(u64::MAX);
-            wrong.retain(|seed| *seed <= last);
-            let sum = progress.sum.expect("no seed has failed");
-            assert_eq!((sum.coverage.seeds, sum.violations), (last - seeds.start() + 1, wrong));
+            (sum.coverage, sum.violations, sum.unknown, sum.first.map(|run| run.seed))
+        };
+        let all = sequential(12);
+        assert!((2..12).contains(&all.1.len()), "expected mixed verdicts: {:?}", all.1);
+        let first = all.1[0];
+        for jobs in [1, 2, 7] {
+            let parallel = |failing, keep_going| {
+                let (stop, done) = (&AtomicBool::new(false), &AtomicU64::new(0));
+                let manner = Manner { jobs, keep_going, stop, done };
+                explore_of(&FailsFrom(failing), &settings, 1..=12, manner).map(|it| {
+                    (it.coverage, it.violations, it.unknown, it.first.map(|run| run.seed))
+                })
+            };
+            assert_eq!(parallel(13, true).expect("no seed fails"), all);
+            // An error after the first violation counts only if the exploration keeps going.
+            assert_eq!(parallel(first + 1, false).expect("it ends earlier"), sequential(first));
+            let failed = parallel(first + 1, true);
+            assert!(matches!(failed, Err(SeedError::Simulate(seed, _)) if seed == first + 1));
         }
     }
 }

@@ -1,10 +1,10 @@
 //! The least seed that shows something, found by several threads at a time.
 
-use std::collections::BTreeMap;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread;
+use std::ops::ControlFlow::{Break, Continue};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
+
+use rashomon_simulator::pool;
 
 /// How far to look.
 #[derive(Clone, Copy, Debug)]
@@ -40,43 +40,35 @@ pub(super) fn least<T: Send, E: Send>(
     bounds: Bounds<'_>,
     look: impl Fn(u64) -> Result<(u64, Option<T>), E> + Sync,
 ) -> Result<Found<T>, E> {
-    let next = AtomicU64::new(1);
-    // Seeds beyond this one count for nothing.
-    let last = AtomicU64::new(bounds.last);
-    let seen = Mutex::new(BTreeMap::new());
-    thread::scope(|scope| {
-        for _ in 0..bounds.jobs {
-            scope.spawn(|| {
-                while Instant::now() < bounds.deadline && !bounds.stop.load(Ordering::Relaxed) {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed > last.load(Ordering::Relaxed) {
-                        return;
-                    }
-                    let result = look(seed);
-                    if !matches!(result, Ok((_, None))) {
-                        last.fetch_min(seed, Ordering::Relaxed);
-                    }
-                    let mut seen = seen.lock().expect("no thread panics with the lock held");
-                    seen.insert(seed, result);
-                }
-            });
-        }
-    });
+    // Seeds start in order, so once one has ended the search, all that count have started.
+    let has_ended = AtomicBool::new(false);
+    let stop = || {
+        has_ended.load(Ordering::Relaxed)
+            || bounds.stop.load(Ordering::Relaxed)
+            || Instant::now() >= bounds.deadline
+    };
+    let try_seed = |seed| {
+        let result = look(seed);
+        has_ended.fetch_or(!matches!(result, Ok((_, None))), Ordering::Relaxed);
+        (seed, result)
+    };
     let mut found = Found { tried: 0, virtual_ns: 0, caught: None };
-    for (seed, result) in seen.into_inner().expect("no thread has panicked") {
-        let (virtual_ns, shown) = result?;
-        found.tried += 1;
-        found.virtual_ns += virtual_ns;
-        if let Some(shown) = shown {
-            found.caught = Some((seed, shown));
-            break;
+    let add = |(seed, result): (u64, Result<(u64, Option<T>), E>)| match result {
+        Ok((virtual_ns, shown)) => {
+            found.tried += 1;
+            found.virtual_ns += virtual_ns;
+            found.caught = shown.map(|shown| (seed, shown));
+            if found.caught.is_some() { Break(Ok(())) } else { Continue(()) }
         }
-    }
+        Err(error) => Break(Err(error)),
+    };
+    pool::ordered(bounds.jobs, 1..=bounds.last, stop, try_seed, add).break_value().transpose()?;
     Ok(found)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::thread;
     use std::time::Duration;
 
     use super::*;
