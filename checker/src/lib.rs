@@ -118,6 +118,7 @@ pub mod online;
 pub mod recorder;
 mod threads;
 pub mod transactions;
+pub mod verdict;
 
 pub use explain::{Cause, Explanation};
 pub use history::History;

@@ -23,8 +23,6 @@ pub mod campaign;
 pub mod cause;
 pub mod comparison;
 pub mod figures;
-pub mod guarantees;
-pub mod isolation;
 pub mod judge;
 pub mod operation;
 pub mod plan;
@@ -33,6 +31,7 @@ pub mod results;
 pub mod run;
 pub mod script;
 pub mod streams;
-pub mod subject;
 pub mod system;
 pub mod workload;
+
+pub use rashomon_checker::verdict::{guarantees, isolation, subject};

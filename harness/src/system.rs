@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::time::Duration;
 
+use rashomon_checker::verdict::Finding;
 use rashomon_nemesis::{
     Action, FaultKind, FaultKinds, FaultPlan, InjectError, JournalError, LinkError, Node,
 };
@@ -304,6 +305,15 @@ pub trait Cluster: Send + Sync {
 
     /// The processes that run on this machine, by their ids, to see how much memory they have.
     fn processes(&self) -> Vec<(Node, u32)> {
+        Vec::new()
+    }
+
+    /// Returns the problems observed since the last call that clients cannot see, such as a node that
+    /// exited when no fault caused it. Must not block.
+    ///
+    /// The run calls this ten times a second, before and after every fault action, and before it stops
+    /// the cluster. It records each finding in the history with the time of the call.
+    fn take_findings(&self) -> Vec<Finding> {
         Vec::new()
     }
 

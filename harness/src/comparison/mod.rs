@@ -18,6 +18,7 @@ pub mod ladder;
 pub mod measure;
 pub mod plan;
 pub mod reading;
+mod round;
 pub mod standing;
 
 use serde::Serialize;

@@ -2,21 +2,18 @@
 
 use std::path::PathBuf;
 
-use rashomon_checker::consistency::{Atomicity, Bounds, Options};
-use rashomon_checker::history::Event;
+use rashomon_checker::consistency::{Atomicity, Bounds};
 use serde::Serialize;
 
 use super::ladder::Ladder;
-use super::measure::{Load, Measures};
+use super::measure::Load;
 use super::plan::Common;
 use super::reading::Reading;
+pub use super::round::Round;
 use crate::guarantees::Guarantees;
-use crate::judge::{JudgeError, Judged, Scope, judge_events};
-use crate::plan::Plan;
+use crate::judge::Judged;
 use crate::results::{Latency, Results, VerdictWord};
-use crate::run::Recovery;
 use crate::run::chronicle::FaultSpan;
-use crate::script::Script;
 use crate::system::Profile;
 use crate::workload::WorkloadName;
 
@@ -37,42 +34,6 @@ impl Candidate {
         let given = &self.profile.guarantees;
         let expect = self.expect.clone();
         expect.map_or_else(|| given.clone(), |it| Guarantees { clocks: given.clocks, ..it })
-    }
-}
-
-/// One judged run.
-#[derive(Debug)]
-pub struct Round {
-    /// What came out.
-    pub judged: Judged,
-    /// What it cost.
-    pub measures: Measures,
-}
-
-impl Round {
-    /// Judges and measures a run of these operations.
-    ///
-    /// # Errors
-    /// When its events are no history.
-    pub fn of(
-        plan: &Plan,
-        script: &Script,
-        events: &[Event],
-        recovery: Recovery,
-        scope: &Scope,
-    ) -> Result<Self, JudgeError> {
-        let mut judged = judge_events(plan, events, recovery, scope)?;
-        let results = &mut judged.results;
-        // A store that a fault cannot strike is compared all the same.
-        if results.untested && results.coverage.successful_reads > 0 {
-            (results.verdict, results.untested) = (VerdictWord::Valid, false);
-        }
-        let options = Options { clocks: plan.guarantees.clocks, ..Options::default() };
-        let (history, faults) = (&judged.history, &judged.results.coverage.faults);
-        let recovery = &judged.results.recovery;
-        let of = (script, plan.nodes, plan.client_links);
-        let measures = Measures::of(history, faults, of, recovery, &options);
-        Ok(Round { judged, measures })
     }
 }
 

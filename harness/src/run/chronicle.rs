@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, Process, Value};
+use rashomon_checker::verdict::Finding;
 use rashomon_nemesis::Resolved;
 use serde::{Deserialize, Serialize};
 
@@ -102,6 +103,11 @@ pub fn healed(id: u64, took_effect: bool, observed: &str) -> Entry {
 /// Entry for the beginning of the final reads: every fault is undone, and all clients are done.
 pub fn final_reads() -> Entry {
     named("monitor", FINAL_READS, Value::Nil)
+}
+
+/// Entry for a finding of the run, which `rashomon check` reads back.
+pub fn finding(finding: &Finding) -> Entry {
+    named(Finding::PROCESS, Finding::FUNCTION, finding.to_value())
 }
 
 /// Entry for a new leader.

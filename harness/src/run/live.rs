@@ -129,11 +129,19 @@ pub(super) async fn run_within(
     driver.tasks.shutdown().await;
     drop(driver);
     if let Ok(cluster) = Arc::try_unwrap(cluster) {
+        record_findings(&**cluster.read().await, &recorder);
         // What is still running then ends with the future.
         let _ = timeout(limits.stop, cluster.into_inner().stop()).await;
     }
     recorder.finish()?;
     recovery.map(Some)
+}
+
+/// Moves the cluster's new findings into the history.
+fn record_findings(cluster: &dyn Cluster, recorder: &Recorder) {
+    for finding in cluster.take_findings() {
+        recorder.record(super::chronicle::finding(&finding));
+    }
 }
 
 pub(super) type Shared = Arc<RwLock<Box<dyn Cluster>>>;
@@ -171,7 +179,14 @@ impl Driver {
         let (news, inbox) = mpsc::unbounded_channel();
         let (commands, commanded) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
-        tasks.spawn(command(limits, cluster.clone(), commanded, news.clone()));
+        tasks.spawn(command(limits, cluster.clone(), recorder.clone(), commanded, news.clone()));
+        let (watched, history) = (cluster.clone(), recorder.clone());
+        tasks.spawn(async move {
+            loop {
+                tokio::time::sleep(super::WATCH_INTERVAL).await;
+                record_findings(&**watched.read().await, &history);
+            }
+        });
         let watch =
             MemoryWatch::of(plan).until_exceeded(cluster.clone(), recorder.clone(), tally.clone());
         let stop = news.clone();
@@ -361,6 +376,7 @@ impl Driver {
 async fn command(
     limits: Limits,
     cluster: Shared,
+    recorder: Arc<Recorder>,
     mut commands: mpsc::UnboundedReceiver<Effect>,
     news: mpsc::UnboundedSender<News>,
 ) {
@@ -368,8 +384,12 @@ async fn command(
         let applied = match effect {
             Effect::Apply { action, fault, ends } => {
                 let mut cluster = cluster.write().await;
+                record_findings(&**cluster, &recorder);
                 let apply = cluster.apply(&action, fault, &ends);
-                within(limits.action, || format!("carry out `{action}`"), apply).await
+                let applied =
+                    within(limits.action, || format!("carry out `{action}`"), apply).await;
+                record_findings(&**cluster, &recorder);
+                applied
             }
             Effect::Membership(change) => {
                 cluster.write().await.note(change);

@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use rashomon_checker::history::{self, Outcome};
-use rashomon_checker::transactions::{
+use crate::history::{self, Outcome};
+use crate::transactions::{
     self, Answer, Contradiction, History, Isolation, Level, MicroOp, Options, Order, Refusal,
     Report, Violation,
 };
 
-use crate::guarantees::{Kept, Row};
-use crate::results::OperationLine;
+use super::OperationLine;
+use super::guarantees::{Kept, Row};
 
 /// What came out for a history of transactions.
 #[derive(Debug)]

@@ -8,15 +8,13 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
-use rashomon_checker::consistency::{
-    self, Anomaly, Clocks, Edge, Finding, Guarantee, Options, Reason,
-};
-use rashomon_checker::history::{History, OpId};
-use rashomon_checker::linearizability::Verdict;
-use rashomon_checker::transactions::{self, Level, UnknownLevel};
+use crate::consistency::{self, Anomaly, Clocks, Edge, Finding, Guarantee, Options, Reason};
+use crate::history::{History, OpId};
+use crate::linearizability::Verdict;
+use crate::transactions::{self, Level, UnknownLevel};
 use serde::{Deserialize, Serialize};
 
-use crate::results::OperationLine;
+use super::OperationLine;
 
 /// The name of the one guarantee that is judged by an order of all operations.
 pub const LINEARIZABLE: &str = "linearizable";

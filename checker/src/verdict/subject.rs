@@ -5,10 +5,10 @@
 use std::fmt;
 use std::str::FromStr;
 
-use rashomon_checker::collections::{Collection, ParseCollectionError};
-use rashomon_checker::history::{History, Operation, Value};
-use rashomon_checker::model::{Model, ParseModelError};
-use rashomon_checker::transactions;
+use crate::collections::{Collection, ParseCollectionError};
+use crate::history::{History, Operation, Value};
+use crate::model::{Model, ParseModelError};
+use crate::transactions;
 
 /// What a history is judged as.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ impl FromStr for Subject {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rashomon_checker::history::read_bytes;
+    use crate::history::read_bytes;
 
     #[test]
     fn transactions_are_what_their_steps_say_whatever_they_are_called() {

@@ -1,0 +1,427 @@
+//! Findings, and the one rule that turns them into a verdict.
+//!
+//! A finding is a reason why a result is not valid: either proof of a violation, or a gap in the evidence.
+//! Verdicts are never assigned. [`Findings::verdict`] computes them by priority, as Jepsen's
+//! `checker/merge-valid` does.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::guarantees::{self, Kept, Row};
+use crate::history::{Event, Process, Value};
+
+/// A verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum VerdictWord {
+    /// The guarantees were exercised, and they held.
+    Valid,
+    /// There is proof that the system is incorrect.
+    Violation,
+    /// The evidence shows neither: a limit was reached, or too little was tested.
+    Unknown,
+}
+
+impl VerdictWord {
+    /// Returns the verdict in capitals, as the terminal shows it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            VerdictWord::Valid => "VALID",
+            VerdictWord::Violation => "VIOLATION",
+            VerdictWord::Unknown => "UNKNOWN",
+        }
+    }
+
+    /// Combines two verdicts: a violation outranks unknown, which outranks valid.
+    #[must_use]
+    pub fn worst(self, other: VerdictWord) -> VerdictWord {
+        match (self, other) {
+            (VerdictWord::Valid, _) | (_, VerdictWord::Violation) => other,
+            _ => self,
+        }
+    }
+}
+
+/// What a finding is about. Kinds are ordered by priority: the first one explains the verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum FindingKind {
+    /// A node broke the protocol that it must speak.
+    Protocol,
+    /// The history violates a guarantee that the system gives.
+    Guarantee,
+    /// A node exited when no fault caused it.
+    Crash,
+    /// A node logged a line that the store declares to be a bug, such as a failed assertion.
+    LogPattern,
+    /// The system did not serve or agree again after every fault was healed.
+    NotRecovered,
+    /// An internal invariant of a simulated store was broken.
+    Invariant,
+    /// The test itself failed midway: a fault command failed, or the disk was full.
+    RunFailed,
+    /// The run was ended because it exceeded a resource limit.
+    OverBudget,
+    /// The run was ended before the system had recovered and the final reads were complete.
+    Interrupted,
+    /// Some shards of the check have no result.
+    MissingShards,
+    /// A guarantee could not be decided, usually because the search reached a limit.
+    Undecided,
+    /// No read succeeded while clients were working.
+    NoReads,
+    /// No write succeeded while clients were working.
+    NoWrites,
+    /// One kind of operation was tried often and never succeeded.
+    AlwaysFailed,
+    /// No operation could have violated the main guarantee.
+    NotExercised,
+    /// Faults were requested, and none was observed to take effect.
+    NoEffectiveFault,
+}
+
+impl FindingKind {
+    /// Every kind with its name, in order of priority.
+    const NAMES: [(FindingKind, &'static str); 16] = [
+        (FindingKind::Protocol, "protocol"),
+        (FindingKind::Guarantee, "guarantee"),
+        (FindingKind::Crash, "crash"),
+        (FindingKind::LogPattern, "log-pattern"),
+        (FindingKind::NotRecovered, "not-recovered"),
+        (FindingKind::Invariant, "invariant"),
+        (FindingKind::RunFailed, "run-failed"),
+        (FindingKind::OverBudget, "over-budget"),
+        (FindingKind::Interrupted, "interrupted"),
+        (FindingKind::MissingShards, "missing-shards"),
+        (FindingKind::Undecided, "undecided"),
+        (FindingKind::NoReads, "no-reads"),
+        (FindingKind::NoWrites, "no-writes"),
+        (FindingKind::AlwaysFailed, "always-failed"),
+        (FindingKind::NotExercised, "not-exercised"),
+        (FindingKind::NoEffectiveFault, "no-effective-fault"),
+    ];
+
+    /// Returns every kind, in order of priority.
+    pub fn all() -> impl Iterator<Item = FindingKind> {
+        Self::NAMES.into_iter().map(|(kind, _)| kind)
+    }
+
+    /// Returns the name used in JSON and in histories, such as `no-writes`.
+    pub fn as_str(self) -> &'static str {
+        Self::NAMES[self as usize].1
+    }
+
+    fn named(name: &str) -> Option<Self> {
+        Self::all().find(|kind| kind.as_str() == name)
+    }
+
+    /// Returns the verdict that a finding of this kind forces unless it is waived.
+    pub fn verdict(self) -> VerdictWord {
+        if self <= FindingKind::Invariant { VerdictWord::Violation } else { VerdictWord::Unknown }
+    }
+
+    /// Whether the run or check was complete, but tested too little.
+    pub fn is_lack_of_evidence(self) -> bool {
+        self >= FindingKind::NoReads
+    }
+
+    /// Whether the history ends before the system reached its final state.
+    pub fn cuts_run_short(self) -> bool {
+        matches!(self, FindingKind::RunFailed | FindingKind::Interrupted)
+    }
+}
+
+impl fmt::Display for FindingKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// A reason why a result is not valid.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Finding {
+    /// What it is about.
+    pub kind: FindingKind,
+    /// The guarantee, invariant, log pattern or function concerned, if there is one. Equal across runs that
+    /// show the same problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// A description in one line.
+    pub message: String,
+    /// Supporting lines, such as the end of a node's log.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<String>,
+    /// Whether it is reported without affecting the verdict.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub waived: bool,
+}
+
+impl Finding {
+    /// The process of the history events that record findings.
+    pub const PROCESS: &'static str = "monitor";
+    /// The function of those events.
+    pub const FUNCTION: &'static str = "finding";
+
+    /// Creates a finding. Lines of `message` after the first become its details.
+    pub fn new(kind: FindingKind, message: impl AsRef<str>) -> Self {
+        let mut lines = message.as_ref().lines().map(str::to_owned);
+        let message = lines.next().unwrap_or_default();
+        Finding { kind, name: None, message, details: lines.collect(), waived: false }
+    }
+
+    /// Sets the [name](Self::name).
+    #[must_use]
+    pub fn named(self, name: impl Into<String>) -> Self {
+        Finding { name: Some(name.into()), ..self }
+    }
+
+    /// Appends lines to the [details](Self::details).
+    #[must_use]
+    pub fn with_details(mut self, lines: impl IntoIterator<Item = String>) -> Self {
+        self.details.extend(lines);
+        self
+    }
+
+    /// Returns the value of the history event that records this finding.
+    pub fn to_value(&self) -> Value {
+        let details = self.details.iter().map(Value::text);
+        let fields = [
+            ("kind", Some(Value::text(self.kind.as_str()))),
+            ("name", self.name.as_ref().map(Value::text)),
+            ("message", Some(Value::text(&self.message))),
+            ("details", (details.len() > 0).then(|| Value::list(details))),
+            ("waived", self.waived.then_some(Value::Bool(true))),
+        ];
+        Value::map(fields.into_iter().filter_map(|(key, value)| Some((Value::text(key), value?))))
+    }
+
+    /// Reads the finding that an event records, if it records one. An unknown kind, as a newer release may
+    /// write, is read as [`FindingKind::Undecided`], so that it never passes unnoticed.
+    pub fn of_event(event: &Event) -> Option<Self> {
+        if !matches!(&event.process, Process::Named(name) if &**name == Self::PROCESS) {
+            return None;
+        }
+        let field = |name: &str| {
+            let Value::Map(pairs) = &event.value else { return None };
+            pairs.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
+        };
+        let text = |name: &str| field(name).and_then(Value::as_text);
+        match &*event.f {
+            Self::FUNCTION => {
+                let kind = text("kind").and_then(FindingKind::named);
+                let message = match (kind, text("message")) {
+                    (Some(_), Some(message)) => message.to_owned(),
+                    _ => format!("the history records a finding: {}", event.value),
+                };
+                let details = field("details").and_then(Value::as_list).unwrap_or_default();
+                let finding = Finding {
+                    name: text("name").map(str::to_owned),
+                    waived: field("waived") == Some(&Value::Bool(true)),
+                    ..Finding::new(kind.unwrap_or(FindingKind::Undecided), message)
+                };
+                Some(finding.with_details(details.iter().map(Value::name)))
+            }
+            "over-budget" => {
+                let message = format!("the run was ended early: {}", event.value.name());
+                Some(Finding::new(FindingKind::OverBudget, message))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the finding that a row stands for: a guarantee that is given and did not hold, or a row made by
+    /// [`Finding::to_row`].
+    pub fn of_row(row: &Row) -> Option<Self> {
+        if let Some((kind, name)) = row.finding_kind() {
+            let finding = Finding::new(kind, row.why.as_deref().unwrap_or_default());
+            return Some(Finding { name: name.map(str::to_owned), waived: !row.given, ..finding });
+        }
+        let kind = match row.verdict {
+            Kept::Violated if row.given => FindingKind::Guarantee,
+            Kept::Unknown if row.given => FindingKind::Undecided,
+            _ => return None,
+        };
+        let message = guarantees::sentence(row);
+        Some(Finding { message, ..Finding::new(kind, "").named(&*row.guarantee) })
+    }
+
+    /// Returns this finding as a row, for results that keep findings in one list with the guarantees.
+    pub fn to_row(&self) -> Row {
+        let is_violation = self.kind.verdict() == VerdictWord::Violation;
+        let verdict = if is_violation { Kept::Violated } else { Kept::Unknown };
+        let mut row = Row::new(self.kind.as_str(), !self.waived, verdict);
+        if let Some(name) = &self.name {
+            row.guarantee = format!("{}:{name}", self.kind).into();
+        }
+        let lines = [&self.message].into_iter().chain(&self.details);
+        Row { why: Some(lines.map(String::as_str).collect::<Vec<_>>().join("\n")), ..row }
+    }
+}
+
+impl Row {
+    /// Whether this row was made by [`Finding::to_row`], and so is not about a guarantee.
+    pub fn is_finding(&self) -> bool {
+        self.finding_kind().is_some()
+    }
+
+    fn finding_kind(&self) -> Option<(FindingKind, Option<&str>)> {
+        let mut parts = self.guarantee.splitn(2, ':');
+        Some((FindingKind::named(parts.next()?)?, parts.next()))
+    }
+}
+
+/// All findings about one history or run, in order of priority.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<Finding>")]
+pub struct Findings(Vec<Finding>);
+
+impl Findings {
+    /// Returns the findings recorded among `events`.
+    pub fn of_events(events: &[Event]) -> Self {
+        events.iter().filter_map(Finding::of_event).collect()
+    }
+
+    /// Returns the findings that `rows` stand for.
+    pub fn of_rows(rows: &[Row]) -> Self {
+        rows.iter().filter_map(Finding::of_row).collect()
+    }
+
+    /// Adds a finding, unless it is a duplicate. Each lack of evidence is listed only once.
+    pub fn add(&mut self, finding: Finding) {
+        let is_same = |known: &Finding| {
+            (known.kind, &known.name) == (finding.kind, &finding.name)
+                && (known.kind.is_lack_of_evidence() || known.message == finding.message)
+        };
+        if !self.0.iter().any(is_same) {
+            self.0.insert(self.0.partition_point(|known| known.kind <= finding.kind), finding);
+        }
+    }
+
+    /// Keeps the findings of `kind` on record, but stops them from affecting the verdict.
+    pub fn waive(&mut self, kind: FindingKind) {
+        for finding in self.0.iter_mut().filter(|finding| finding.kind == kind) {
+            finding.waived = true;
+        }
+    }
+
+    /// Returns all findings, waived ones included.
+    pub fn iter(&self) -> impl Iterator<Item = &Finding> {
+        self.0.iter()
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the finding that decides the verdict, or `None` if the verdict is valid.
+    pub fn decisive(&self) -> Option<&Finding> {
+        self.iter().find(|finding| !finding.waived)
+    }
+
+    /// Computes the verdict. Nothing masks a violation, and any other finding rules out valid.
+    pub fn verdict(&self) -> VerdictWord {
+        self.decisive().map_or(VerdictWord::Valid, |finding| finding.kind.verdict())
+    }
+
+    /// Whether the verdict is unknown only because too little was tested.
+    pub fn is_untested(&self) -> bool {
+        self.decisive().is_some_and(|finding| finding.kind.is_lack_of_evidence())
+    }
+
+    /// Whether the history ends before the system reached its final state.
+    pub fn is_cut_short(&self) -> bool {
+        self.iter().any(|finding| finding.kind.cuts_run_short())
+    }
+}
+
+impl Extend<Finding> for Findings {
+    fn extend<I: IntoIterator<Item = Finding>>(&mut self, findings: I) {
+        findings.into_iter().for_each(|finding| self.add(finding));
+    }
+}
+
+impl FromIterator<Finding> for Findings {
+    fn from_iter<I: IntoIterator<Item = Finding>>(findings: I) -> Self {
+        let mut all = Findings::default();
+        all.extend(findings);
+        all
+    }
+}
+
+impl From<Vec<Finding>> for Findings {
+    fn from(findings: Vec<Finding>) -> Self {
+        findings.into_iter().collect()
+    }
+}
+
+impl IntoIterator for Findings {
+    type Item = Finding;
+    type IntoIter = std::vec::IntoIter<Finding>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::EventType;
+
+    fn event(value: Value) -> Event {
+        Event {
+            index: 0,
+            time: None,
+            process: Process::Named(Finding::PROCESS.into()),
+            kind: EventType::Info,
+            f: Finding::FUNCTION.into(),
+            key: None,
+            value,
+            node: None,
+            error: None,
+            line: 0,
+        }
+    }
+
+    #[test]
+    fn every_kind_survives_histories_rows_and_json() {
+        for (position, kind) in FindingKind::all().enumerate() {
+            assert_eq!(kind as usize, position);
+            assert_eq!(serde_json::json!(kind), kind.as_str());
+            let plain = Finding::new(kind, "n3 exited: status 134");
+            let full = plain.clone().named("a: b").with_details(["panic".into(), "at x".into()]);
+            for finding in [plain, Finding { waived: true, ..full }] {
+                assert_eq!(Finding::of_event(&event(finding.to_value())).as_ref(), Some(&finding));
+                assert_eq!(Finding::of_row(&finding.to_row()), Some(finding));
+            }
+        }
+    }
+
+    #[test]
+    fn the_verdict_is_the_worst_of_all_findings_that_are_not_waived() {
+        assert_eq!(Findings::default().verdict(), VerdictWord::Valid);
+        for one in FindingKind::all() {
+            for other in FindingKind::all().filter(|other| *other != one) {
+                let mut both: Findings =
+                    [one, other].map(|it| Finding::new(it, "")).to_vec().into();
+                assert_eq!(both.verdict(), one.verdict().worst(other.verdict()));
+                both.waive(one);
+                assert_eq!(both.verdict(), other.verdict());
+                both.waive(other);
+                assert_eq!((both.verdict(), both.iter().count()), (VerdictWord::Valid, 2));
+            }
+        }
+    }
+
+    #[test]
+    fn a_finding_of_a_newer_release_is_not_ignored() {
+        let value = Value::map([(Value::text("kind"), Value::text("bad-weather"))]);
+        let findings = Findings::of_events(&[event(value)]);
+        assert_eq!(findings.verdict(), VerdictWord::Unknown);
+        assert!(findings.decisive().unwrap().message.contains("bad-weather"));
+    }
+}
