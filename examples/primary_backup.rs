@@ -9,10 +9,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, SystemTime};
 
-use rashomon_harness::judge::judge;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
-use rashomon_harness::run::live::run_to_end;
+use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::FaultPlan;
@@ -188,8 +187,7 @@ pub(crate) async fn test_live(runs: &Path) -> Result<Results, Box<dyn std::error
     );
     let plan = Plan { faults: cuts, ..Plan::new(profile, 3, 1, Duration::from_secs(7)) };
     let directory = RunDir::create(runs, "primary-backup", SystemTime::now())?;
-    let recovery = run_to_end(&system, &plan, &directory).await?;
-    let judged = judge(&plan, &directory, recovery, None)?;
+    let judged = Runner::new(&system, &plan).run(&directory).await?.judged;
     save(&judged, &directory)?;
     Ok(judged.results)
 }

@@ -14,10 +14,9 @@ use std::time::{Duration, SystemTime};
 
 use rashomon_checker::history::Value;
 use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::judge;
 use rashomon_harness::operation::{Answer, Operation, Outcome};
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::live::run_to_end;
+use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Profile, System, SystemError, Unsettled, Unsuitable,
@@ -133,8 +132,7 @@ impl Store {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let plan = Plan::new(Mine.profile(1)?, 1, 7, Duration::from_secs(3));
     let directory = RunDir::create(Path::new("runs"), "mine", SystemTime::now())?;
-    let recovery = run_to_end(&Mine, &plan, &directory).await?;
-    let judged = judge(&plan, &directory, recovery, None)?;
+    let judged = Runner::new(&Mine, &plan).run(&directory).await?.judged;
     save(&judged, &directory)?;
     print!("{}", print(&judged.results));
     Ok(())

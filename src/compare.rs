@@ -1,22 +1,19 @@
 //! Simulated comparisons: every run of every system, on all cores.
 
-use std::fs;
+use std::ops::ControlFlow;
 use std::path::Path;
+use std::{fs, thread};
 
 use rashomon_harness::comparison::plan::Common;
 use rashomon_harness::comparison::standing::{Candidate, Round, Standing};
-use rashomon_harness::judge::Scope;
-use rashomon_harness::results::VerdictWord;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_simulator::system::{Simulated, Stores};
-use rashomon_simulator::verdict::write_history;
-use rashomon_simulator::{RecordOptions, Recorded, Scenario};
-use rayon::prelude::*;
+use rashomon_simulator::pool;
+use rashomon_simulator::system::Stores;
+use rashomon_simulator::verdict::{Seed, run_plan};
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Simulates all runs of some systems; those of the first seed leave a directory each, if there is a place
-/// for them.
+/// Simulates all runs of some systems. The runs of the first seed each leave a directory in `place`, if given.
 ///
 /// # Errors
 /// The first, in the order of systems and seeds.
@@ -25,48 +22,52 @@ pub fn simulate(
     candidates: &[Candidate],
     place: Option<&Path>,
 ) -> Result<Vec<Standing>, Failure> {
-    let seeds: Vec<u64> = common.seeds().collect();
-    let all = candidates.iter().map(|candidate| {
-        let run = |seed: &u64| {
-            simulate_one(common, candidate, *seed, place).map_err(|error| {
-                let name = &candidate.profile.name;
-                Failure::from(format!("{name} could not be simulated under seed {seed}: {error}"))
-            })
-        };
-        let rounds: Vec<Round> = seeds.par_iter().map(run).collect::<Result<_, _>>()?;
-        let mut standing = Standing::new(candidate, common.workload);
-        rounds.into_iter().for_each(|round| standing.add(round));
-        Ok(standing.finished(common))
-    });
-    all.collect()
+    let (standings, unsaved) = simulate_all(common, candidates, place)?;
+    unsaved.into_iter().next().map_or(Ok(standings), Err)
 }
 
-fn simulate_one(
+/// As [`simulate`], but returns the errors of saving beside the results, so that they mask no violation.
+pub(crate) fn simulate_all(
     common: &Common,
-    candidate: &Candidate,
-    seed: u64,
+    candidates: &[Candidate],
     place: Option<&Path>,
-) -> Result<Round, Failure> {
-    let plan = common.plan_of(candidate, seed);
-    let scenario = Scenario::of(&plan);
-    let recorded = Stores.simulate(&scenario, RecordOptions::NOTHING)?;
-    let Recorded { events, recovery, breach, .. } = recorded;
-    let mut round =
-        Round::of(&plan, &scenario.operations, &events, recovery, &Scope::simulated(true))?;
-    let results = &mut round.judged.results;
-    if let (Some(breach), true) = (breach, results.verdict != VerdictWord::Violation) {
-        results.verdict = VerdictWord::Violation;
-        results.why = format!("{breach}; no client has seen anything of it");
+) -> Result<(Vec<Standing>, Vec<Failure>), Failure> {
+    let (mut standings, mut unsaved) = (Vec::new(), Vec::new());
+    let threads = thread::available_parallelism().map_or(1, usize::from);
+    for candidate in candidates {
+        let run = |seed: u64| {
+            let plan = common.plan_of(candidate, seed);
+            let name = &candidate.profile.name;
+            let mut run = run_plan(&Stores, &plan).map_err(|error| format!("{name}: {error}"))?;
+            if let Some(kind) = Round::waiver(&plan, &candidate.profile) {
+                run.judged.results.waive(kind);
+            }
+            let place = place.filter(|_| seed == common.seed);
+            let saved = place.map(|place| save(&mut run, &place.join(RunDir::file_name(name))));
+            Ok((Round::new(run.judged), saved.and_then(Result::err)))
+        };
+        let mut standing = Standing::new(candidate, common.workload);
+        let add = |result: Result<(Round, Option<Failure>), Failure>| match result {
+            Ok((round, error)) => {
+                standing.add(round);
+                unsaved.extend(error);
+                ControlFlow::Continue(())
+            }
+            Err(error) => ControlFlow::Break(error),
+        };
+        if let ControlFlow::Break(error) =
+            pool::ordered(threads, common.seeds(), || false, run, add)
+        {
+            return Err(error);
+        }
+        standings.push(standing.finished(common));
     }
-    if let Some(place) = place.filter(|_| seed == common.seed) {
-        let directory = RunDir::open(place.join(RunDir::file_name(&candidate.profile.name)));
-        fs::create_dir_all(directory.path())?;
-        let mut history = Vec::new();
-        write_history(&events, &mut history)?;
-        fs::write(directory.history(), history)?;
-        fs::write(directory.path().join("scenario.toml"), scenario.to_toml())?;
-        directory.path().clone_into(&mut results.run);
-        rashomon_report::save(&round.judged, &directory)?;
-    }
-    Ok(round)
+    Ok((standings, unsaved))
+}
+
+fn save(run: &mut Seed, directory: &Path) -> Result<(), Failure> {
+    fs::create_dir_all(directory)?;
+    let directory = RunDir::open(directory);
+    run.write_into(&directory)?;
+    Ok(rashomon_report::save(&run.judged, &directory)?)
 }

@@ -9,7 +9,6 @@
 //! | [`cli`] | the command line |
 //! | [`compare`] | simulated comparisons |
 //! | [`doctor`] | which faults this machine can do |
-//! | [`growing`] | histories that are judged while they are written |
 //! | [`home`] | what runs there are, and the page of them |
 //! | [`zoo`] | every planted bug, hunted in the simulator |
 
@@ -17,7 +16,15 @@ pub mod cli;
 pub mod compare;
 pub mod doctor;
 pub mod exit;
-pub mod growing;
 pub mod home;
-pub mod monitor;
 pub mod zoo;
+
+/// The former home of [`rashomon_checker::verdict::stream`].
+pub mod growing {
+    pub use rashomon_checker::verdict::stream::{Growing, GrowingError, INTERVAL, Repeated, Tail};
+}
+
+/// The former home of [`rashomon_harness::run::monitor`].
+pub mod monitor {
+    pub use rashomon_harness::run::monitor::Monitor;
+}

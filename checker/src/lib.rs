@@ -94,19 +94,23 @@
 //!
 //! | module | what it is for |
 //! |---|---|
+//! | [`verdict`] | checks a file as `rashomon check` does: a [`Spec`] and a history go in, a [`Report`] comes out |
 //! | [`recorder`] | records typed operations, and judges them by a [`SequentialModel`] |
 //! | [`history`] | histories in files: Jepsen's EDN, JSON and others |
 //! | [`model`] | the models that have a name, such as [`Model::Register`]; their engines are much faster |
 //! | [`linearizability`] | the check, its limits, and the verifier of its answers |
 //! | [`online`] | judges a history while it grows |
 //! | [`consistency`] | other guarantees: sessions, causality, convergence |
+//! | [`collections`] | banks, sets, queues, logs, leases and watches |
+//! | [`transactions`] | isolation levels |
 //! | [`explain`] | violations as data |
 //!
 //! # Dependencies
 //!
 //! Few, and none with a runtime: `serde` and `serde_json` for histories in files, `thiserror` for errors,
 //! `indexmap`, `rustc-hash` and `petgraph` for the searches, `memchr` and `crc32fast` for reading large
-//! files, and `rayon` only with the feature `parallel`.
+//! files, and `strsim` for suggestions. Features add more: `parallel` adds `rayon`, `packed` adds `flate2` and
+//! `ruzstd`, and `stream` adds `tempfile`.
 
 pub mod collections;
 pub mod consistency;
@@ -125,6 +129,7 @@ pub use history::History;
 pub use linearizability::{Bound, Options, Verdict, Witness, certify, check};
 pub use model::{Model, SequentialModel};
 pub use recorder::{Recorder, TypedHistory};
+pub use verdict::{Report, Spec, VerdictWord};
 
 #[cfg(test)]
 extern crate self as rashomon_checker;

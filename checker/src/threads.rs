@@ -27,6 +27,15 @@ mod pool {
         items.par_sort_unstable_by_key(key);
     }
 
+    /// Runs `work` with a single thread, to leave the other cores to other programs.
+    #[cfg(feature = "stream")]
+    pub(crate) fn on_one_core<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+        match rayon::ThreadPoolBuilder::new().num_threads(1).build() {
+            Ok(pool) => pool.install(work),
+            Err(_) => work(),
+        }
+    }
+
     /// How many threads there are.
     pub(crate) fn count() -> usize {
         rayon::current_num_threads()
@@ -38,6 +47,12 @@ mod pool {
     /// Does something with every number below `count`.
     pub(super) fn for_each(count: usize, work: &(dyn Fn(usize) + Sync)) {
         (0..count).for_each(work);
+    }
+
+    /// Runs `work`.
+    #[cfg(feature = "stream")]
+    pub(crate) fn on_one_core<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+        work()
     }
 
     /// Does two things, one after the other.
@@ -61,6 +76,8 @@ mod pool {
 
 use std::sync::Mutex;
 
+#[cfg(feature = "stream")]
+pub(crate) use pool::on_one_core;
 pub(crate) use pool::{count, join, sort_by_key};
 
 /// What a function makes of all items, in their order.

@@ -7,12 +7,11 @@ use std::time::{Duration, SystemTime};
 use d_engine::{
     ClientApi, ClientApiResult, EmbeddedEngine, ErrorCode, FileStateMachine, FileStorageEngine,
 };
-use rashomon_harness::judge::judge;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::results::VerdictWord;
-use rashomon_harness::run::live::run_to_end;
+use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
 use rashomon_nemesis::FaultPlan;
@@ -82,8 +81,7 @@ async fn verdict<E: Embedded>(schedule: &str) -> Result<VerdictWord, StartError>
     let mut plan = Plan::new(system.profile(3)?, 3, 1, Duration::from_secs(10));
     plan.faults = FaultPlan::Given(schedule.parse()?);
     let directory = RunDir::create(Path::new("runs"), E::NAME, SystemTime::now())?;
-    let recovery = run_to_end(&system, &plan, &directory).await?;
-    let judged = judge(&plan, &directory, recovery, None)?;
+    let judged = Runner::new(&system, &plan).run(&directory).await?.judged;
     rashomon_report::save(&judged, &directory)?;
     println!("{}", rashomon_report::terminal::print(&judged.results));
     Ok(judged.results.verdict)

@@ -1,7 +1,7 @@
 //! One run of any system: clients work, faults strike, a recorder writes down, and then there is a verdict.
 //!
-//! To test something of your own, implement [`system::System`] and hand it to [`run::live::run`] with a
-//! [`plan::Plan`]; [`judge::judge`] then says what the history shows.
+//! To test something of your own, implement [`system::System`] and hand it to a [`run::Runner`] with a
+//! plan, which a [`plan::Request`] builds.
 //!
 //! | module | what it is for |
 //! |---|---|

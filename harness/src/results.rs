@@ -3,11 +3,13 @@
 
 use std::path::PathBuf;
 
+use rashomon_checker::verdict::{self, FindingKind, Findings};
 pub use rashomon_checker::verdict::{Counterexample as Finding, OperationLine, VerdictWord};
 use serde::{Deserialize, Serialize};
 
 use crate::cause::Cause;
-use crate::guarantees::{self, LINEARIZABLE, Row};
+use crate::figures::count;
+use crate::guarantees::{self, Kept, LINEARIZABLE, Row};
 use crate::plan::Plan;
 use crate::run::Recovery;
 use crate::run::chronicle::{FaultSpan, LeaderChange, MemoryUse};
@@ -18,7 +20,7 @@ use crate::run::run_dir::RunDir;
 pub struct Results {
     /// The version of this schema.
     pub schema: u32,
-    /// The verdict.
+    /// The verdict, which follows from the [findings](Self::findings).
     pub verdict: VerdictWord,
     /// Whether there is no verdict because nothing was really tested.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -34,7 +36,9 @@ pub struct Results {
     /// Why a guarantee was broken, as far as that is recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// Whether the guarantees of the system held, and perhaps others.
+    /// A row for each guarantee that was checked, and then one for each other finding ([`Row::is_finding`]).
+    /// In JSON these are the two lists `guarantees` and `findings`.
+    #[serde(flatten, with = "rows")]
     pub guarantees: Vec<Row>,
     /// What became of the store after healing.
     pub recovery: Recovery,
@@ -65,6 +69,58 @@ pub struct Results {
 impl Results {
     /// The current version of the schema.
     pub const SCHEMA: u32 = 2;
+
+    /// Returns every reason why the run is not valid.
+    pub fn findings(&self) -> Findings {
+        Findings::of_rows(&self.guarantees)
+    }
+
+    /// Adds a finding, and computes the verdict again.
+    pub fn add_finding(&mut self, finding: verdict::Finding) {
+        let mut findings = self.findings();
+        findings.add(finding);
+        self.set_findings(&findings);
+    }
+
+    /// Stops findings of `kind` from affecting the verdict, and computes it again. A guarantee cannot be waived:
+    /// plan the run with other guarantees instead.
+    pub fn waive(&mut self, kind: FindingKind) {
+        let mut findings = self.findings();
+        findings.waive(kind);
+        self.set_findings(&findings);
+    }
+
+    /// Replaces the findings, and derives the verdict from them.
+    pub(crate) fn set_findings(&mut self, findings: &Findings) {
+        findings.attach_to(&mut self.guarantees);
+        let findings = self.findings();
+        (self.verdict, self.untested) = (findings.verdict(), findings.is_untested());
+        self.why = findings.decisive().map_or_else(|| self.why_valid(), |it| it.message.clone());
+    }
+
+    /// Says which guarantees held.
+    fn why_valid(&self) -> String {
+        let operations = count(self.totals()[0]);
+        let rows = || self.guarantees.iter().filter(|row| !row.is_finding());
+        let given: Vec<&str> = rows().filter(|row| row.given).map(|row| &*row.guarantee).collect();
+        let kept = match given.as_slice() {
+            [LINEARIZABLE] => return format!("{operations} operations are linearizable"),
+            [] => {
+                return format!(
+                    "{operations} operations, with nothing guaranteed that they could break"
+                );
+            }
+            given => format!("{operations} operations keep every guarantee: {}", given.join(", ")),
+        };
+        // An example of what is not guaranteed: of transactions the weakest level that does not hold.
+        let is_example = |row: &&Row| row.guarantee == LINEARIZABLE || row.transactions.is_some();
+        match rows().filter(is_example).find(|row| !row.given && row.verdict == Kept::Violated) {
+            Some(Row { guarantee, why: Some(why), .. }) => {
+                format!("{kept}; not {guarantee}, as expected of this store: {why}")
+            }
+            _ => kept,
+        }
+    }
 
     /// The name of the history beside the results.
     pub fn history_name(&self) -> String {
@@ -108,6 +164,35 @@ impl Results {
             [ok + function.ok, fail + function.fail, info + function.info]
         });
         [ok + fail + info, ok, fail, info]
+    }
+}
+
+/// Keeps guarantees and findings in one list of rows, and in two JSON fields.
+mod rows {
+    use std::borrow::Cow;
+
+    use rashomon_checker::verdict::Findings;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use crate::guarantees::Row;
+
+    #[derive(Serialize, Deserialize)]
+    struct Fields<'a> {
+        guarantees: Vec<Cow<'a, Row>>,
+        #[serde(default)]
+        findings: Findings,
+    }
+
+    pub(super) fn serialize<S: Serializer>(rows: &[Row], serializer: S) -> Result<S::Ok, S::Error> {
+        let guarantees = rows.iter().filter(|row| !row.is_finding()).map(Cow::Borrowed).collect();
+        Fields { guarantees, findings: Findings::of_rows(rows) }.serialize(serializer)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Row>, D::Error> {
+        let Fields { guarantees, findings } = Fields::deserialize(from)?;
+        let mut rows = guarantees.into_iter().map(Cow::into_owned).collect();
+        findings.attach_to(&mut rows);
+        Ok(rows)
     }
 }
 
@@ -160,7 +245,7 @@ pub enum MessageFate {
 pub struct Coverage {
     /// Every fault, and whether it took effect.
     pub faults: Vec<FaultSpan>,
-    /// Every leader that was noticed.
+    /// Every leader that was noticed before the final reads.
     pub leaders: Vec<LeaderChange>,
     /// How much memory the processes had, from time to time; nothing of simulated ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -43,7 +43,11 @@ pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
     let operations = html::Operations::of(&judged.history, judged.results.finding.as_ref());
     let page = html::render(&judged.results, &operations);
     for (path, contents) in [(directory.results(), json), (directory.report(), page.into())] {
-        fs::write(&path, contents).map_err(|error| SaveError(path.display().to_string(), error))?;
+        if let Err(error) = fs::write(&path, contents) {
+            // Half a file would be taken for a damaged run.
+            let _ = fs::remove_file(&path);
+            return Err(SaveError(path.display().to_string(), error));
+        }
     }
     Ok(())
 }

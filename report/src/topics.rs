@@ -42,13 +42,46 @@ macro_rules! table {
 
 table! {
     "valid":
-        "Every guarantee of the store held, and something was really tested. Exit code 0."
+        "Every guarantee of the store held, and the run tested them: there is no finding. Exit code 0."
     "violation":
-        "A guarantee that the store gives was broken, or the store did not recover after all faults were undone. \
-         The operations that prove it are shown. Exit code 1."
+        "There is proof that the store is incorrect: a guarantee was broken, a node crashed, or the store did not \
+         recover after all faults were healed. Exit code 1."
     "unknown":
-        "Of a run: the checker hit a limit, or nothing was tested. Exit code 3. Of an operation: the client got no \
-         answer, so it may have happened, may not have happened, or may happen later. Histories call it `info`."
+        "Of a run: it tested too little, ended early, or the checker reached a limit. Exit code 3. Of an operation: \
+         the client got no answer, so it may have happened, may not have happened, or may happen later. Histories \
+         call it `info`."
+    "finding, findings":
+        "A reason why a result is not valid: proof of a violation, or a gap in the evidence. The verdict is computed \
+         from the findings. A waived finding is reported, but does not affect the verdict."
+    "protocol":
+        "A node broke the protocol that it must speak, such as Maelstrom's. A violation."
+    "crash":
+        "A node exited when no fault caused it. A violation, unless the store file declares the exit as expected."
+    "log-pattern":
+        "A node logged a line that the store declares to be a bug, such as a failed assertion. A violation."
+    "not-recovered":
+        "After every fault was healed, some node did not serve or the nodes did not agree in time. A violation; \
+         --recovery-timeout sets the time."
+    "run-failed":
+        "The test itself failed midway, for example a fault command or a write to the history. What was recorded is \
+         still checked; without a violation the verdict is unknown."
+    "over-budget":
+        "The run was ended because it exceeded a limit, such as --memory-limit. Unknown."
+    "interrupted":
+        "The run was ended before the store had recovered and the final reads were complete. Guarantees about the \
+         final state are then unknown."
+    "missing-shards":
+        "Some shards have no result. Unknown, unless another shard found a violation."
+    "undecided":
+        "A guarantee could not be decided, usually because the search reached its time or memory limit. Unknown."
+    "no-reads, no-writes":
+        "No read, or no write, succeeded while clients were working. Final reads do not count. Unknown."
+    "always-failed":
+        "One kind of operation was tried at least 20 times and never succeeded. Unknown."
+    "not-exercised":
+        "No operation could have violated the main guarantee, so that it held says nothing. Unknown."
+    "no-effective-fault":
+        "Faults were requested, and none was observed to take effect. Unknown."
     "done, ok":
         "The operation happened, and its client was told so."
     "refused, fail":

@@ -7,9 +7,12 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use rashomon_checker::history::{Event, jsonl};
+use rashomon_checker::verdict::{Finding, FindingKind, Outcomes};
 use rashomon_harness::cause::Cause;
 use rashomon_harness::judge::{JudgeError, Judged, Scope, judge_events};
+use rashomon_harness::plan::{Plan, PlanFile};
 use rashomon_harness::results::{MessageLine, VerdictWord};
+use rashomon_harness::run::chronicle;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_stores::witness::Breach;
 
@@ -76,7 +79,18 @@ pub fn run_scenario(
     judge(system, scenario, recorded)
 }
 
-/// Judges what the run of a scenario has left.
+/// Simulates a plan whose operations are scripted, and checks every guarantee, given or not.
+///
+/// # Errors
+/// As [`run_scenario`].
+pub fn run_plan(system: &dyn Simulated, plan: &Plan) -> Result<Seed, SeedError> {
+    let scenario = Scenario::of(plan);
+    let recorded = system.simulate(&scenario, RecordOptions::NOTHING);
+    let recorded = recorded.map_err(|error| SeedError::Simulate(plan.seed, error))?;
+    check(plan, scenario, recorded, &Scope::simulated(true))
+}
+
+/// Checks what the run of a scenario has left.
 pub(crate) fn judge(
     system: &dyn Simulated,
     scenario: Scenario,
@@ -85,28 +99,39 @@ pub(crate) fn judge(
     let seed = scenario.seed;
     let failed = |error| SeedError::Simulate(seed, error);
     let profile = system.profile(&scenario.store, scenario.nodes).map_err(failed)?;
-    let recorded = recorded.map_err(failed)?;
-    let recovery = recorded.recovery.clone();
-    let mut judged = judge_events(
-        &scenario.plan(&profile),
-        &recorded.events,
-        recovery,
-        &Scope::simulated(false),
-    )
-    .map_err(|error| SeedError::Judge(seed, error))?;
+    check(&scenario.plan(&profile), scenario, recorded.map_err(failed)?, &Scope::simulated(false))
+}
+
+fn check(
+    plan: &Plan,
+    scenario: Scenario,
+    recorded: Recorded,
+    scope: &Scope,
+) -> Result<Seed, SeedError> {
+    let seed = scenario.seed;
+    let mut judged = judge_events(plan, &recorded.events, recorded.recovery.clone(), scope)
+        .map_err(|error| SeedError::Judge(seed, error))?;
     let results = &mut judged.results;
-    if let (Some(breach), Some(cause)) = (&recorded.breach, &mut results.cause) {
-        cause.add_inside(&breach.to_string(), suspected(breach));
+    // A shrunk scenario has a few operations, which a correct store may all reject, and relies on the final reads
+    // and the invariants. It must pass once the bug is fixed.
+    if results.untested && (judged.history.working_operations().count() as u64) < Outcomes::OFTEN {
+        results.waive(FindingKind::NoReads);
+        results.waive(FindingKind::NoWrites);
     }
-    if let (Some(breach), true) = (&recorded.breach, results.verdict != VerdictWord::Violation) {
-        results.verdict = VerdictWord::Violation;
-        results.untested = false;
-        results.why = format!("{breach}; no client has seen anything of it");
-        results.cause = Cause::suspecting(match breach.invariant {
-            // Many bugs break it, so what clients saw would tell more.
-            "read safety" => &["unconfirmed-read", "new-leader-read"],
-            _ => suspected(breach),
-        });
+    if let Some(breach) = &recorded.breach {
+        if let Some(cause) = &mut results.cause {
+            cause.add_inside(&breach.to_string(), suspected(breach));
+        }
+        let mut message = breach.to_string();
+        if results.verdict != VerdictWord::Violation {
+            message += "; no client has seen anything of it";
+            results.cause = Cause::suspecting(match breach.invariant {
+                // Many bugs break it, so what clients saw would tell more.
+                "read safety" => &["unconfirmed-read", "new-leader-read"],
+                _ => suspected(breach),
+            });
+        }
+        results.add_finding(Finding::new(FindingKind::Invariant, message).named(breach.invariant));
     }
     Ok(Seed { seed, scenario, recorded, judged })
 }
@@ -194,17 +219,34 @@ impl Seed {
             let path = path.display().to_string();
             move |error| WriteError(path, error)
         };
-        let text = toml::to_string_pretty(&self.judged.results.plan).map_err(io::Error::other);
-        let written = text.and_then(|text| fs::write(directory.plan(), text));
+        let written = PlanFile::new(self.judged.results.plan.clone(), None).write(directory);
         written.map_err(failed(&directory.plan()))?;
         let scenario = directory.path().join("scenario.toml");
         fs::write(&scenario, self.scenario.to_toml()).map_err(failed(&scenario))?;
         let mut history = Vec::new();
         let written = write_history(&self.recorded.events, &mut history)
+            .and_then(|()| write_history(&self.finding_events(), &mut history))
             .and_then(|()| fs::write(directory.history(), &history));
         written.map_err(failed(&directory.history()))?;
         directory.path().clone_into(&mut self.judged.results.run);
         Ok(())
+    }
+
+    /// Returns events for the findings that the operations do not show, so that checking the history file gives
+    /// the verdict of the run.
+    fn finding_events(&self) -> Vec<Event> {
+        use FindingKind::{Invariant, NoEffectiveFault, NoReads, NoWrites, NotRecovered};
+        let events = &self.recorded.events;
+        let time = events.last().and_then(|event| event.time).unwrap_or(0);
+        let findings = self.judged.results.findings().into_iter().filter(|it| {
+            !it.waived
+                && matches!(
+                    it.kind,
+                    Invariant | NotRecovered | NoReads | NoWrites | NoEffectiveFault
+                )
+        });
+        let numbered = findings.zip(events.len() as u64..);
+        numbered.map(|(finding, index)| chronicle::finding(&finding).event(index, time)).collect()
     }
 }
 

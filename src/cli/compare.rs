@@ -2,33 +2,28 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use rashomon_checker::history::read_file;
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::plan::{Common, Manner};
 use rashomon_harness::comparison::standing::{Candidate, Round, Standing};
 use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::Scope;
-use rashomon_harness::plan::Plan;
-use rashomon_harness::run::live::{Tally, run as run_live};
+use rashomon_harness::plan::{Plan, check_schedule, random_seed};
+use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::{FaultKind, FaultKinds, Schedule};
+use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
 use rashomon_report::comparison::print;
 use rashomon_report::html::comparison::{render, verdict};
-use rashomon_report::save;
-use tokio::sync::watch;
 
 use super::heal;
-use super::progress::Progress;
+use super::live::{RecoveryTimeout, run_and_save};
 use super::signals::Signals;
 use super::system::{self, Chosen};
 use super::test::{rate, seed};
 use super::{complain, duration, print_json, print_text, printable, tell_text};
-use crate::compare::simulate;
+use crate::compare::simulate_all;
 use crate::exit::Exit;
 
 /// Compare systems under the same operations and faults: what each guarantees, keeps and costs
@@ -76,6 +71,8 @@ pub(super) struct CompareArguments {
     /// Seed of the first run; drawn if not given
     #[arg(long, value_parser = seed)]
     seed: Option<u64>,
+    #[command(flatten)]
+    recovery: RecoveryTimeout,
     /// Directory for runs
     #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
     out: PathBuf,
@@ -102,7 +99,8 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
         }
     };
     let needs = arguments.stores.iter().find(|store| !arguments.sim && store.0.needs_hosts());
-    if let Some(exit) = needs.and_then(|store| store.enter_sandbox(false)) {
+    let needs_disks = common.schedule.clone().is_some_and(|it| FaultPlan::Given(it).needs_disks());
+    if let Some(exit) = needs.and_then(|store| store.enter_sandbox(needs_disks)) {
         return exit;
     }
     match compare(arguments, common, &candidates) {
@@ -121,6 +119,11 @@ type Failure = Box<dyn std::error::Error>;
 
 fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Failure> {
     let nodes = arguments.nodes;
+    if arguments.sim && arguments.recovery.timeout.is_some() {
+        return Err(
+            "--recovery-timeout is for live runs; a simulation waits in virtual time".into()
+        );
+    }
     let mut candidates: Vec<Candidate> = Vec::new();
     for chosen in &arguments.stores {
         let name = chosen.to_string();
@@ -145,7 +148,7 @@ fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Fai
     if let (Some(schedule), Some(most)) =
         (&arguments.schedule, candidates.iter().max_by_key(|it| it.nodes))
     {
-        system::check_schedule(schedule, &most.profile, nodes, arguments.time_limit)?;
+        check_schedule(schedule, &most.profile, nodes, arguments.time_limit)?;
     }
     let mut nemesis = arguments.nemesis.clone();
     if nemesis.0.len() == FaultKind::ALL.len() {
@@ -164,7 +167,7 @@ fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Fai
         rate: arguments.rate,
         time_limit_s: arguments.time_limit.as_secs_f64(),
         operation_timeout_ms: Plan::OPERATION_TIMEOUT_MS,
-        seed: arguments.seed.unwrap_or_else(|| rand::random_range(0..1_000_000)),
+        seed: arguments.seed.unwrap_or_else(random_seed),
         runs: arguments.runs,
     };
     Ok((common, candidates))
@@ -183,83 +186,73 @@ fn compare(
         directory.map_err(|error| format!("cannot make a directory in {out}: {error}"))?;
     let place = directory.path();
     let manner = if arguments.sim { Manner::Sim } else { Manner::Live };
-    let (standings, interrupted) = match manner {
+    let (standings, mut exit) = match manner {
         Manner::Sim => {
-            let simulated = simulate(&common, candidates, Some(place));
-            (simulated.map_err(|error| error.to_string())?, None)
+            let simulated = simulate_all(&common, candidates, Some(place));
+            let (standings, unsaved) = simulated.map_err(|error| error.to_string())?;
+            unsaved.iter().for_each(|error| complain(&**error, None));
+            (standings, if unsaved.is_empty() { Exit::Valid } else { Exit::Infrastructure })
         }
-        Manner::Live => live(&common, candidates, place)?,
+        Manner::Live => live(arguments, &common, candidates, place)?,
     };
+    if standings.is_empty() {
+        return Ok(exit);
+    }
     let reproduce = command(arguments, &common);
     let comparison = Comparison::new(manner, common, reproduce, standings);
-    fs::write(place.join("comparison.json"), serde_json::to_vec_pretty(&comparison)?)?;
-    let page = place.join("comparison.html");
-    fs::write(&page, render(&comparison, place))?;
-    let text = format!("{}\n{:11}{}\n", print(&comparison), "report", page.display());
+    let (data, page) = (place.join("comparison.json"), place.join("comparison.html"));
+    let mut text = format!("{}\n", print(&comparison));
+    let saved = fs::write(data, serde_json::to_vec_pretty(&comparison)?)
+        .and_then(|()| fs::write(&page, render(&comparison, place)));
+    match saved {
+        Ok(()) => text += &format!("{:11}{}\n", "report", page.display()),
+        Err(error) => {
+            tell!("error: cannot write the report to {}: {error}", place.display());
+            exit = exit.worst(Exit::Infrastructure);
+        }
+    }
     if arguments.json {
         tell_text(&printable(&text));
         print_json(&comparison);
     } else {
         print_text(&text);
     }
-    let verdict = Exit::from(verdict(&comparison.standings));
-    Ok(interrupted.map_or(verdict, |signal| signal.worst(verdict)))
+    Ok(exit.worst(verdict(&comparison.standings).into()))
 }
 
-/// Runs every store with real processes, one after the other. A signal ends the run under way, and
-/// what was seen until then is compared.
+/// Runs every store with real processes, one after the other, and returns the worst exit code of any run. A store
+/// that fails does not stop the others. A signal ends the current run, and what was recorded is compared.
 fn live(
+    arguments: &CompareArguments,
     common: &Common,
     candidates: &[Candidate],
     place: &Path,
-) -> Result<(Vec<Standing>, Option<Exit>), Failure> {
+) -> Result<(Vec<Standing>, Exit), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let (signals, stop) = Signals::listen();
-        let mut standings = Vec::new();
-        for candidate in candidates {
-            let mut standing = Standing::new(candidate, common.workload);
-            for seed in common.seeds() {
-                if *stop.borrow() {
-                    break;
-                }
-                if let Some(round) = live_one(common, candidate, seed, place, stop.clone()).await? {
-                    standing.add(round);
-                }
-            }
-            if !standing.runs.is_empty() {
-                standings.push(standing.finished(common));
-            }
+    let (signals, stop) = runtime.block_on(async { Signals::listen() });
+    let (mut standings, mut worst) = (Vec::new(), Exit::Valid);
+    for (store, candidate) in arguments.stores.iter().zip(candidates) {
+        let mut standing = Standing::new(candidate, common.workload);
+        for seed in common.seeds().take_while(|_| !*stop.borrow()) {
+            let plan = common.plan_of(candidate, seed);
+            let name = RunDir::file_name(&candidate.profile.name);
+            let name = if common.runs == 1 { name } else { format!("{name}-{seed}") };
+            let directory = RunDir::open(place.join(name));
+            let runner = Runner::new(&*store.0, &plan)
+                .stop_on(stop.clone())
+                .recovery_timeout(arguments.recovery.timeout)
+                .waive(Round::waiver(&plan, &candidate.profile));
+            let (finished, exit) =
+                runtime.block_on(run_and_save(runner, &plan, &directory, &signals));
+            worst = worst.worst(exit);
+            let Some(finished) = finished else { break };
+            standing.add(Round::new(finished.judged));
         }
-        Ok((standings, signals.exit()))
-    })
-}
-
-async fn live_one(
-    common: &Common,
-    candidate: &Candidate,
-    seed: u64,
-    place: &Path,
-    stop: watch::Receiver<bool>,
-) -> Result<Option<Round>, Failure> {
-    let plan = common.plan_of(candidate, seed);
-    let name = RunDir::file_name(&candidate.profile.name);
-    let name = if common.runs == 1 { name } else { format!("{name}-{seed}") };
-    let directory = RunDir::open(place.join(name));
-    fs::create_dir_all(directory.path())?;
-    fs::write(directory.plan(), toml::to_string_pretty(&plan)?)?;
-    let system = rashomon_systems::find(&plan.store)?;
-    let tally = Arc::new(Tally::default());
-    let progress = Progress::begin(&plan, &directory, tally.clone());
-    let carried_out = run_live(&*system, &plan, &directory, &progress, tally, stop).await;
-    progress.end();
-    let Some(recovery) = carried_out? else { return Ok(None) };
-    let recording = read_file(&directory.history())?;
-    let script = plan.operations.clone().unwrap_or_default();
-    let mut round = Round::of(&plan, &script, &recording.events, recovery, &Scope::live())?;
-    directory.path().clone_into(&mut round.judged.results.run);
-    save(&round.judged, &directory)?;
-    Ok(Some(round))
+        if !standing.runs.is_empty() {
+            standings.push(standing.finished(common));
+        }
+    }
+    Ok((standings, signals.exit().map_or(worst, |signal| signal.worst(worst))))
 }
 
 /// The command that does the same again.
@@ -282,6 +275,9 @@ fn command(arguments: &CompareArguments, common: &Common) -> String {
         common.runs,
         common.seed,
     );
+    if let Some(timeout) = arguments.recovery.timeout {
+        command += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
+    }
     if common.roam {
         command += " --roam";
     }

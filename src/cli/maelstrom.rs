@@ -7,14 +7,15 @@ use std::time::Duration;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::plan::Plan;
+use rashomon_harness::plan::{Nemesis, Plan, Request, random_seed};
 use rashomon_nemesis::{FaultKinds, FaultPlan};
 use rashomon_systems::maelstrom::{
     Latency, Protocol, RECOVERY_S, Setup, Spread, Topology, find, share,
 };
 
-use super::system::{self, Chosen};
-use super::test::{self, Output};
+use super::live::{Output, carry_out};
+use super::system::Chosen;
+use super::test;
 use super::{complain, duration};
 use crate::exit::Exit;
 
@@ -95,7 +96,7 @@ fn names<T>(known: &[(&'static str, T)]) -> PossibleValuesParser {
 pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
     let What::Test(arguments) = &arguments.what;
     match plan(arguments) {
-        Ok(plan) => test::carry_out(&plan, &arguments.output),
+        Ok((store, plan)) => carry_out(&*store.0, &plan, &arguments.output, |runner| runner),
         Err(error) => {
             complain(&*Box::<dyn std::error::Error>::from(error), None);
             Exit::Usage
@@ -103,31 +104,26 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
     }
 }
 
-fn plan(arguments: &TestArguments) -> Result<Plan, String> {
+fn plan(arguments: &TestArguments) -> Result<(Chosen, Plan), String> {
     let setup = setup(arguments)?;
     let (nodes, time) = (arguments.node_count, arguments.time_limit);
-    if time < Duration::from_secs(1) {
-        return Err("--time-limit must be at least a second".into());
-    }
     let store: Chosen = setup.to_string().parse().map_err(|error| format!("--bin: {error}"))?;
     let (_, profile) = store.on(Some(nodes))?;
-    let (kinds, _) = system::faults(&profile, Some(arguments.nemesis.clone()))?;
-    let seed = arguments.seed.unwrap_or_else(|| rand::random_range(0..1_000_000));
-    let drawn = FaultPlan::Drawn { kinds, swarm: false, seed, time, nodes };
-    let faults = match arguments.nemesis_interval {
-        Some(interval) if !arguments.nemesis.0.is_empty() => partitions(interval, time, seed)?,
-        _ => drawn,
-    };
-    let asked = arguments.consistency_models.clone().filter(|_| profile.functions == ["txn"]);
-    Ok(Plan {
-        expected: asked.is_some(),
-        guarantees: asked.unwrap_or_else(|| profile.guarantees.clone()),
-        workload: setup.workload.workload().parse().expect("there is such a workload"),
-        concurrency: concurrency(&arguments.concurrency, nodes)?,
-        rate: arguments.rate,
-        faults,
-        ..Plan::new(profile, nodes, seed, time)
-    })
+    let seed = arguments.seed.unwrap_or_else(random_seed);
+    let mut request = Request::default();
+    request.nodes = Some(nodes);
+    request.workload = Some(setup.workload.workload().parse().expect("there is such a workload"));
+    request.concurrency = concurrency(&arguments.concurrency, nodes)?;
+    request.rate = arguments.rate;
+    request.time_limit = time;
+    request.nemesis = Some(Nemesis::Kinds(arguments.nemesis.clone()));
+    request.seed = Some(seed);
+    request.expect = arguments.consistency_models.clone().filter(|_| profile.functions == ["txn"]);
+    let mut plan = request.plan(&*store.0).map_err(|error| error.0)?;
+    if let Some(interval) = arguments.nemesis_interval.filter(|_| !arguments.nemesis.0.is_empty()) {
+        plan.faults = partitions(interval, time, seed)?;
+    }
+    Ok((store, plan))
 }
 
 fn setup(arguments: &TestArguments) -> Result<Setup, String> {
@@ -185,7 +181,9 @@ mod tests {
         // Any file will do for a program that is not run.
         let words = format!("maelstrom test --bin Cargo.toml {words}");
         match parse(words.split_whitespace().map(str::to_owned)) {
-            Ok(Command::Maelstrom(MaelstromArguments { what: What::Test(it) })) => plan(&it),
+            Ok(Command::Maelstrom(MaelstromArguments { what: What::Test(it) })) => {
+                plan(&it).map(|(_, plan)| plan)
+            }
             other => panic!("{words}: {other:?}"),
         }
     }
@@ -232,7 +230,7 @@ mod tests {
         for (words, why) in [
             ("--nemesis kill", "cannot have that; it can have partition,link"),
             ("--concurrency many", "write a number"),
-            ("--time-limit 0", "at least a second"),
+            ("--time-limit 0", "from a second"),
         ] {
             let error = planned(words).expect_err(words);
             assert!(error.contains(why), "{error}");

@@ -16,6 +16,7 @@ macro_rules! talk {
     };
 }
 
+mod again;
 mod campaign;
 mod check;
 mod cluster;
@@ -27,6 +28,7 @@ mod explain;
 mod heal;
 mod init;
 mod list;
+mod live;
 mod maelstrom;
 mod merge;
 mod node;
@@ -105,7 +107,7 @@ enum Command {
     Init(init::InitArguments),
     Cluster(cluster::ClusterArguments),
     Maelstrom(maelstrom::MaelstromArguments),
-    Again(test::AgainArguments),
+    Again(again::AgainArguments),
     Campaign(Box<campaign::CampaignArguments>),
     Merge(merge::MergeArguments),
     Runs(runs::RunsArguments),
@@ -153,11 +155,11 @@ pub fn run() -> Exit {
         _ => Detail::Normal,
     });
     let exit = match arguments.command {
-        Command::Test(arguments) => test::run(*arguments),
+        Command::Test(arguments) => test::run(&arguments),
         Command::Init(arguments) => init::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Maelstrom(arguments) => maelstrom::run(&arguments),
-        Command::Again(arguments) => test::again(&arguments),
+        Command::Again(arguments) => again::run(&arguments),
         Command::Campaign(arguments) => campaign::run(*arguments),
         Command::Merge(arguments) => merge::run(&arguments),
         Command::Runs(arguments) => runs::run(&arguments),

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use rashomon_harness::plan;
 use rashomon_harness::system::{Profile, System};
 use rashomon_harness::workload::{OF_MAELSTROM, WorkloadName};
-use rashomon_nemesis::{Fault, FaultKind, FaultKinds, FaultPlan, ParseError, Schedule};
+use rashomon_nemesis::{ParseError, Schedule};
 use rashomon_systems::UnknownSystem;
 
 use crate::exit::Exit;
@@ -23,15 +23,7 @@ pub(super) struct Chosen(pub(super) Arc<dyn System>);
 impl Chosen {
     /// What it can do on as many nodes as are asked for, or on its usual number.
     pub(super) fn on(&self, asked: Option<u16>) -> Result<(u16, Profile), String> {
-        let (range, usual) = self.0.nodes();
-        let nodes = asked.unwrap_or(usual);
-        if !range.contains(&nodes) {
-            let (least, most) = range.into_inner();
-            let can = if least == most { format!("{least}") } else { format!("{least} to {most}") };
-            return Err(format!("--nodes {nodes}: {self} runs on {can}"));
-        }
-        let profile = self.0.profile(nodes);
-        profile.map(|profile| (nodes, profile)).map_err(|error| format!("--nodes: {error}"))
+        plan::profile(&*self.0, asked).map_err(|error| error.0)
     }
 
     /// Goes on in a sandbox if its nodes get hosts of their own. Gives how the command ended that was run
@@ -64,10 +56,7 @@ impl Chosen {
 
     /// Checks that a bug can be planted, if one is asked for.
     pub(super) fn check_bug(&self, bug: Option<&str>) -> Result<(), String> {
-        bug.map_or(Ok(()), |bug| self.0.check_bug(bug)).map_err(|error| {
-            let see = if error.0.ends_with('?') { " See" } else { "; see" };
-            format!("--bug: {error}{see} `rashomon list bugs`")
-        })
+        plan::check_bug(&*self.0, bug).map_err(|error| error.0)
     }
 }
 
@@ -106,25 +95,6 @@ pub(super) fn count(text: &str) -> Result<u16, String> {
     count.ok_or_else(|| format!("it must be a number from 1 to {NODES_MAX}"))
 }
 
-/// The kinds of fault of a live run that are asked for, or those that suit the system: partitions, or
-/// kills where there is nothing to part. Of `all`, those are left out that it cannot have; they come second.
-pub(super) fn faults(
-    profile: &Profile,
-    asked: Option<FaultKinds>,
-) -> Result<(FaultKinds, FaultKinds), String> {
-    let Some(asked) = asked else {
-        let usual = [FaultKind::Partition, FaultKind::Kill];
-        let first = usual.into_iter().find(|kind| profile.faults.0.contains(kind));
-        return Ok((FaultKinds(first.into_iter().collect()), FaultKinds::default()));
-    };
-    let (can, cannot) = profile.split_faults(&asked);
-    if !cannot.0.is_empty() && asked.0.len() < FaultKind::ALL.len() {
-        let (name, possible) = (&profile.name, &profile.faults);
-        return Err(format!("--nemesis {cannot}: {name} cannot have that; it can have {possible}"));
-    }
-    Ok((can, cannot))
-}
-
 /// Reads a schedule: its steps, or the name of a file that has them.
 pub(super) fn schedule(text: &str) -> Result<Schedule, String> {
     if ["at ", "every ", "seed "].iter().any(|word| text.trim_start().starts_with(word)) {
@@ -136,46 +106,10 @@ pub(super) fn schedule(text: &str) -> Result<Schedule, String> {
     steps.parse().map_err(|error: ParseError| format!("{text}: {error}"))
 }
 
-/// Checks that the faults of a plan can strike so many nodes of a system within a time.
-pub(super) fn check_faults(
-    faults: &FaultPlan,
-    profile: &Profile,
-    nodes: u16,
-    time_limit: Duration,
-) -> Result<(), String> {
-    match faults {
-        FaultPlan::Given(schedule) => check_schedule(schedule, profile, nodes, time_limit),
-        FaultPlan::Drawn { .. } => profile.check_faults(faults).map_err(|error| error.to_string()),
-    }
-}
-
-/// Checks that a schedule can strike so many nodes of a system within a time. Faults of processes and disks
-/// that the system cannot have are skipped when their time comes.
-pub(super) fn check_schedule(
-    schedule: &Schedule,
-    profile: &Profile,
-    nodes: u16,
-    time_limit: Duration,
-) -> Result<(), String> {
-    schedule.check(nodes).map_err(|error| format!("--schedule: {error}"))?;
-    for step in schedule.steps() {
-        if step.at > time_limit {
-            return Err(format!("--schedule: `{step}` is after the time limit"));
-        }
-        let can = match step.fault {
-            Fault::Transfer(_) => profile.hands_over || profile.changes_members,
-            _ => !step.fault.is_order() || profile.changes_members,
-        };
-        if !can {
-            let name = &profile.name;
-            return Err(format!("--schedule: `{step}`: members of {name} never change"));
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn on(store: &str, nodes: Option<u16>) -> Result<(u16, Profile), String> {
@@ -190,9 +124,10 @@ mod tests {
         assert_eq!(nodes("single", None), Ok(1));
         assert!(nodes("single", Some(3)).is_err() && nodes("eventual:r=4", Some(3)).is_err());
         let kinds = |store, asked: Option<&str>| {
-            let (_, profile) = on(store, None).expect("it can run");
-            let asked = asked.map(|text| text.parse().expect("kinds of fault"));
-            faults(&profile, asked).map(|(kinds, _)| kinds.to_string())
+            let mut request = plan::Request::default();
+            request.nemesis = asked.map(|text| text.parse().expect("kinds of fault"));
+            let system = rashomon_systems::find(store).expect(store);
+            request.plan(&*system).map(|plan| plan.faults.kinds().to_string())
         };
         assert_eq!(kinds("raft", None), Ok("partition".into()));
         assert_eq!(kinds("single", None), Ok("kill".into()));
@@ -207,7 +142,8 @@ mod tests {
         let check = |store: &str, steps: &str| {
             let (nodes, profile) = on(store, None).expect("it can run");
             let schedule = schedule(steps).expect("a schedule");
-            check_schedule(&schedule, &profile, nodes, Duration::from_secs(5))
+            plan::check_schedule(&schedule, &profile, nodes, Duration::from_secs(5))
+                .map_err(|error| error.0)
         };
         assert_eq!(check("raft", "at 2s add"), Ok(()));
         assert!(check("eventual", "at 2s add").unwrap_err().contains("never change"));

@@ -1,35 +1,18 @@
-//! `rashomon test`: one run against a system, from nothing to a verdict; and `rashomon again`, the same run
-//! once more.
+//! `rashomon test`: one run against a system, from nothing to a verdict.
 
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
-use std::str::FromStr;
-use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::error::Error;
+use std::time::Duration;
 
 use clap::Args;
-use rashomon_checker::consistency::FINAL_READS;
 use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::plan::Plan;
-use rashomon_harness::results::Results;
-use rashomon_harness::run::Recovery;
-use rashomon_harness::run::live::{Tally, run as run_live};
-use rashomon_harness::run::nanoseconds;
-use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::plan::{Nemesis, Request};
 use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::{FaultKinds, FaultPlan, ParseError, Schedule};
-use rashomon_report::save;
-use rashomon_report::terminal::{self, Look};
-use tokio::sync::watch;
+use rashomon_nemesis::Schedule;
 
-use super::heal;
-use super::progress::Progress;
-use super::signals::Signals;
+use super::live::{Output, carry_out};
 use super::system::{self, Chosen};
-use super::{complain, duration, look, print, print_json, tell_text};
+use super::{complain, duration};
 use crate::exit::Exit;
-use crate::monitor::Monitor;
 
 /// Run a cluster, break it, and judge what its clients saw
 #[derive(Clone, Debug, Args)]
@@ -94,53 +77,9 @@ pub(super) struct TestArguments {
     output: Output,
 }
 
-/// What becomes of a run.
-#[derive(Clone, Debug, Args)]
-pub(super) struct Output {
-    /// Directory for runs
-    #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
-    out: PathBuf,
-    /// Print the results as JSON on standard output
-    #[arg(long, help_heading = "Output")]
-    json: bool,
-    /// Judge the history while the run goes on, and end it at the first violation
-    #[arg(long)]
-    until_violation: bool,
-}
-
-/// Repeat a run with every choice that it was made with
-#[derive(Debug, Args)]
-pub(super) struct AgainArguments {
-    /// The run's directory, such as runs/latest, or its plan.toml
-    #[arg(value_name = "RUN")]
-    run: PathBuf,
-    #[command(flatten)]
-    output: Output,
-}
-
-/// Which kinds of fault a run has.
-#[derive(Clone, Debug, PartialEq)]
-enum Nemesis {
-    /// These.
-    These(FaultKinds),
-    /// A mixture that the seed draws.
-    Swarm,
-}
-
-impl FromStr for Nemesis {
-    type Err = ParseError;
-
-    fn from_str(text: &str) -> Result<Self, ParseError> {
-        match text {
-            "swarm" => Ok(Nemesis::Swarm),
-            _ => text.parse().map(Nemesis::These),
-        }
-    }
-}
-
 impl TestArguments {
     /// The store with the settings that options stand for.
-    fn store(&self) -> Result<Chosen, Box<dyn std::error::Error>> {
+    fn store(&self) -> Result<Chosen, Box<dyn Error>> {
         let mut store = self.store.clone();
         for (option, name, path) in [
             ("--config takes the file of a database", "config", &self.config),
@@ -158,9 +97,22 @@ impl TestArguments {
         }
     }
 
-    /// The same with this seed.
-    pub(super) fn with_seed(&self, seed: u64) -> Self {
-        TestArguments { seed: Some(seed), ..self.clone() }
+    fn request(&self) -> Request {
+        let mut request = Request::default();
+        request.nodes = self.nodes;
+        request.bug.clone_from(&self.bug);
+        request.workload = self.workload;
+        request.concurrency = self.concurrency;
+        request.rate = self.rate;
+        request.time_limit = self.time_limit;
+        request.roam = self.roam;
+        request.nemesis = self.schedule.clone().map(Nemesis::Schedule).or(self.nemesis.clone());
+        request.client_links = self.client_links;
+        request.trace_nodes = self.trace_nodes;
+        request.memory_limit_mib = self.memory_limit;
+        request.seed = self.seed;
+        request.expect.clone_from(&self.expect);
+        request
     }
 }
 
@@ -176,269 +128,33 @@ pub(super) fn seed(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("it must be a whole number from 0 to {}", u64::MAX))
 }
 
-/// The longest run that can be asked for: a year.
-const TIME_LIMIT_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);
-
-pub(super) fn run(mut arguments: TestArguments) -> Exit {
-    arguments.store = match arguments.store() {
-        Ok(store) => store,
+pub(super) fn run(arguments: &TestArguments) -> Exit {
+    let request = arguments.request();
+    let planned = arguments.store().and_then(|store| Ok((request.plan(&*store.0)?, store)));
+    let (plan, store) = match planned {
+        Ok(planned) => planned,
         Err(error) => {
             complain(&*error, None);
             return Exit::Usage;
         }
     };
-    let (store, output) = (arguments.store.clone(), arguments.output.clone());
-    match plan(arguments) {
-        // In a sandbox the command begins again, so nothing is said before.
-        Ok((plan, left_out)) => {
-            store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
-                if !left_out.0.is_empty() {
-                    tell!("--nemesis all: without {left_out}, which {store} cannot have");
-                }
-                carry_out(&plan, &output)
-            })
+    // In a sandbox the command begins again, so nothing is printed before.
+    store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
+        let skipped = request.skipped_faults(&plan);
+        if !skipped.0.is_empty() {
+            tell!("--nemesis all: without {skipped}, which {store} cannot have");
         }
-        Err(error) => {
-            complain(&*error, None);
-            Exit::Usage
-        }
-    }
-}
-
-/// Repeats a run from its plan, or from its scenario if it was simulated.
-pub(super) fn again(arguments: &AgainArguments) -> Exit {
-    let run = &arguments.run;
-    if let Some(error) = comparison(run) {
-        complain(&*error, None);
-        return Exit::Usage;
-    }
-    let scenario = run.join(SCENARIO);
-    if scenario.is_file() {
-        return super::sim::again(&scenario, arguments.output.json);
-    }
-    let file = if run.is_dir() { RunDir::open(run).plan() } else { run.clone() };
-    match read_plan(&file) {
-        Ok((store, plan)) => store
-            .enter_sandbox(plan.faults.needs_disks())
-            .unwrap_or_else(|| carry_out(&plan, &arguments.output)),
-        Err(error) => {
-            complain(&*error, Some("name the directory of a run, such as runs/latest"));
-            Exit::Usage
-        }
-    }
-}
-
-/// The file of a simulated run from which it is repeated.
-const SCENARIO: &str = "scenario.toml";
-
-/// Why the directory of a comparison cannot be repeated, if it is one.
-fn comparison(directory: &Path) -> Option<Box<dyn std::error::Error>> {
-    directory.join("comparison.json").is_file().then_some(())?;
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let is_run = |run: &PathBuf| run.join(SCENARIO).is_file() || RunDir::open(run).plan().is_file();
-    let first = entries.map(|entry| entry.path()).filter(is_run).min();
-    let one = first.map_or(String::new(), |run| format!(", such as {}", run.display()));
-    Some(format!("{} is a comparison; repeat one of its runs{one}", directory.display()).into())
-}
-
-fn read_plan(file: &Path) -> Result<(Chosen, Plan), Box<dyn std::error::Error>> {
-    let text = fs::read_to_string(file)
-        .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
-    let plan: Plan = toml::from_str(&text)
-        .map_err(|error| format!("{} is no plan of a run: {error}", file.display()))?;
-    let chosen: Chosen = plan.store.parse()?;
-    let (_, profile) = chosen.on(Some(plan.nodes))?;
-    chosen.check_bug(plan.bug.as_deref())?;
-    profile.check_workload(plan.workload)?;
-    system::check_faults(&plan.faults, &profile, plan.nodes, plan.time_limit())?;
-    Ok((chosen, plan))
-}
-
-/// The plan that is asked for, and the kinds of fault that are left out of `--nemesis all`.
-pub(super) fn plan(
-    arguments: TestArguments,
-) -> Result<(Plan, FaultKinds), Box<dyn std::error::Error>> {
-    let TestArguments { store, time_limit, .. } = arguments;
-    store.check_bug(arguments.bug.as_deref())?;
-    let (nodes, profile) = store.on(arguments.nodes)?;
-    let workload = profile.workload(arguments.workload)?;
-    if !(Duration::from_secs(1)..=TIME_LIMIT_MAX).contains(&time_limit) {
-        return Err("--time-limit must be from a second to a year".into());
-    }
-    let seed = arguments.seed.unwrap_or_else(|| rand::random_range(0..1_000_000));
-    let drawn = |kinds, swarm| FaultPlan::Drawn { kinds, swarm, seed, time: time_limit, nodes };
-    let mut left_out = FaultKinds::default();
-    let faults = match (arguments.schedule, arguments.nemesis) {
-        (Some(given), _) => {
-            system::check_schedule(&given, &profile, nodes, time_limit)?;
-            FaultPlan::Given(given)
-        }
-        (None, Some(Nemesis::Swarm)) => drawn(profile.mixed_faults(), true),
-        (None, nemesis) => {
-            let asked = match nemesis {
-                Some(Nemesis::These(asked)) => Some(asked),
-                _ => None,
-            };
-            let (kinds, cannot) = system::faults(&profile, asked)?;
-            left_out = cannot;
-            drawn(kinds, false)
-        }
-    };
-    let guarantees = match &arguments.expect {
-        Some(expect) => Guarantees { clocks: profile.guarantees.clocks, ..expect.clone() },
-        None => profile.guarantees.clone(),
-    };
-    let plan = Plan {
-        bug: arguments.bug,
-        expected: arguments.expect.is_some(),
-        guarantees,
-        workload,
-        concurrency: arguments.concurrency,
-        rate: arguments.rate,
-        roam: arguments.roam,
-        client_links: arguments.client_links,
-        trace_nodes: arguments.trace_nodes,
-        memory_limit_mib: arguments.memory_limit,
-        faults,
-        ..Plan::new(profile, nodes, seed, time_limit)
-    };
-    Ok((plan, left_out))
-}
-
-/// Runs a plan and says what came of it.
-pub(super) fn carry_out(plan: &Plan, output: &Output) -> Exit {
-    match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
-        Ok(runtime) => runtime.block_on(test(plan, output)),
-        Err(error) => {
-            complain(&error, None);
-            Exit::Infrastructure
-        }
-    }
-}
-
-async fn test(plan: &Plan, output: &Output) -> Exit {
-    heal::before_a_run(&output.out);
-    let directory = match lay_out(plan, &output.out) {
-        Ok(directory) => directory,
-        Err(error) => {
-            let error =
-                format!("cannot make a run's directory in {}: {error}", output.out.display());
-            complain(
-                &*Box::<dyn std::error::Error>::from(error),
-                Some("choose another with --out"),
-            );
-            return Exit::Infrastructure;
-        }
-    };
-    let system = match rashomon_systems::find(&plan.store) {
-        Ok(system) => system,
-        Err(error) => {
-            complain(&error, None);
-            return Exit::Usage;
-        }
-    };
-    let (signals, stop) = Signals::listen();
-    let (monitor, stop) = monitor(plan, &directory, output.until_violation, stop);
-    let ended = stop.clone();
-    let tally = Arc::new(Tally::default());
-    let progress = Progress::begin(plan, &directory, tally.clone());
-    let carried_out = run_live(&*system, plan, &directory, &progress, tally, stop).await;
-    progress.end();
-    let recovery = match carried_out {
-        Ok(Some(recovery)) => recovery,
-        Ok(None) => return signals.exit().unwrap_or(Exit::Interrupted),
-        Err(error) => {
-            complain(&error, Some("what was recorded until then is in the run's directory"));
-            return Exit::Infrastructure;
-        }
-    };
-    let stopped_by = signals.received().or_else(|| ended.borrow().then_some(VIOLATION));
-    match conclude(monitor, &directory, recovery, stopped_by) {
-        Ok(results) => {
-            if output.json {
-                let plain = Look { detail: look().detail, ..Look::default() };
-                tell_text(&terminal::render(&results, &plain));
-                print_json(&results);
-            } else {
-                print(&terminal::render(&results, &look()));
-            }
-            exit(&results, &signals)
-        }
-        Err(error) => {
-            complain(&*error, None);
-            Exit::Bug
-        }
-    }
-}
-
-/// Begins to judge a run. The receiver turns true when `stop` does, and at a violation if that is to end the run.
-fn monitor<'a>(
-    plan: &'a Plan,
-    directory: &'a RunDir,
-    until_violation: bool,
-    mut stop: watch::Receiver<bool>,
-) -> (Monitor<'a>, watch::Receiver<bool>) {
-    let (end, ended) = watch::channel(false);
-    let stopped = end.clone();
-    tokio::spawn(async move {
-        if stop.wait_for(|is_stopped| *is_stopped).await.is_ok() {
-            stopped.send_replace(true);
-        }
-    });
-    let alarm = move || {
-        if until_violation {
-            talk!("a violation was found: the work ends");
-            end.send_replace(true);
-        } else {
-            tell!("a violation was found; the run goes on, and Ctrl-C ends it with the report");
-        }
-    };
-    (Monitor::start(plan, directory, until_violation, alarm), ended)
-}
-
-/// Makes the directory of a run.
-pub(super) fn lay_out(plan: &Plan, out: &Path) -> io::Result<RunDir> {
-    // Settings may have whole commands.
-    let store: String = plan.store.chars().take(60).collect();
-    let name = format!("{store}-{}-{}", plan.workload, plan.seed);
-    let directory = RunDir::create(out, &name, SystemTime::now())?;
-    let text = toml::to_string_pretty(plan).map_err(io::Error::other)?;
-    fs::write(directory.plan(), text)?;
-    Ok(directory)
-}
-
-/// What has stopped a run with `--until-violation`.
-const VIOLATION: &str = "a violation";
-
-fn conclude(
-    monitor: Monitor<'_>,
-    directory: &RunDir,
-    recovery: Recovery,
-    stopped_by: Option<&str>,
-) -> Result<Results, Box<dyn std::error::Error>> {
-    let mut judged = monitor.finish(recovery, stopped_by)?;
-    // What is found after the work has stopped nothing.
-    let limit = Some(nanoseconds(judged.results.plan.time_limit()));
-    let mut events = judged.history.named_events().iter();
-    if stopped_by == Some(VIOLATION) && events.any(|it| &*it.f == FINAL_READS && it.time >= limit) {
-        judged.results.stopped_by = None;
-    }
-    save(&judged, directory)?;
-    Ok(judged.results)
-}
-
-/// A violation is a violation also when the run was stopped early.
-fn exit(results: &Results, signals: &Signals) -> Exit {
-    let verdict = Exit::from(results.verdict);
-    signals.exit().map_or(verdict, |signal| signal.worst(verdict))
+        carry_out(&*store.0, &plan, &arguments.output, |runner| runner)
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
     use proptest::sample::{select, subsequence};
+    use rashomon_harness::plan::Plan;
     use rashomon_harness::system::Profile;
-    use rashomon_nemesis::FaultKind;
+    use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan};
     use rashomon_stores::catalogue::Store;
 
     use super::*;
@@ -461,7 +177,9 @@ mod tests {
             if place % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
         });
         match parse(parts.skip(1).map(str::to_owned)) {
-            Ok(Command::Test(arguments)) => plan(*arguments).expect("it can be planned").0,
+            Ok(Command::Test(arguments)) => {
+                arguments.request().plan(&*arguments.store.0).expect("it can be planned")
+            }
             other => panic!("{command}: {other:?}"),
         }
     }
@@ -541,9 +259,10 @@ mod tests {
         let steps = "at 1s stall leader by 120ms; at 2s throttle leader at 10%";
         let plan = planned(&format!("rashomon test --store etcd --schedule '{steps}'"));
         let file = tempfile::NamedTempFile::new().expect("a file");
-        fs::write(file.path(), toml::to_string_pretty(&plan).expect("a text")).expect("written");
-        let (_, read) = read_plan(file.path()).expect("it can be repeated");
-        assert_eq!(read, plan);
+        std::fs::write(file.path(), toml::to_string_pretty(&plan).expect("a text"))
+            .expect("written");
+        let (_, read, _) = crate::cli::again::read_plan(file.path()).expect("it can be repeated");
+        assert_eq!(read.plan, plan);
         let throttled = planned("rashomon test --store etcd --nemesis cpu");
         assert_eq!(throttled.faults.kinds().to_string(), "cpu");
     }

@@ -14,7 +14,7 @@ use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 use crate::model::NilRead;
 
 /// The function of a named process's event after which every read is a final one.
-pub const FINAL_READS: &str = "final-reads";
+pub const FINAL_READS: &str = crate::history::FINAL_READS;
 
 /// How the error of a compare-and-set begins that found another value, which follows. What it found
 /// its client has seen.
@@ -123,13 +123,7 @@ impl Read<'_> {
 impl<'h> Objects<'h> {
     pub(super) fn of(history: &'h History, options: &Options) -> Self {
         let end = history.named_events().iter().find(|event| &*event.f == FINAL_READS);
-        let is_final = |operation: Operation<'_>| {
-            let place = operation.call_place();
-            end.is_some_and(|end| match (end.line, place.line) {
-                (0, _) | (_, 0) => u64::from(place.event) > end.index,
-                (end, line) => line > end,
-            })
-        };
+        let is_final = |operation: Operation<'_>| end.is_some_and(|end| operation.follows(end));
         let mut keys: IndexMap<Option<ValueId>, Vec<Operation<'h>>, FxBuildHasher> =
             IndexMap::default();
         for operation in history.operations() {

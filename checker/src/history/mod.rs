@@ -38,6 +38,7 @@ pub use event::{Event, EventType, Process};
 pub use format::{Format, UnknownFormat};
 pub use intern::ValueId;
 pub use mapping::{Mapping, ParseMappingError};
+pub(crate) use operation::FINAL_READS;
 pub use operation::{History, NEVER, OpId, Operation, Outcome, Place};
 pub use pairing::HistoryError;
 pub use read::{

@@ -24,6 +24,9 @@ use super::{Event, Value};
 /// The end of an operation that has none: an `info` may still happen at any later time.
 pub const NEVER: u32 = u32::MAX;
 
+/// The function of a named process's event after which every read is a final one.
+pub(crate) const FINAL_READS: &str = "final-reads";
+
 /// In the column of nodes: none is known.
 pub(super) const NO_NODE: u16 = u16::MAX;
 
@@ -199,6 +202,13 @@ impl History {
         &self.named
     }
 
+    /// Returns the operations that were invoked while clients were working: before a named process's
+    /// `final-reads` event, or all of them if there is none.
+    pub fn working_operations(&self) -> impl Iterator<Item = Operation<'_>> {
+        let end = self.named_events().iter().find(|event| &*event.f == FINAL_READS);
+        self.operations().filter(move |operation| !end.is_some_and(|end| operation.follows(end)))
+    }
+
     /// Whether only a share of its keys was read, and there are others.
     pub fn is_share(&self) -> bool {
         self.is_share
@@ -322,6 +332,15 @@ impl<'a> Operation<'a> {
     /// Where the invocation stands.
     pub fn call_place(self) -> Place {
         self.history.place(self.history.ranks.event(self.call()))
+    }
+
+    /// Whether the operation was invoked after `event`, which is one of the history's named events.
+    pub(crate) fn follows(self, event: &Event) -> bool {
+        let place = self.call_place();
+        match (event.line, place.line) {
+            (0, _) | (_, 0) => u64::from(place.event) > event.index,
+            (end, line) => line > end,
+        }
     }
 
     /// Where the completion stands, also of an `info`; `None` if there is none.

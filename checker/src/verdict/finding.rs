@@ -185,6 +185,13 @@ impl Finding {
         self
     }
 
+    /// Whether this is a violation that stands whatever is appended to the history.
+    pub fn is_certain_violation(&self) -> bool {
+        let is_provisional = self.kind == FindingKind::Guarantee
+            && self.name.as_deref().is_some_and(guarantees::needs_final_state);
+        self.kind.verdict() == VerdictWord::Violation && !self.waived && !is_provisional
+    }
+
     /// Returns the value of the history event that records this finding.
     pub fn to_value(&self) -> Value {
         let details = self.details.iter().map(Value::text);
@@ -287,6 +294,15 @@ impl Findings {
     /// Returns the findings that `rows` stand for.
     pub fn of_rows(rows: &[Row]) -> Self {
         rows.iter().filter_map(Finding::of_row).collect()
+    }
+
+    /// Makes `rows` stand for these findings: appends a row for each one that no guarantee's row stands for.
+    pub fn attach_to(&self, rows: &mut Vec<Row>) {
+        rows.retain(|row| !row.is_finding());
+        let known = Findings::of_rows(rows);
+        let is_new =
+            |new: &&Finding| known.iter().all(|it| (it.kind, &it.name) != (new.kind, &new.name));
+        rows.extend(self.iter().filter(is_new).map(Finding::to_row));
     }
 
     /// Adds a finding, unless it is a duplicate. Each lack of evidence is listed only once.

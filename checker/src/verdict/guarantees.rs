@@ -8,11 +8,13 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+use serde::{Deserialize, Serialize};
+
+use crate::collections::{Collection, CollectionError, Property};
 use crate::consistency::{self, Anomaly, Clocks, Edge, Finding, Guarantee, Options, Reason};
 use crate::history::{History, OpId};
 use crate::linearizability::Verdict;
-use crate::transactions::{self, Level, UnknownLevel};
-use serde::{Deserialize, Serialize};
+use crate::transactions::{self, Isolation, Level, Order, UnknownLevel};
 
 use super::OperationLine;
 
@@ -324,9 +326,40 @@ fn strongest(given: bool, history: &History, verdict: &Verdict) -> Row {
     Row::of(LINEARIZABLE, given, finding, history)
 }
 
+/// By the properties of a collection. Some follow from a guarantee of the system's own. What all reads of a bank have
+/// in common is guaranteed from snapshot isolation on, because with less an update may be lost. All others are
+/// kept by any system that guarantees something.
+///
+/// # Errors
+/// When an operation is none of the collection's.
+pub fn collection_rows(
+    history: &History,
+    collection: &Collection,
+    given: &Guarantees,
+) -> Result<Vec<Row>, CollectionError> {
+    let needed = Level::new(Isolation::SnapshotIsolation, Order::Free);
+    let is_isolated = given.level().is_some_and(|level| level.implies(needed));
+    let is_bank = matches!(collection, Collection::Bank { .. });
+    let is_given = |property: &Property| {
+        let follows = property.guarantee().map(|guarantee| given.others.contains(&guarantee));
+        is_isolated || follows.unwrap_or(!is_bank && !given.is_nothing())
+    };
+    let properties = collection.judge(history)?.into_iter();
+    let row = |property: Property| {
+        let is_given = property.is_required && is_given(&property);
+        Row::of(property.name, is_given, property.finding, history)
+    };
+    Ok(properties.map(row).collect())
+}
+
+/// Returns the rows of the guarantees that the system gives.
+fn given(rows: &[Row]) -> impl Iterator<Item = &Row> {
+    rows.iter().filter(|row| row.given && !row.is_finding())
+}
+
 /// The first guarantee that the system gives and that was broken.
 pub fn broken(rows: &[Row]) -> Option<&Row> {
-    rows.iter().find(|row| row.given && row.verdict == Kept::Violated)
+    given(rows).find(|row| row.verdict == Kept::Violated)
 }
 
 /// What only the end of a history tells: until then, what is missing may be late, and the order of writes is
@@ -342,21 +375,74 @@ const IN_THE_END: [&str; 8] = [
     "nothing-skipped",
 ];
 
+/// Whether a violation of `guarantee` is certain only once the system has reached its final state.
+pub(super) fn needs_final_state(guarantee: &str) -> bool {
+    IN_THE_END.contains(&guarantee)
+}
+
 /// The first guarantee that the system gives and that stays broken, whatever else happens.
 pub fn broken_for_good(rows: &[Row]) -> Option<&Row> {
-    let is_final = |row: &&Row| !IN_THE_END.contains(&&*row.guarantee);
-    rows.iter().filter(is_final).find(|row| row.given && row.verdict == Kept::Violated)
+    given(rows).find(|row| row.verdict == Kept::Violated && !needs_final_state(&row.guarantee))
+}
+
+/// Marks as undecided the violations that a run which was cut short cannot prove: a missing write may only have
+/// been late.
+pub(super) fn doubt_final_state(rows: &mut [Row]) {
+    for row in rows {
+        if row.verdict == Kept::Violated && needs_final_state(&row.guarantee) {
+            let why = Some("the run ended before the final reads were complete".to_owned());
+            let guarantee = row.guarantee.clone();
+            *row = Row { guarantee, why, ..Row::new("", row.given, Kept::Unknown) };
+        }
+    }
+}
+
+/// Adds to `rows` the results for other keys of the same history. Of two violations, the first is kept.
+pub(super) fn merge(rows: &mut Vec<Row>, others: Vec<Row>) {
+    let weight = |row: &Row| match (row.verdict, row.why.as_deref()) {
+        // Keys without final reads say nothing, as long as some other key has them.
+        (Kept::Unknown, Some(consistency::NOT_READ | consistency::NOT_READ_TWICE)) => 0,
+        (Kept::Held, _) => 1,
+        (Kept::Unknown, _) => 2,
+        (Kept::Violated, _) => 3,
+    };
+    for other in others {
+        match rows.iter_mut().find(|row| row.guarantee == other.guarantee) {
+            None => rows.push(other),
+            Some(row) if weight(&other) > weight(row) => *row = other,
+            Some(row) => row.tested = row.tested.map(|own| own + other.tested.unwrap_or(0)),
+        }
+    }
 }
 
 /// The first guarantee that the system gives and that nobody can decide.
 pub fn undecided(rows: &[Row]) -> Option<&Row> {
-    rows.iter().find(|row| row.given && row.verdict == Kept::Unknown)
+    given(rows).find(|row| row.verdict == Kept::Unknown)
 }
 
 /// Whether the history puts none of the guarantees to the test that the system gives.
 pub fn untested(rows: &[Row]) -> bool {
-    let mut given = rows.iter().filter(|row| row.given).peekable();
-    given.peek().is_some() && given.all(|row| row.tested == Some(0))
+    given(rows).next().is_some() && given(rows).all(|row| row.tested == Some(0))
+}
+
+/// Says why a history checked as `model` is no evidence: it exercised no guarantee, or not the main one.
+pub(super) fn why_unexercised(rows: &[Row], model: &str) -> Option<String> {
+    let main = match model.parse() {
+        Ok(Collection::Bank { .. }) => "constant-total",
+        Ok(Collection::SetFull { .. }) => "no-lost-elements",
+        Ok(Collection::TotalQueue { .. } | Collection::Log) => "no-lost-messages",
+        Ok(Collection::Lease) => "no-early-expiry",
+        Ok(Collection::Watch) => "nothing-skipped",
+        _ => LINEARIZABLE,
+    };
+    match given(rows).find(|row| row.guarantee == main && row.tested == Some(0)) {
+        Some(_) if main == LINEARIZABLE => {
+            Some("nothing was tested: no operation observed what another had done".to_owned())
+        }
+        _ if untested(rows) => Some(UNTESTED.to_owned()),
+        Some(_) => Some(format!("{main} was not tested: no operation could have violated it")),
+        None => None,
+    }
 }
 
 /// What to say where that is so.

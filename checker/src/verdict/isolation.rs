@@ -2,10 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use serde::{Deserialize, Serialize};
+
 use crate::history::{self, Outcome};
 use crate::transactions::{
     self, Answer, Contradiction, History, Isolation, Level, MicroOp, Options, Order, Refusal,
-    Report, Violation,
+    Report, Violation, Witness,
 };
 
 use super::OperationLine;
@@ -24,6 +26,75 @@ pub struct Judged {
     pub transactions: usize,
     /// What the verifier says of the orders that prove what holds, if it was asked, and how long that took.
     pub verified: Option<(Result<(), Contradiction>, Duration)>,
+}
+
+/// An order of the transactions that proves that a level holds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LevelOrder {
+    /// The level.
+    pub level: Level,
+    /// The lines on which the transactions completed. A transaction that reads from a snapshot appears twice:
+    /// where it takes its snapshot, and where it commits.
+    pub lines: Vec<u32>,
+}
+
+impl Judged {
+    /// Returns the orders that prove the strongest levels which hold.
+    pub(super) fn orders(&self) -> Vec<LevelOrder> {
+        let line = |position: &u32| self.lines[*position as usize];
+        let order = |it: &Witness| LevelOrder {
+            level: it.level,
+            lines: it.order.iter().map(line).collect(),
+        };
+        self.report.witnesses.iter().map(order).collect()
+    }
+
+    /// Explains the weakest violated level of those `asked` for, or lists all levels if none was asked for.
+    pub(super) fn proof(&self, asked: &[Level]) -> String {
+        let report = &self.report;
+        if asked.is_empty() {
+            return format!("\n{report}");
+        }
+        let broken = asked.iter().filter_map(|level| report.violation(*level));
+        let proof = broken.min_by_key(|violation| violation.level.isolation).map(|violation| {
+            let holds: Vec<String> = report.strongest().iter().map(Level::to_string).collect();
+            let holds = if holds.is_empty() { "nothing".to_owned() } else { holds.join(", ") };
+            format!("{violation}what holds: {holds}\n")
+        });
+        proof.unwrap_or_default()
+    }
+}
+
+/// Returns the weakest level that forbids an anomaly, given Elle's name for it.
+///
+/// # Errors
+/// Lists the known names if this is none of them.
+pub fn forbidding(anomaly: &str) -> Result<Level, String> {
+    let orders = [("-realtime", Order::RealTime), ("-process", Order::Session)];
+    let (name, order) = orders
+        .iter()
+        .find_map(|(ending, order)| Some((anomaly.strip_suffix(ending)?, *order)))
+        .unwrap_or((anomaly, Order::Free));
+    let isolation = match name {
+        "G0" => Isolation::ReadUncommitted,
+        "G1" | "G1a" | "G1b" | "G1c" | "dirty-update" | "incompatible-order" => {
+            Isolation::ReadCommitted
+        }
+        "G-single" | "G-nonadjacent" | "GSIa" | "GSIb" | "lost-update" => {
+            Isolation::SnapshotIsolation
+        }
+        "G2-item" | "write-skew" => Isolation::RepeatableRead,
+        "G2" => Isolation::Serializable,
+        _ => {
+            return Err(
+                "there are G0, G1a, G1b, G1c, G-single, G-nonadjacent, lost-update, G2-item, \
+                        write-skew and G2, each also with -process or -realtime behind it"
+                    .to_owned(),
+            );
+        }
+    };
+    Ok(Level::new(isolation, order))
 }
 
 /// Judges recorded operations as transactions. `given` are the levels that the system guarantees, `others`
@@ -100,4 +171,18 @@ fn row(level: Level, given: bool, report: &Report, transactions: usize) -> Row {
 
 fn boxed(violation: &Violation) -> Box<Violation> {
     Box::new(violation.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn anomalies_are_judged_by_the_weakest_level_that_forbids_them() {
+        let level = |name: &str| forbidding(name).map(|level| level.to_string());
+        assert_eq!(level("G1c").as_deref(), Ok("read-committed"));
+        assert_eq!(level("G0-realtime").as_deref(), Ok("strict-read-uncommitted"));
+        assert_eq!(level("G2-item-process").as_deref(), Ok("session-repeatable-read"));
+        assert!(level("G7").unwrap_err().contains("G-single"));
+    }
 }

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use rashomon_checker::verdict::FindingKind;
 use serde::{Deserialize, Serialize};
 
 use super::plan::Cell;
-use crate::guarantees;
 use crate::results::{Results, VerdictWord};
 
 /// How a run ended. Of two, the greater one is told of both.
@@ -55,7 +55,7 @@ impl From<VerdictWord> for Ending {
 /// What kind of violation it is, whatever the run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Signature {
-    /// What was broken: a guarantee, `recovery`, or `invariant`.
+    /// What was broken: a guarantee, `recovery`, `invariant`, or another kind of finding such as `crash`.
     pub guarantee: String,
     /// By what: `stale-read`, `G-single`, …
     pub cause: String,
@@ -68,16 +68,19 @@ impl Signature {
             return None;
         }
         let of = |guarantee: &str, cause: String| Signature { guarantee: guarantee.into(), cause };
-        if let Some(row) = guarantees::broken(&results.guarantees) {
-            return Some(of(&row.guarantee, results.cause_of(row)));
-        }
-        if results.recovery.missing.is_some() {
-            return Some(of("recovery", "not-recovered".into()));
-        }
-        // The name of an invariant stands before the colon; nodes and terms differ from run to run.
-        let name = results.why.split(':').next().unwrap_or_default();
-        let plain: String = name.chars().filter(|c| !c.is_ascii_digit()).collect();
-        Some(Signature::invariant(plain.trim()))
+        let finding = results.findings().decisive().cloned();
+        let kind = finding.as_ref().map(|finding| finding.kind);
+        let name = finding.and_then(|finding| finding.name);
+        Some(match (kind, results.broken()) {
+            (Some(FindingKind::Guarantee), Some(row)) => of(&row.guarantee, results.cause_of(row)),
+            (Some(FindingKind::Invariant), _) => Signature::invariant(&name.unwrap_or_default()),
+            (Some(FindingKind::NotRecovered) | None, _) if results.recovery.missing.is_some() => {
+                of("recovery", "not-recovered".into())
+            }
+            (Some(kind), _) => of(kind.as_str(), name.unwrap_or_else(|| kind.to_string())),
+            // Releases without findings stored only a sentence.
+            (None, _) => Signature::invariant("unnamed"),
+        })
     }
 
     /// That of a broken invariant.
@@ -90,7 +93,8 @@ impl fmt::Display for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let cause = self.cause.replace('-', " ");
         if self.cause == self.guarantee {
-            return write!(f, "{cause} broken");
+            let is_finding = FindingKind::all().any(|kind| kind.as_str() == self.cause);
+            return write!(f, "{cause}{}", if is_finding { "" } else { " broken" });
         }
         write!(f, "{cause} ({})", self.guarantee)
     }

@@ -150,7 +150,7 @@ impl Ladder {
     pub fn add(&mut self, results: &Results) {
         if self.0.is_empty() {
             let rung = |row: &Row| Rung::new(row.guarantee.clone(), row.given);
-            self.0 = results.guarantees.iter().map(rung).collect();
+            self.0 = results.guarantees.iter().filter(|row| !row.is_finding()).map(rung).collect();
         }
         let strongest = results.guarantees.iter().find(|row| row.guarantee == LINEARIZABLE);
         let has_order = strongest.is_some_and(|row| row.verdict == Kept::Held);

@@ -2,13 +2,14 @@
 
 use rashomon_checker::consistency::Options;
 use rashomon_checker::history::Event;
+use rashomon_checker::verdict::FindingKind;
 
 use super::measure::Measures;
 use crate::judge::{JudgeError, Judged, Scope, judge_events};
 use crate::plan::Plan;
-use crate::results::VerdictWord;
 use crate::run::Recovery;
 use crate::script::Script;
+use crate::system::Profile;
 
 /// One judged run.
 #[derive(Debug)]
@@ -20,10 +21,11 @@ pub struct Round {
 }
 
 impl Round {
-    /// Judges and measures a run of these operations.
+    /// Checks and measures a run of the operations in `script`. A store that no fault could affect is compared all
+    /// the same, so this waives the lack of an effective fault if the run injected none.
     ///
     /// # Errors
-    /// When its events are no history.
+    /// When the events are not a history.
     pub fn of(
         plan: &Plan,
         script: &Script,
@@ -32,16 +34,32 @@ impl Round {
         scope: &Scope,
     ) -> Result<Self, JudgeError> {
         let mut judged = judge_events(plan, events, recovery, scope)?;
-        let results = &mut judged.results;
-        // A store that a fault cannot strike is compared all the same.
-        if results.untested && results.coverage.successful_reads > 0 {
-            (results.verdict, results.untested) = (VerdictWord::Valid, false);
+        if judged.results.coverage.faults.is_empty() {
+            judged.results.waive(FindingKind::NoEffectiveFault);
         }
+        Ok(Round::measure(judged, script))
+    }
+
+    /// Measures a run that has been checked.
+    pub fn new(judged: Judged) -> Self {
+        let script = judged.results.plan.operations.clone().unwrap_or_default();
+        Round::measure(judged, &script)
+    }
+
+    fn measure(judged: Judged, script: &Script) -> Self {
+        let Judged { results, history } = &judged;
+        let plan = &results.plan;
         let options = Options { clocks: plan.guarantees.clocks, ..Options::default() };
-        let (history, faults) = (&judged.history, &judged.results.coverage.faults);
-        let recovery = &judged.results.recovery;
         let of = (script, plan.nodes, plan.client_links);
-        let measures = Measures::of(history, faults, of, recovery, &options);
-        Ok(Round { judged, measures })
+        let measures =
+            Measures::of(history, &results.coverage.faults, of, &results.recovery, &options);
+        Round { judged, measures }
+    }
+
+    /// Returns the finding that a comparison waives for this run, if any. A store that supports none of the
+    /// requested faults, such as a single node under partitions, is compared without them.
+    pub fn waiver(plan: &Plan, profile: &Profile) -> Option<FindingKind> {
+        let (supported, _) = profile.split_faults(&plan.faults.kinds());
+        supported.0.is_empty().then_some(FindingKind::NoEffectiveFault)
     }
 }

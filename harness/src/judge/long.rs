@@ -10,26 +10,16 @@ use std::sync::Arc;
 use hdrhistogram::Histogram;
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, History, Process, Value};
+use rashomon_checker::verdict::{Findings, Report};
 
-use super::{
-    JudgeError, Judged, REFUSED, Scope, Tested, Totals, conclude, coverage, judge_guarantees,
-    overlap, under_faults,
-};
+use super::coverage::{full_coverage, overlap, under_faults};
+use super::evidence::Evidence;
+use super::{End, Found, JudgeError, Judged, Scope, conclude};
 use crate::figures::count;
-use crate::guarantees::Row;
 use crate::operation::is_read;
 use crate::plan::Plan;
 use crate::results::{Coverage, FunctionSummary, Latency};
 use crate::run::{Recovery, chronicle};
-
-/// What was found while the history grew.
-#[derive(Debug)]
-pub enum Found {
-    /// No violation: each guarantee has held, or could not be decided.
-    Rows(Vec<Row>),
-    /// A violation; these are all events of its key.
-    Violation(Vec<Event>),
-}
 
 /// What is kept of a history.
 #[derive(Debug, Default)]
@@ -47,6 +37,7 @@ pub struct Digest {
     spans: Vec<(u64, u64)>,
     overlapping: usize,
     functions: BTreeMap<Arc<str>, (FunctionSummary, Histogram<u64>)>,
+    evidence: Evidence,
 }
 
 impl Digest {
@@ -57,6 +48,7 @@ impl Digest {
 
     /// Takes the next event.
     pub fn add(&mut self, event: &Event) {
+        self.evidence.add(event);
         let Process::Client(process) = event.process else {
             self.is_ending |= &*event.f == FINAL_READS;
             return self.named.push(event.clone());
@@ -109,9 +101,18 @@ impl Digest {
     /// # Errors
     /// When the events are no history.
     pub fn judge(
-        mut self,
+        self,
         plan: &Plan,
         recovery: Recovery,
+        found: Found,
+    ) -> Result<Judged, JudgeError> {
+        self.conclude(plan, (recovery, Findings::default()), found)
+    }
+
+    pub(crate) fn conclude(
+        mut self,
+        plan: &Plan,
+        (recovery, mut findings): End,
         found: Found,
     ) -> Result<Judged, JudgeError> {
         self.count_overlaps();
@@ -125,16 +126,19 @@ impl Digest {
         let history = History::from_events(&events)?;
         let which = if rows.is_some() { "the last of the work" } else { "those of the key" };
         let shown = format!("the timeline has {} operations: {which}", count(history.len()));
-        let found = match rows {
-            Some(rows) => (rows, None),
-            None => {
-                // One key says nothing of whether weaker guarantees held.
-                let scope = Scope { all: false, ..Scope::live() };
-                judge_guarantees(plan, &plan.workload.model.parse()?, &history, &scope)?
+        // One key says nothing of whether weaker guarantees held.
+        let (subject, spec) = Scope { all: false, ..Scope::live() }.spec(plan)?;
+        let report = match rows {
+            Some(rows) => {
+                let outcomes = self.evidence.outcomes().clone();
+                let recorded = Findings::of_events(history.named_events());
+                Report::of_rows(subject, self.operations(), rows, outcomes, recorded)
             }
+            None => spec.check_as(&subject, &history)?,
         };
-        let totals = self.totals(&history);
-        let mut judged = conclude(plan, history, recovery, found, totals)?;
+        findings.extend(self.evidence.findings(plan));
+        let figures = self.figures(&history);
+        let mut judged = conclude(plan, report, history, (recovery, findings), figures);
         judged.results.figures.push(shown);
         Ok(judged)
     }
@@ -148,8 +152,7 @@ impl Digest {
         self.latest.drain(..).filter(is_whole).collect()
     }
 
-    fn totals(self, shown: &History) -> Totals {
-        let operations = self.operations();
+    fn figures(self, shown: &History) -> (Coverage, Vec<FunctionSummary>) {
         let with_latency = |(summary, all): (FunctionSummary, Histogram<u64>)| {
             let [p50_ns, p99_ns, max_ns] =
                 [0.5, 0.99, 1.0].map(|share| all.value_at_quantile(share));
@@ -159,13 +162,9 @@ impl Digest {
             }
         };
         let functions: Vec<_> = self.functions.into_values().map(with_latency).collect();
-        let (reads, writes): (Vec<_>, Vec<_>) =
-            functions.iter().partition(|it| is_read(&it.f, || Value::Nil));
-        let successful_reads = reads.iter().map(|it| it.ok).sum();
-        let refused: usize = writes.iter().map(|it| it.fail).sum();
-        let is_written = writes.iter().any(|it| it.ok + it.info > 0) || refused < REFUSED;
-        let coverage =
-            Coverage { overlapping: self.overlapping, successful_reads, ..coverage(shown) };
-        Totals { coverage, functions, tested: Tested { operations, is_written } }
+        let reads = functions.iter().filter(|it| is_read(&it.f, || Value::Nil));
+        let successful_reads = reads.map(|it| it.ok).sum();
+        let overlapping = self.overlapping;
+        (Coverage { overlapping, successful_reads, ..full_coverage(shown) }, functions)
     }
 }

@@ -50,6 +50,10 @@ pub(super) struct Faults {
     counts: Counts,
     /// Whether an order of the last restoration was given up.
     unrestored: bool,
+    /// Whether the run is making each node lead in turn, for the final reads.
+    is_rotating: bool,
+    /// Whether to record a random stand-in for the leader also in a system that reports no leader.
+    pub(super) records_stand_ins: bool,
 }
 
 /// A fault that stands.
@@ -127,6 +131,8 @@ impl Faults {
             orders: Orders::default(),
             counts: Counts::default(),
             unrestored: false,
+            is_rotating: false,
+            records_stand_ins: false,
         }
     }
 
@@ -236,7 +242,8 @@ impl Faults {
             }
             let Leader { node, term } = leader;
             out.record(chronicle::leads(&node.to_string(), term));
-            out.say(|| format!("{node} leads, term {term}"));
+            let news = || format!("{node} leads, term {term}");
+            if self.is_rotating { out.detail(news) } else { out.say(news) }
         }
     }
 
@@ -327,8 +334,8 @@ impl Faults {
         }
         match fault.resolve(&self.cluster, &mut self.plan.rng(number)) {
             Ok(mut resolved) => {
-                // Where no node ever leads, nobody needs to know that the leader was not found.
-                resolved.stand_in = resolved.stand_in.filter(|_| profile.has_leader);
+                let is_recorded = profile.has_leader || self.records_stand_ins;
+                resolved.stand_in = resolved.stand_in.filter(|_| is_recorded);
                 Some(resolved).filter(|resolved| !resolved.action.is_empty())
             }
             // It names a node that was to be added, and was not for want of room.
@@ -490,6 +497,7 @@ impl Faults {
 
     /// Begins to hand leadership over to a node.
     pub(super) fn let_lead(&mut self, node: Node, out: &mut Outbox) {
+        self.is_rotating = true;
         self.orders.take(Task::Transfer(node), None, out);
     }
 

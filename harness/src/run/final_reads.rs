@@ -5,9 +5,13 @@
 //! those of any other are asked again about the keys on which they differ, until they agree or time
 //! is up. The last answers count.
 
+use std::hash::BuildHasher;
+
 use rashomon_checker::history::Value;
+use rustc_hash::FxBuildHasher;
 
 use crate::operation::Operation;
+use crate::system::Unsettled;
 
 /// What is still to be read, and what was answered in this round.
 #[derive(Debug)]
@@ -52,7 +56,7 @@ impl FinalReads {
 
     /// Ends a round: forgets what all nodes agree on, and says what they do not agree on, if that is
     /// to be read again.
-    pub(super) fn disagreement(&mut self) -> Option<String> {
+    pub(super) fn disagreement(&mut self) -> Option<Unsettled> {
         let answers = std::mem::take(&mut self.answers);
         if !self.patient {
             self.open.clear();
@@ -64,12 +68,13 @@ impl FinalReads {
             .zip(answers)
             .filter(|(_, answers)| differ(answers))
             .unzip();
+        let state = FxBuildHasher.hash_one((&open, &answers));
         self.answers = vec![Vec::new(); open.len()];
         self.open = open;
         let (first, answers) = (self.open.first()?, answers.first()?);
         let told: Vec<String> = answers.iter().map(ToString::to_string).collect();
         let on = first.key.as_ref().map_or(String::new(), |key| format!(" on {}", key.name()));
-        Some(format!("the nodes do not agree{on}: {}", told.join(", ")))
+        Some(Unsettled { why: format!("the nodes do not agree{on}: {}", told.join(", ")), state })
     }
 }
 
@@ -89,7 +94,7 @@ mod tests {
         finals.answered(0, Value::Int(2));
         finals.answered(1, pair(1, 2));
         finals.answered(1, pair(2, 1));
-        let why = finals.disagreement().expect("they differ");
+        let why = finals.disagreement().expect("they differ").why;
         assert_eq!(why, "the nodes do not agree on x: 1, 2");
         assert_eq!((finals.get(0), finals.get(1)), (Some(&reads()[0]), None));
         finals.answered(0, Value::Int(2));

@@ -8,7 +8,8 @@ use std::time::Duration;
 use rashomon_nemesis::{Node, memory_of, own_memory};
 
 use super::chronicle;
-use super::live::{Shared, Tally};
+use super::driver::Shared;
+use super::live::Tally;
 use super::recorder::Recorder;
 use crate::plan::Plan;
 

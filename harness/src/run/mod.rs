@@ -13,29 +13,34 @@
 //! | `faults` | which fault strikes when, and whether it took effect |
 //! | [`orders`] | how members are added and removed, and leadership handed over |
 //! | `recovery` | healing, the last reads, and whether the system serves and agrees again |
+//! | [`Runner`], [`monitor`] | a live run from its plan to its verdict, and the check while it is under way |
 //! | [`chronicle`] | how faults and leaders stand in the history |
 //! | [`jepsen`] | how faults stand in histories of Jepsen's |
 //! | [`recorder`], `packed`, [`run_dir`] | the files of a live run |
 
 pub mod chronicle;
 mod clients;
+mod driver;
 mod faults;
 mod final_reads;
 pub mod jepsen;
 mod limits;
 pub mod live;
 mod memory;
+pub mod monitor;
 pub mod orders;
 mod packed;
 pub mod recorder;
 mod recovery;
 pub mod run_dir;
+mod runner;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::{Action, Node, Step};
 use serde::{Deserialize, Serialize};
 
@@ -49,6 +54,7 @@ use orders::{Member, Reply, Task};
 use recorder::Entry;
 pub use recovery::PATIENCE;
 use recovery::{Event, Phase};
+pub use runner::{Finished, Runner, RunnerError};
 
 /// The processes of a run's last reads are numbered from here; all others are the clients'.
 pub const FINAL_READERS: u64 = 1_000_000_000;
@@ -77,6 +83,15 @@ pub struct Recovery {
     /// What was still missing when it was given up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<String>,
+}
+
+impl Recovery {
+    /// Returns the finding that the system did not recover, if it did not.
+    pub fn finding(&self) -> Option<Finding> {
+        let missing = self.missing.as_ref()?;
+        let message = format!("after every fault was healed the store did not recover: {missing}");
+        Some(Finding::new(FindingKind::NotRecovered, message))
+    }
 }
 
 /// A wake-up call that a run asks for, and gets back when its time has come.
@@ -236,6 +251,8 @@ pub struct Run {
     phase: Phase,
     /// How long the system may go on without progress when it is healed.
     patience: u64,
+    /// Whether a change of state gives the system more time to recover.
+    rewards_progress: bool,
     /// Until when everything goes on before [`Input::PauseOver`].
     pause: u64,
     out: Outbox,
@@ -301,6 +318,7 @@ impl Run {
             faults: Faults::new(plan),
             phase: Phase::Working,
             patience: nanoseconds(PATIENCE),
+            rewards_progress: true,
             pause: nanoseconds(Duration::from_secs_f64(plan.time_limit_s)),
             out: Outbox::default(),
         }
@@ -314,7 +332,15 @@ impl Run {
         let clients = self.clients.replanned(plan).filter(|_| self.is_working())?;
         let mut out = Outbox { now, loudness: self.out.loudness, ..Outbox::default() };
         let faults = self.faults.replanned(plan, &mut out);
-        Some(Run { clients, faults, out, patience: self.patience, ..Run::new(plan, &self.profile) })
+        let &Run { patience, rewards_progress, .. } = self;
+        Some(Run {
+            clients,
+            faults,
+            out,
+            patience,
+            rewards_progress,
+            ..Run::new(plan, &self.profile)
+        })
     }
 
     /// What is to be done next, in this order.
@@ -370,6 +396,12 @@ impl Run {
     /// How long the system may go on without progress when it is healed, until it is given up.
     pub fn set_patience(&mut self, patience: Duration) {
         self.patience = nanoseconds(patience);
+    }
+
+    /// Gives the system `timeout` to recover after all faults are healed, even if its state keeps changing. The
+    /// time starts again with each key that a node answers in the first round of final reads.
+    pub fn set_recovery_timeout(&mut self, timeout: Duration) {
+        (self.patience, self.rewards_progress) = (nanoseconds(timeout), false);
     }
 
     /// How much is told by [`Effect::Say`], which costs time where nobody reads it.

@@ -13,9 +13,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use rashomon_checker::history::{Event, EventType, Process, Rotated, Value, jsonl};
+use rashomon_checker::verdict::Finding;
 use tokio::sync::Notify;
 
 use super::packed::{PART, Packed};
+use crate::judge::evidence::Evidence;
+use crate::plan::Plan;
 
 /// What is to be recorded; index and time are the recorder's to give.
 #[derive(Clone, Debug)]
@@ -78,6 +81,7 @@ struct Tape {
     next_index: u64,
     line: Vec<u8>,
     failure: Option<Arc<io::Error>>,
+    evidence: Evidence,
 }
 
 /// Where lines go.
@@ -126,7 +130,13 @@ impl Recorder {
             Ok(file) => file,
             Err(error) => return Err(HistoryLost { path, source: Arc::new(error) }),
         };
-        let tape = Tape { file, next_index: 0, line: Vec::with_capacity(256), failure: None };
+        let tape = Tape {
+            file,
+            next_index: 0,
+            line: Vec::with_capacity(256),
+            failure: None,
+            evidence: Evidence::default(),
+        };
         Ok(Recorder { path, began: Instant::now(), tape: Mutex::new(tape), failed: Notify::new() })
     }
 
@@ -146,10 +156,17 @@ impl Recorder {
             u64::try_from(self.began.elapsed().as_nanos()).expect("runs end within 584 years");
         let event = entry.event(tape.next_index, time);
         tape.next_index += 1;
+        tape.evidence.add(&event);
         if !tape.append(&event) {
             self.failed.notify_one();
         }
         time
+    }
+
+    /// Returns what the events so far leave untested.
+    pub(super) fn missing_evidence(&self, plan: &Plan) -> Vec<Finding> {
+        let tape = self.tape.lock().expect("a recorder that panicked has lost its history");
+        tape.evidence.findings(plan)
     }
 
     /// Waits until a write has failed, and says why.

@@ -1,8 +1,10 @@
 //! What comes after the work: every fault is undone, and the system must serve and agree again.
 //!
 //! The members are restored, every key is read at every node, and the nodes must agree. A system fails
-//! when it makes no progress for [`PATIENCE`], not when it needs long.
+//! when it makes no progress for [`PATIENCE`], not when it is slow. Progress is a state that was not seen before,
+//! a completed membership change, or a key read for the first time. Reading the same answers again is not.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::final_reads::FinalReads;
@@ -62,7 +64,15 @@ pub(super) struct Recovering {
     limit: u64,
     /// What was last known of the progress that is made.
     orders_done: u64,
-    state: Option<u64>,
+    /// Digests of the states seen so far.
+    states: BTreeSet<u64>,
+    rewards_progress: bool,
+    /// Whether every key is being read for the first time.
+    is_first_round: bool,
+    /// When the system was healed, or last answered a read of the first round.
+    since: u64,
+    /// What the run is waiting for.
+    obstacle: Option<String>,
     missing: Option<String>,
     /// The clients that read in the end.
     readers: Vec<(usize, rashomon_nemesis::Node)>,
@@ -92,12 +102,35 @@ enum Stage {
 impl Recovering {
     /// There is progress: it may take longer.
     fn goes_on(&mut self, now: u64) {
-        let last = self.healed + nanoseconds(LIMIT);
-        self.limit = (now + self.patience).min(last).max(self.limit);
+        let last = self.healed.saturating_add(nanoseconds(LIMIT));
+        self.limit = now.saturating_add(self.patience).min(last).max(self.limit);
     }
 }
 
+/// What a healed system has yet to do. Times are in nanoseconds since the run began.
+#[derive(Debug)]
+pub(super) struct Waiting<'a> {
+    pub(super) obstacle: &'a str,
+    /// When the wait began.
+    pub(super) since: u64,
+    /// When the system is given up, unless it makes progress.
+    pub(super) limit: u64,
+}
+
 impl Run {
+    /// Returns what the run is waiting for, once all faults are healed.
+    pub(super) fn waiting(&self) -> Option<Waiting<'_>> {
+        let Phase::Recovering(recovering) = &self.phase else { return None };
+        let obstacle = match (recovering.stage, &recovering.obstacle) {
+            (Stage::LastOrders | Stage::Restoring, _) => "the members are being restored",
+            (_, Some(obstacle)) => obstacle,
+            (Stage::Leading(_), None) => "leadership is being transferred for the final reads",
+            (Stage::Reading { .. }, None) => "a final read has not been answered",
+            (_, None) => "the nodes have not reported that they agree",
+        };
+        Some(Waiting { obstacle, since: recovering.since, limit: recovering.limit })
+    }
+
     /// Goes on after something happened.
     pub(super) fn go_on(&mut self, event: Event) {
         match (&self.phase, event) {
@@ -130,9 +163,13 @@ impl Run {
         self.phase = Phase::Recovering(Box::new(Recovering {
             healed: now,
             patience: self.patience,
-            limit: now + self.patience,
+            limit: now.saturating_add(self.patience),
             orders_done: self.faults.orders_done(),
-            state: None,
+            states: BTreeSet::new(),
+            rewards_progress: self.rewards_progress,
+            is_first_round: true,
+            since: now,
+            obstacle: None,
             missing: None,
             readers: Vec::new(),
             reads: FinalReads::new(self.clients.reads(), self.linearizable),
@@ -166,10 +203,10 @@ impl Run {
     fn is_late(&mut self, state: Option<u64>) -> bool {
         let (now, done) = (self.out.now, self.faults.orders_done());
         let recovering = self.recovering();
-        let progress =
-            done > recovering.orders_done || state.is_some() && state != recovering.state;
-        (recovering.orders_done, recovering.state) = (done, state.or(recovering.state));
-        if progress {
+        let is_new = state.is_some_and(|state| recovering.states.insert(state));
+        let progress = is_new || done > recovering.orders_done;
+        recovering.orders_done = done;
+        if progress && recovering.rewards_progress {
             recovering.goes_on(now);
         }
         now >= recovering.limit
@@ -240,6 +277,7 @@ impl Run {
 
     /// Takes note of whether the nodes agree. Gives what is missing, if anything, once that is decided.
     fn settled(&mut self, settled: Result<(), Unsettled>) -> Option<Option<String>> {
+        self.recovering().obstacle = settled.as_ref().err().map(|it| it.why.clone());
         let Err(Unsettled { why, state }) = settled else { return Some(None) };
         if self.is_late(Some(state)) {
             return Some(Some(why));
@@ -302,18 +340,21 @@ impl Run {
                 let now = self.out.now;
                 let recovering = self.recovering();
                 recovering.reads.answered(place, value);
-                recovering.goes_on(now);
+                if recovering.is_first_round {
+                    recovering.goes_on(now);
+                    (recovering.since, recovering.obstacle) = (now, None);
+                }
                 recovering.stage = Stage::Reading { reader, place: place + 1, rests: true };
                 return self.rest(BREATH);
             }
             Outcome::Fail(why) | Outcome::Info(why) => why,
         };
-        if self.out.now >= self.recovering().limit {
-            let recovering = self.recovering();
-            if let Some(read) = recovering.reads.get(place) {
-                let what = format!("{read} fails: {why}");
-                recovering.missing.get_or_insert(what);
-            }
+        let now = self.out.now;
+        let recovering = self.recovering();
+        recovering.obstacle =
+            recovering.reads.get(place).map(|read| format!("{read} fails: {why}"));
+        if now >= recovering.limit {
+            recovering.missing = recovering.missing.take().or(recovering.obstacle.clone());
             return self.lead(reader + 1);
         }
         self.recovering().stage = Stage::Reading { reader, place, rests: true };
@@ -321,10 +362,13 @@ impl Run {
     }
 
     fn round_over(&mut self) {
-        let now = self.out.now;
         let recovering = self.recovering();
-        if let Some(why) = recovering.reads.disagreement() {
-            if now >= recovering.limit {
+        (recovering.is_first_round, recovering.obstacle) = (false, None);
+        if let Some(Unsettled { why, state }) = recovering.reads.disagreement() {
+            let is_late = self.is_late(Some(state));
+            let recovering = self.recovering();
+            recovering.obstacle = Some(why.clone());
+            if is_late {
                 recovering.missing.get_or_insert(why);
             }
             if recovering.missing.is_none() {

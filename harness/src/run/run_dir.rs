@@ -7,6 +7,8 @@ use std::time::SystemTime;
 
 use rashomon_checker::history::Rotated;
 
+use crate::plan::Plan;
+
 /// Where the nodes of a run leave their traces, below its directory.
 pub const TRACES: &str = "trace";
 
@@ -41,6 +43,17 @@ impl RunDir {
             }
         }
         unreachable!("4 billion runs in one second")
+    }
+
+    /// Creates a fresh directory below `parent` for a run of `plan`.
+    ///
+    /// # Errors
+    /// As [`Self::create`].
+    pub fn create_for(plan: &Plan, parent: &Path) -> io::Result<Self> {
+        // Settings may contain whole commands.
+        let store: String = plan.store.chars().take(60).collect();
+        let name = format!("{store}-{}-{}", plan.workload, plan.seed);
+        RunDir::create(parent, &name, SystemTime::now())
     }
 
     /// A name as it may stand in that of a directory anywhere: the settings of a store stand behind a colon,

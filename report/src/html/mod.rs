@@ -128,6 +128,7 @@ pub fn render_page(results: &Page<'_>, operations: &Operations) -> String {
     verdict(&mut page, results);
     page += "<main>";
     violation(&mut page, results, &shown);
+    page += &tables::findings(results);
     // Of a violation the timeline tells more than figures.
     let is_violation = results.verdict == VerdictWord::Violation;
     let facts = tables::facts(results);

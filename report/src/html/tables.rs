@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use rashomon_checker::history::Outcome;
+use rashomon_checker::verdict::Finding;
 
 use super::Page;
 use super::markup::{clip, text, word};
@@ -30,14 +31,17 @@ pub(super) fn facts(results: &Page<'_>) -> String {
     // In the last reads every node leads in turn.
     let worked = results.run.map_or(u128::MAX, |run| run.plan.time_limit().as_nanos());
     let leaders = coverage.leaders.iter().filter(|it| u128::from(it.time_ns) <= worked);
-    let elections = leaders.count().saturating_sub(1);
+    let elections = match leaders.count().checked_sub(1) {
+        Some(elections) => (many(elections, "election"), "after the first".to_owned()),
+        None => ("elections".to_owned(), "unknown".to_owned()),
+    };
     let mut facts = vec![
         (
             many(operations, "operation"),
             format!("{} ok, {} fail, {} info", count(ok), count(fail), count(info)),
         ),
         (faults, format!("{} under one", many(coverage.overlapping, "operation"))),
-        (many(elections, "election"), "after the first".to_owned()),
+        elections,
         (many(coverage.successful_reads, "read"), "answered".to_owned()),
     ];
     facts.extend(results.run.map(recovery));
@@ -56,19 +60,38 @@ fn recovery(results: &Results) -> (String, String) {
     match (results.recovery.took_ms, &results.recovery.missing) {
         (Some(ms), _) => ("recovered".to_owned(), format!("in {:.1} s", ms as f64 / 1e3)),
         (None, Some(missing)) => ("not recovered".to_owned(), missing.clone()),
-        (None, None) => ("recovery unknown".to_owned(), "nobody looked".to_owned()),
+        (None, None) => ("recovery unknown".to_owned(), "the run ended first".to_owned()),
     }
+}
+
+/// Lists the findings that are not about a guarantee, with their details.
+pub(super) fn findings(results: &Page<'_>) -> String {
+    let rows = results.guarantees.iter().filter(|row| row.is_finding());
+    let findings: Vec<Finding> = rows.filter_map(Finding::of_row).collect();
+    if findings.iter().all(|it| it.message == results.why && it.details.is_empty()) {
+        return String::new();
+    }
+    let mut html = String::from("<section id=\"findings\"><h2>Findings</h2>");
+    for Finding { kind, message, details, waived, .. } in findings {
+        let (kind, waived) = (kind.as_str(), if waived { " (waived)" } else { "" });
+        let _ = write!(html, "<p><b>{}</b>{waived}: {}</p>", word(kind, kind), text(message));
+        if !details.is_empty() {
+            let _ = write!(html, "<pre>{}</pre>", text(details.join("\n")));
+        }
+    }
+    html + "</section>"
 }
 
 /// Which guarantees held, with the operations that prove one broken; nothing where there is only one,
 /// which the page tells of anyway.
 pub(super) fn guarantees(results: &Page<'_>) -> String {
-    if results.guarantees.len() < 2 {
+    let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
+    if rows().count() < 2 {
         return String::new();
     }
     // Those that are given, or did not hold, are of interest; the others can be unfolded.
     let is_told = |row: &&Row| row.given || row.verdict == Kept::Violated;
-    let (told, others): (Vec<&Row>, Vec<&Row>) = results.guarantees.iter().partition(is_told);
+    let (told, others): (Vec<&Row>, Vec<&Row>) = rows().partition(is_told);
     let mut html = String::from("<section id=\"guarantees\"><h2>Guarantees</h2>");
     if !told.is_empty() {
         html += &guarantee_table(&told);

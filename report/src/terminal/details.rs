@@ -43,7 +43,8 @@ fn write_all(out: &mut String, results: &Results) -> fmt::Result {
             "every fault healed, every node served and all agreed {:.1} s after the work ended",
             ms as f64 / 1e3
         ),
-        (None, missing) => format!("none: {}", missing.as_deref().unwrap_or("unknown")),
+        (None, Some(missing)) => format!("none: {missing}"),
+        (None, None) => "unknown: the run ended first".to_owned(),
     };
     field(out, "recovery", &recovery)?;
     if let Some(memory) = memory(&results.coverage.memory) {
@@ -91,9 +92,9 @@ fn field(out: &mut String, name: &str, text: &str) -> fmt::Result {
 /// one.
 fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
     let mut name = "guarantees";
-    let is_told =
-        |row: &&Row| results.guarantees.len() > 1 && (row.given || row.verdict == Kept::Violated);
-    for row in results.guarantees.iter().filter(is_told) {
+    let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
+    let is_told = |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Kept::Violated);
+    for row in rows().filter(is_told) {
         // The verdict says why.
         let is_repeated = row.why.as_ref().is_some_and(|why| results.why.contains(why));
         let remark = match is_repeated {
@@ -175,7 +176,7 @@ fn coverage(out: &mut String, coverage: &Coverage, work: Duration) -> fmt::Resul
         field(out, "", &format!("and {left_out} more in the report"))?;
     }
     let elections = elections(coverage, work)
-        .map_or("none".to_owned(), |elections| format!("{elections} after the first"));
+        .map_or("unknown".to_owned(), |elections| format!("{elections} after the first"));
     field(out, "elections", &elections)
 }
 

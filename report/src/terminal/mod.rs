@@ -12,6 +12,7 @@ mod look;
 #[cfg(test)]
 mod tests;
 
+use rashomon_checker::verdict::{Finding, FindingKind, Findings};
 use rashomon_harness::cause::Cause;
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::guarantees::{self, Kept, LINEARIZABLE, Row};
@@ -73,7 +74,7 @@ fn lines(text: &str) -> usize {
 
 /// What stands below the cause: what else was broken, what was tested, and what to do next.
 fn below(results: &Results, look: &Look) -> String {
-    let mut text = others(results, look);
+    let mut text = findings(&results.findings(), look) + &others(results, look);
     for warning in results.warnings.iter().filter(|_| results.verdict == VerdictWord::Violation) {
         text += &look.field(Ink::Name, "documented", warning);
     }
@@ -93,6 +94,42 @@ fn below(results: &Results, look: &Look) -> String {
     text + &next(results, look)
 }
 
+/// Lists what the headline and the table of guarantees leave out: the details of the decisive finding, such as the
+/// end of a crashed node's log, and the other findings.
+pub fn findings(findings: &Findings, look: &Look) -> String {
+    const LISTED: usize = 5;
+    let details = |finding: &Finding| -> String {
+        finding
+            .details
+            .iter()
+            .map(|line| look.field(Ink::Faint, "", &format!("| {line}")))
+            .collect()
+    };
+    let decisive = findings.decisive();
+    let is_violation = findings.verdict() == VerdictWord::Violation;
+    let is_listed = |finding: &&Finding| match finding.kind {
+        _ if Some(*finding) == decisive => false,
+        // The table of guarantees and the cause have these.
+        FindingKind::Guarantee | FindingKind::Undecided | FindingKind::Invariant => false,
+        FindingKind::RunFailed => true,
+        // A violation makes gaps in the evidence irrelevant.
+        kind if is_violation => kind.verdict() == VerdictWord::Violation,
+        // These usually restate a finding that comes before them.
+        FindingKind::AlwaysFailed | FindingKind::NotExercised => look.detail == Detail::Verbose,
+        _ => true,
+    };
+    let others: Vec<&Finding> = findings.iter().filter(is_listed).collect();
+    let mut text = decisive.map_or(String::new(), details);
+    for finding in others.iter().take(LISTED) {
+        let label = if finding.waived { "waived" } else { "also" };
+        text += &(look.field(Ink::Name, label, &finding.message) + &details(finding));
+    }
+    if others.len() > LISTED {
+        text += &look.field(Ink::Name, "also", &many(others.len() - LISTED, "more finding"));
+    }
+    text
+}
+
 /// The colour of a verdict.
 fn ink(verdict: VerdictWord) -> Ink {
     match verdict {
@@ -104,7 +141,9 @@ fn ink(verdict: VerdictWord) -> Ink {
 
 /// What was wrong, in few words.
 fn headline(results: &Results) -> String {
+    let decisive = results.findings().decisive().map(|finding| finding.kind);
     match (&results.finding, results.broken()) {
+        _ if decisive.is_some_and(|kind| kind != FindingKind::Guarantee) => results.why.clone(),
         (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
             name_final_readers(&finding.explanation.brief())
         }
@@ -171,7 +210,8 @@ fn others(results: &Results, look: &Look) -> String {
     const NAMED: usize = 5;
     let Some(broken) = results.broken() else { return String::new() };
     let is_other = |row: &&Row| {
-        row.given && row.verdict == Kept::Violated && row.guarantee != broken.guarantee
+        let is_broken = row.given && row.verdict == Kept::Violated && !row.is_finding();
+        is_broken && row.guarantee != broken.guarantee
     };
     let mut also: Vec<String> =
         results.guarantees.iter().filter(is_other).map(|row| row.guarantee.to_string()).collect();

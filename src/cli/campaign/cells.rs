@@ -2,14 +2,13 @@
 //! `rashomon test` or `rashomon sim` as somebody would type it, with every seed.
 
 use rashomon_harness::campaign::{Cell, Part};
-use rashomon_harness::plan::Plan;
+use rashomon_harness::plan::{Plan, Request};
 use rashomon_harness::workload;
 use rashomon_simulator::Settings;
 
 use super::{CampaignArguments, Failure};
+use crate::cli::sim::SettingsArguments;
 use crate::cli::system::Chosen;
-use crate::cli::test::{self, TestArguments};
-use crate::cli::{Command, first_line, parse};
 use crate::exit::Exit;
 
 /// What is run with every seed.
@@ -27,7 +26,7 @@ pub(super) enum Work {
     /// Simulated.
     Sim(Box<Settings>),
     /// With real processes.
-    Live(Chosen, Box<TestArguments>),
+    Live(Chosen, Box<Request>),
 }
 
 impl Job {
@@ -41,8 +40,10 @@ impl Job {
 }
 
 /// The plan of a live run.
-pub(super) fn live_plan(arguments: &TestArguments, seed: u64) -> Result<Plan, Failure> {
-    test::plan(arguments.with_seed(seed)).map(|(plan, _)| plan)
+pub(super) fn live_plan(store: &Chosen, request: &Request, seed: u64) -> Result<Plan, Failure> {
+    let mut request = request.clone();
+    request.seed = Some(seed);
+    Ok(request.plan(&*store.0)?)
 }
 
 /// All that is asked for, and why some of it is left out. What a store cannot have is left out as long as every
@@ -97,35 +98,27 @@ fn job(
     workload: &str,
     faults: Option<&str>,
 ) -> Result<Job, Failure> {
-    let name = store.to_string();
-    let mut words = vec![if arguments.sim { "sim" } else { "test" }.to_owned()];
-    for (option, value) in [
-        ("store", Some(&*name)),
-        ("workload", Some(workload)),
-        ("nemesis", faults),
-        ("bug", bug),
-        ("nodes", arguments.nodes.as_deref()),
-        ("concurrency", arguments.concurrency.as_deref()),
-        ("rate", arguments.rate.as_deref()),
-        ("time-limit", arguments.time_limit.as_deref()),
-        ("expect", arguments.expect.as_deref()),
-    ] {
-        words.extend(value.map(|value| format!("--{option}={value}")));
-    }
-    let (work, command, usual) = match parse(words).map_err(|error| first_line(&error))? {
-        Command::Sim(arguments) => {
-            let settings = arguments.settings()?;
-            let command = settings.command(0);
-            (Work::Sim(Box::new(settings)), command, "all".to_owned())
-        }
-        Command::Test(arguments) => {
-            let plan = live_plan(&arguments, 0)?;
-            (Work::Live(store.clone(), arguments), plan.command(), plan.faults.kinds().to_string())
-        }
-        _ => unreachable!("the first word names the command"),
+    let (work, command, usual) = if arguments.sim {
+        let settings =
+            SettingsArguments::of_campaign(store, bug, workload, faults, &arguments.size)?;
+        let command = settings.command(0);
+        (Work::Sim(Box::new(settings)), command, "all".to_owned())
+    } else {
+        let (mut request, size) = (Request::default(), &arguments.size);
+        request.bug = bug.map(str::to_owned);
+        request.workload = Some(workload.parse()?);
+        request.nemesis = faults.map(str::parse).transpose()?;
+        request.nodes = size.nodes;
+        request.concurrency = size.concurrency.unwrap_or(request.concurrency);
+        request.rate = size.rate.unwrap_or(request.rate);
+        request.time_limit = size.time_limit.unwrap_or(request.time_limit);
+        request.expect.clone_from(&arguments.expect);
+        let plan = live_plan(store, &request, 0)?;
+        let work = Work::Live(store.clone(), Box::new(request));
+        (work, plan.command(), plan.faults.kinds().to_string())
     };
     let cell = Cell {
-        store: name,
+        store: store.to_string(),
         bug: bug.map(str::to_owned),
         workload: workload.to_owned(),
         faults: faults.map_or(usual, str::to_owned),
@@ -170,10 +163,12 @@ fn split(list: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::{Command, first_line, parse};
 
     fn asked(words: &str) -> Result<Vec<String>, String> {
         let words = ["campaign", "--sim"].into_iter().chain(words.split_whitespace());
-        let Ok(Command::Campaign(arguments)) = parse(words.map(str::to_owned)) else {
+        let command = parse(words.map(str::to_owned)).map_err(|error| first_line(&error))?;
+        let Command::Campaign(arguments) = command else {
             panic!("it is a campaign");
         };
         let told = |job: Job| {

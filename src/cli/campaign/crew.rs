@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,15 +14,15 @@ use rashomon_harness::campaign::{
     Cell, Ending, Log, LogError, Plan, Record, Shard, Signature, Slot, runs_of,
 };
 use rashomon_harness::comparison::plan::Manner;
-use rashomon_harness::judge::{Judged, judge};
 use rashomon_harness::plan::Plan as RunPlan;
 use rashomon_harness::results::{Results, VerdictWord};
-use rashomon_harness::run::Recovery;
-use rashomon_harness::run::live::run as run_live;
+use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::run::{Finished, Runner, RunnerError};
+use rashomon_harness::system::System;
 use rashomon_report::{save, terminal};
 use rashomon_simulator::verdict::run_seed;
-use rashomon_simulator::{RecordOptions, Settings};
+use rashomon_simulator::{RecordOptions, Settings, pool};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
@@ -30,9 +30,7 @@ use super::cells::{Job, Work, live_plan};
 use super::show::Board;
 use super::{CampaignArguments, Failure};
 use crate::cli::signals::Signals;
-use crate::cli::test::lay_out;
 use crate::exit::Exit;
-use crate::monitor::Monitor;
 
 /// How far a campaign goes.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +45,7 @@ pub(super) struct Bounds {
     tries: u32,
     /// Whether the directories of valid runs are kept.
     keep_valid: bool,
+    recovery_timeout: Option<Duration>,
 }
 
 impl Bounds {
@@ -63,6 +62,7 @@ impl Bounds {
             until_violation: arguments.until_violation,
             tries: arguments.retries.map_or(3, |retries| u32::from(retries) + 1),
             keep_valid: arguments.keep_valid,
+            recovery_timeout: arguments.recovery.timeout,
         }
     }
 }
@@ -96,7 +96,7 @@ impl<'a> Crew<'a> {
         &self,
         plan: &Plan,
         shard: Shard,
-        log: Log,
+        mut log: Log,
         known: Vec<Record>,
     ) -> (Vec<Record>, Result<(), LogError>) {
         let board = Board::begin(plan, shard, self.directory);
@@ -111,31 +111,21 @@ impl<'a> Crew<'a> {
         own.for_each(|record| board.known(record));
         let is_violated = known.iter().any(|record| record.ending == Ending::Violation);
         self.found.store(is_violated, Ordering::Relaxed);
-        let queue = Mutex::new(plan.slots(shard).filter(|slot| !done.contains_key(&key(slot))));
-        let made = Mutex::new((log, Vec::new(), Ok(())));
-        thread::scope(|scope| {
-            for _ in 0..self.bounds.jobs {
-                scope.spawn(|| {
-                    while let Some(slot) = self.next(&queue) {
-                        let Some(record) = self.run(slot) else { continue };
-                        board.finished(&record);
-                        let mut made = made.lock().unwrap_or_else(PoisonError::into_inner);
-                        let (log, records, written) = &mut *made;
-                        // After half a line no other may follow.
-                        if written.is_ok() {
-                            *written = log.append(&record);
-                        }
-                        records.push(record);
-                        if written.is_err() {
-                            return;
-                        }
-                    }
-                });
+        let slots = plan.slots(shard).filter(|slot| !done.contains_key(&key(slot)));
+        let (mut made, mut written) = (Vec::new(), Ok(()));
+        let keep = |record: Option<Record>| {
+            if let Some(record) = record {
+                board.finished(&record);
+                // After half a line no other may follow.
+                if written.is_ok() {
+                    written = log.append(&record);
+                }
+                made.push(record);
             }
-        });
+            if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        };
+        pool::unordered(self.bounds.jobs, slots, || self.is_over(), |slot| self.run(slot), keep);
         board.end();
-        drop(queue);
-        let (_, made, written) = made.into_inner().unwrap_or_else(PoisonError::into_inner);
         (known.into_iter().chain(made).collect(), written)
     }
 
@@ -144,14 +134,11 @@ impl<'a> Crew<'a> {
         self.signals.exit()
     }
 
-    /// The next run, if another is to begin.
-    fn next(&self, queue: &Mutex<impl Iterator<Item = Slot>>) -> Option<Slot> {
+    /// Whether no more runs are to begin.
+    fn is_over(&self) -> bool {
         let is_late = self.bounds.deadline.is_some_and(|deadline| Instant::now() >= deadline);
         let is_found = self.bounds.until_violation && self.found.load(Ordering::Relaxed);
-        if is_late || is_found || *self.stop.borrow() {
-            return None;
-        }
-        queue.lock().unwrap_or_else(PoisonError::into_inner).next()
+        is_late || is_found || *self.stop.borrow()
     }
 
     /// Makes a run. `None` if it was stopped before it came to anything.
@@ -161,8 +148,8 @@ impl<'a> Crew<'a> {
         // One run that fails takes no other with it.
         let run = catch_unwind(AssertUnwindSafe(|| match work {
             Work::Sim(settings) => Some(simulate(&part.cell, settings, slot.seed)),
-            Work::Live(_, arguments) => match live_plan(arguments, slot.seed) {
-                Ok(plan) => self.live(&part.cell, &plan),
+            Work::Live(store, request) => match live_plan(store, request, slot.seed) {
+                Ok(plan) => self.live(&part.cell, &*store.0, &plan),
                 Err(error) => {
                     Some(failed(&part.cell, slot.seed, Ending::Bug, &*error, &part.command))
                 }
@@ -180,12 +167,12 @@ impl<'a> Crew<'a> {
 
     /// Makes a run with real processes, again and again as long as its infrastructure fails. A violation is
     /// never tried again.
-    fn live(&self, cell: &Cell, plan: &RunPlan) -> Option<Record> {
+    fn live(&self, cell: &Cell, system: &dyn System, plan: &RunPlan) -> Option<Record> {
         let mut tries = 1;
         loop {
-            let directory = lay_out(plan, self.directory);
+            let directory = RunDir::create_for(plan, self.directory);
             let ended = match &directory {
-                Ok(directory) => self.live_once(plan, directory),
+                Ok(directory) => self.live_once(system, plan, directory),
                 Err(error) => Err((Ending::Infrastructure, error.to_string().into())),
             };
             let name = || directory.as_ref().map_or(String::new(), RunDir::name);
@@ -222,39 +209,29 @@ impl<'a> Crew<'a> {
         }
     }
 
+    /// Returns the results of one attempt. A violation counts even if the run or its report failed afterwards.
     fn live_once(
         &self,
+        system: &dyn System,
         plan: &RunPlan,
         directory: &RunDir,
     ) -> Result<Option<Results>, (Ending, Failure)> {
-        let infrastructure = |error: Failure| (Ending::Infrastructure, error);
-        let system =
-            rashomon_systems::find(&plan.store).map_err(|error| infrastructure(error.into()))?;
-        let monitor = Monitor::start(plan, directory, false, || ());
-        let run = run_live(&*system, plan, directory, &(), Arc::default(), self.stop.clone());
-        let judged = match self.runtime.block_on(run) {
-            Ok(None) => return Ok(None),
-            Ok(Some(recovery)) => {
-                monitor.finish(recovery, None).map_err(|error| (Ending::Bug, error))?
-            }
-            Err(error) => violation_until_then(plan, directory, &error)
-                .ok_or_else(|| infrastructure(error.into()))?,
+        let runner = Runner::new(system, plan).stop_on(self.stop.clone());
+        let run = runner.recovery_timeout(self.bounds.recovery_timeout).run(directory);
+        let Finished { judged, failure, .. } = match self.runtime.block_on(run) {
+            Ok(finished) => finished,
+            Err(RunnerError::Stopped) => return Ok(None),
+            Err(RunnerError::Check(error)) => return Err((Ending::Bug, error.into())),
+            Err(error) => return Err((Ending::Infrastructure, error.into())),
         };
-        let saved = save(&judged, directory);
-        if judged.results.verdict != VerdictWord::Violation {
-            saved.map_err(|error| infrastructure(error.into()))?;
+        let saved = save(&judged, directory).map_err(Failure::from);
+        match failure.map(Failure::from).or(saved.err()) {
+            Some(error) if judged.results.verdict != VerdictWord::Violation => {
+                Err((Ending::Infrastructure, error))
+            }
+            _ => Ok(Some(judged.results)),
         }
-        Ok(Some(judged.results))
     }
-}
-
-/// What a run had shown before its infrastructure failed, if that is a violation: it must not be tried again as if
-/// nothing had happened.
-fn violation_until_then(plan: &RunPlan, directory: &RunDir, error: &dyn Error) -> Option<Judged> {
-    let recovery = Recovery { took_ms: None, missing: None };
-    let mut judged = judge(plan, directory, recovery, None).ok()?;
-    judged.results.why += &format!("; after that the run failed: {error}");
-    (judged.results.verdict == VerdictWord::Violation).then_some(judged)
 }
 
 fn simulate(cell: &Cell, settings: &Settings, seed: u64) -> Record {
@@ -281,53 +258,9 @@ fn told(cell: &Cell, results: &Results) -> Record {
 
 /// The record of a run that failed, with all causes.
 fn failed(cell: &Cell, seed: u64, ending: Ending, error: &dyn Error, command: &str) -> Record {
-    let mut why = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let said = error.to_string();
-        if !why.contains(&said) {
-            why += &format!(": {said}");
-        }
-        cause = error.source();
-    }
-    Record::new(cell, seed, ending, why, command.to_owned())
+    Record::new(cell, seed, ending, with_causes(error), command.to_owned())
 }
 
 fn seconds(time: Duration) -> f64 {
     (time.as_secs_f64() * 1e3).round() / 1e3
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::cells::jobs;
-    use super::*;
-    use crate::cli::{Command, parse};
-
-    #[test]
-    fn a_violation_stands_though_the_run_fails_after_it() {
-        let parent = tempfile::tempdir().expect("a directory");
-        let error = std::io::Error::other("the network of n1 cannot be healed");
-        // Whether the first run of such a store with a violation that clients saw, or without any, is tried again.
-        let kept = |words: &[&str], verdict| {
-            let words = [&["campaign", "--sim"], words].concat();
-            let Ok(Command::Campaign(arguments)) = parse(words.into_iter().map(str::to_owned))
-            else {
-                panic!("it is a campaign");
-            };
-            let (jobs, _) = jobs(&arguments).expect("they can be run");
-            let Work::Sim(settings) = &jobs[0].work else { panic!("it is simulated") };
-            let run = |seed| run_seed(settings, seed, RecordOptions::NOTHING).expect("it runs");
-            let is_it = |run: &rashomon_simulator::verdict::Seed| {
-                let results = &run.judged.results;
-                results.verdict == verdict
-                    && results.broken().is_some() == (verdict == VerdictWord::Violation)
-            };
-            let mut run = (1..50).map(run).find(is_it).expect("there is one among so many");
-            let directory = run.write(parent.path()).expect("it is writable");
-            violation_until_then(&run.judged.results.plan, &directory, &error)
-        };
-        let judged = kept(&["--bug=stale-read"], VerdictWord::Violation).expect("it is kept");
-        assert!(judged.results.why.ends_with("cannot be healed"), "{}", judged.results.why);
-        assert!(kept(&["--time-limit=4s"], VerdictWord::Valid).is_none());
-    }
 }

@@ -67,7 +67,7 @@ mod tests {
         let text = "sim = true\nstore = [\"raft\", \"eventual:r=2,w=2\"]\nworkload = \"set,register\"\n\
                     nemesis = [\"all\", \"partition,kill\"]\nseeds = \"1..50\"\nrate = 50\ntime-limit = \"8s\"\n";
         let arguments = file(text).expect("it is a campaign");
-        assert!(arguments.sim && arguments.rate.as_deref() == Some("50"));
+        assert!(arguments.sim && arguments.size.rate == Some(50.0));
         assert_eq!(arguments.store, ["raft", "eventual:r=2,w=2"]);
         assert_eq!(arguments.workload, ["set", "register"]);
         assert_eq!(arguments.nemesis, ["all", "partition,kill"]);

@@ -15,10 +15,14 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use rashomon_harness::campaign::{Loaded, Log, LogError, Plan, Record, Shard, Summary, runs_of};
 use rashomon_harness::comparison::plan::Manner;
+use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::campaign as report;
 
+use super::live::RecoveryTimeout;
 use super::sim::seeds;
+use super::system;
+use super::test::rate;
 use super::{complain, duration, heal, print, print_json, print_text, printable, tell_text};
 use crate::exit::Exit;
 use cells::{Job, jobs};
@@ -51,21 +55,13 @@ pub(super) struct CampaignArguments {
     /// Make each live run so many times: it is never the same twice
     #[arg(long, value_name = "TIMES", help_heading = "What is run")]
     repeat: Option<NonZeroU16>,
-    /// Number of nodes
-    #[arg(long, help_heading = "What is run")]
-    nodes: Option<String>,
-    /// Number of clients that work at the same time
-    #[arg(long, help_heading = "What is run")]
-    concurrency: Option<String>,
-    /// Operations per second, all clients together
-    #[arg(long, help_heading = "What is run")]
-    rate: Option<String>,
-    /// How long the clients of a run work, such as 30s
-    #[arg(long, help_heading = "What is run")]
-    time_limit: Option<String>,
+    #[command(flatten)]
+    size: Size,
     /// Judge live runs by these guarantees instead of the stores' own; see `rashomon list guarantees`
     #[arg(long, value_name = "GUARANTEES", help_heading = "What is run")]
-    expect: Option<String>,
+    expect: Option<Guarantees>,
+    #[command(flatten)]
+    recovery: RecoveryTimeout,
     /// Number of runs at the same time; if not given, one per processor, or one per two for live runs
     #[arg(long, help_heading = "How far")]
     jobs: Option<NonZeroU16>,
@@ -89,6 +85,23 @@ pub(super) struct CampaignArguments {
     keep_valid: bool,
     #[command(flatten)]
     telling: Telling,
+}
+
+/// The size of each run.
+#[derive(Clone, Debug, Args)]
+pub(super) struct Size {
+    /// Number of nodes
+    #[arg(long, value_parser = system::count, help_heading = "What is run")]
+    pub(super) nodes: Option<u16>,
+    /// Number of clients that work at the same time
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "What is run")]
+    pub(super) concurrency: Option<u16>,
+    /// Operations per second, all clients together
+    #[arg(long, value_parser = rate, help_heading = "What is run")]
+    pub(super) rate: Option<f64>,
+    /// How long the clients of a run work, such as 30s
+    #[arg(long, value_parser = duration::parse, help_heading = "What is run")]
+    pub(super) time_limit: Option<Duration>,
 }
 
 /// How a campaign is told.
@@ -121,10 +134,13 @@ impl CampaignArguments {
             nemesis: first(self.nemesis, file.nemesis),
             seeds: self.seeds.or(file.seeds),
             repeat: self.repeat.or(file.repeat),
-            nodes: self.nodes.or(file.nodes),
-            concurrency: self.concurrency.or(file.concurrency),
-            rate: self.rate.or(file.rate),
-            time_limit: self.time_limit.or(file.time_limit),
+            size: Size {
+                nodes: self.size.nodes.or(file.size.nodes),
+                concurrency: self.size.concurrency.or(file.size.concurrency),
+                rate: self.size.rate.or(file.size.rate),
+                time_limit: self.size.time_limit.or(file.size.time_limit),
+            },
+            recovery: RecoveryTimeout { timeout: self.recovery.timeout.or(file.recovery.timeout) },
             expect: self.expect.or(file.expect),
             jobs: self.jobs.or(file.jobs),
             time_budget: self.time_budget.or(file.time_budget),
@@ -184,6 +200,9 @@ fn resolve(arguments: CampaignArguments) -> Result<CampaignArguments, Failure> {
     };
     if arguments.sim && arguments.repeat.is_some() {
         return Err("--repeat: a simulated run is the same every time; give more --seeds".into());
+    }
+    if arguments.sim && (arguments.expect.is_some() || arguments.recovery.timeout.is_some()) {
+        return Err("--expect and --recovery-timeout are for live runs; leave out --sim".into());
     }
     Ok(arguments)
 }

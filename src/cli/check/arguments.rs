@@ -1,28 +1,23 @@
-//! What `rashomon check` and `rashomon report` may be told about a history.
+//! The flags of `rashomon check` and `rashomon report` that make up a specification.
 
-use std::io;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_checker::consistency::{self, Clocks};
-use rashomon_checker::history::{
-    Format, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions, Rotated, Share, load_file,
-    load_mapped, load_reader,
-};
+use rashomon_checker::consistency::Clocks;
+use rashomon_checker::history::{Format, Mapping};
 use rashomon_checker::linearizability::{Engine, Options};
-use rashomon_checker::model::Model;
-use rashomon_harness::guarantees::Guarantees;
+use rashomon_checker::transactions::Level;
+use rashomon_checker::verdict::guarantees::Guarantees;
+use rashomon_checker::verdict::isolation::forbidding;
+use rashomon_checker::verdict::{ModelChoice, Spec};
 
-use super::sources::Source;
-use super::subject::Asked;
-use super::transactions::Levels;
 use crate::cli::duration;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct JudgeArguments {
     /// What the history is of, such as register, cas-register(0), kv, mutex or bank; recognised if not given
     #[arg(short, long)]
-    pub(super) model: Option<Asked>,
+    model: Option<ModelChoice>,
     /// The format; recognised by the content if not given
     #[arg(short, long)]
     format: Option<Format>,
@@ -34,21 +29,39 @@ pub(in crate::cli) struct JudgeArguments {
     map: Option<Mapping>,
     /// What to judge by instead of linearizability, with commas, or all; see `rashomon list guarantees`
     #[arg(long, alias = "promises", value_name = "LIST", help_heading = "Guarantees")]
-    pub(super) guarantees: Option<Guarantees>,
+    guarantees: Option<Guarantees>,
     /// Clocks by which the store orders writes: perfect, hybrid, unknown, or how far they may differ, such as 50ms
     #[arg(long, value_parser = clocks, requires = "guarantees", help_heading = "Guarantees")]
     clocks: Option<Clocks>,
-    #[command(flatten)]
-    pub(super) levels: Levels,
+    /// Isolation levels that transactions must keep, with commas; strict-serializable if not given (docs/transactions.md)
+    #[arg(
+        short,
+        long,
+        visible_alias = "consistency",
+        value_name = "LEVELS",
+        value_delimiter = ',',
+        help_heading = "Transactions"
+    )]
+    consistency_models: Vec<Level>,
+    /// Anomalies that must not occur, with commas, such as G1c: judged by the weakest level that forbids each
+    #[arg(
+        short,
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        value_parser = forbidding,
+        help_heading = "Transactions"
+    )]
+    anomalies: Vec<Level>,
     /// Use this engine alone: zones, elements, lazy or general; if not given, the fastest that can decide
     #[arg(long)]
     engine: Option<Engine>,
     /// Check all keys of a history together, not each by itself
     #[arg(long)]
-    pub(super) no_partition: bool,
+    no_partition: bool,
     /// Verify the order found for each valid history independently
     #[arg(long)]
-    pub(super) certify: bool,
+    certify: bool,
     /// Time for the verdict of each history
     #[arg(long, default_value = "60s", value_parser = duration::parse, help_heading = "Limits")]
     time_limit: Duration,
@@ -69,58 +82,22 @@ fn clocks(text: &str) -> Result<Clocks, String> {
 }
 
 impl JudgeArguments {
-    /// Whether nothing was said that changes how a file is read, or as what it is judged if it is one of
-    /// transactions.
-    pub(super) fn is_plain(&self) -> bool {
-        let reads_so = self.format.is_none() && self.map.is_none() && self.keyed.is_none();
-        let judges_so = self.model.as_ref().is_none_or(Asked::is_transactional);
-        reads_so && judges_so && self.guarantees.is_none()
-    }
-
-    /// Reads the operations of a source, or those on a share of its keys.
-    pub(super) fn load(&self, source: &Source, share: Option<Share>) -> Result<Loaded, LoadError> {
-        let options = ReadOptions { format: self.format, keyed: self.keyed, share };
-        let name = source.name();
-        match (source, &self.map) {
-            (Source::Stdin, None) => load_reader(io::stdin(), &name, options),
-            (Source::Stdin, Some(map)) => load_mapped(io::stdin(), &name, options, map),
-            (Source::File(path) | Source::Perhaps(path), None) => load_file(path, options),
-            (Source::File(path) | Source::Perhaps(path), Some(map)) => {
-                let file = Rotated::open(path).map_err(|error| ReadError {
-                    file: name.clone(),
-                    position: None,
-                    problem: Problem::Io(error),
-                })?;
-                load_mapped(file, &name, options, map)
-            }
-        }
-    }
-
-    /// Whether a history can be read and judged line by line.
-    pub(super) fn suit_streams(&self) -> bool {
-        let is_ours = self.map.is_none() && self.format.is_none_or(|it| it == Format::Jsonl);
-        is_ours && self.keyed != Some(true) && !self.levels.are_given()
-    }
-
-    /// How registers are to be understood, given the model and the clocks of the guarantees.
-    pub(super) fn consistency(
-        &self,
-        model: Option<&Model>,
-        clocks: Clocks,
-    ) -> consistency::Options {
-        let clocks = self.clocks.unwrap_or(clocks);
-        match model {
-            Some(model) => consistency::Options::of(model, clocks),
-            None => consistency::Options { clocks, ..Default::default() },
-        }
-    }
-
-    pub(super) fn options(&self) -> Options {
-        Options {
-            memory: self.memory_limit << 20,
+    pub(super) fn spec(&self) -> Spec {
+        let limits = Options {
+            memory: self.memory_limit.saturating_mul(1 << 20),
             engine: self.engine,
             partition: !self.no_partition,
             ..Options::within(self.time_limit)
-        }
+        };
+        Spec::new()
+            .model(self.model.clone())
+            .format(self.format)
+            .keyed(self.keyed)
+            .map(self.map.clone())
+            .guarantees(self.guarantees.clone())
+            .clocks(self.clocks)
+            .levels(self.consistency_models.iter().chain(&self.anomalies).copied())
+            .certify(self.certify)
+            .limits(limits)
     }
 }

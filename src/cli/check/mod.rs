@@ -2,15 +2,11 @@
 
 mod arguments;
 mod follow;
-mod functions;
-mod hints;
 mod judge;
 pub(super) mod page;
 pub(super) mod shards;
 mod show;
 mod sources;
-mod subject;
-mod transactions;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,6 +14,7 @@ use std::time::Instant;
 
 use clap::Args;
 use rashomon_checker::explain::ConflictGraph;
+use rashomon_checker::{History, Report};
 use rashomon_harness::campaign::Shard;
 use rashomon_harness::results::VerdictWord;
 use rashomon_harness::subject::{Subject, Transactions};
@@ -26,7 +23,7 @@ use rashomon_report::cases::{self, Case, Suite};
 use super::{complain, look, print, print_json, print_text};
 use crate::exit::Exit;
 use arguments::JudgeArguments;
-use judge::{CheckError, Judged, check};
+use judge::{CheckError, check};
 use show::{Document, Entry};
 use sources::{Reason, Skipped, Source, Sources};
 
@@ -94,14 +91,13 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     let width = names.max().unwrap_or(0).min(MAX_NAME);
     let (mut worst, mut entries, mut undrawn) = (Exit::Valid, Vec::new(), None);
     for source in &taken {
-        let entry = match check(source, &arguments.judging) {
-            Ok(judged) => {
-                worst = worst.worst(judged.checked.exit());
-                undrawn = arguments.dot.as_ref().and_then(|dot| draw(&judged, dot));
-                let mut checked = judged.checked;
-                if !arguments.witness {
-                    (checked.witness, checked.orders) = (None, Vec::new());
-                }
+        let entry = match check(source, arguments.judging.spec()) {
+            Ok(mut checked) => {
+                worst = worst.worst(checked.exit());
+                undrawn = arguments.dot.as_ref().and_then(|dot| draw(&checked.report, dot));
+                // Only one history at a time is kept in memory.
+                checked.report.history = History::default();
+                let checked = if arguments.witness { checked } else { checked.without_witness() };
                 Entry::Checked(Box::new(checked))
             }
             Err(error) => match not_a_history(source, &error) {
@@ -158,10 +154,10 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
 const MAX_NAME: usize = 60;
 
 /// Draws why no order is possible, or says why there is no drawing.
-fn draw(judged: &Judged, path: &Path) -> Option<String> {
-    let (Some(finding), Some(Subject::Object(model))) = (&judged.checked.finding, &judged.subject)
+fn draw(report: &Report, path: &Path) -> Option<String> {
+    let (Some(finding), Some(Subject::Object(model))) = (&report.counterexample, &report.subject)
     else {
-        let why = match (&judged.subject, judged.checked.verdict) {
+        let why = match (&report.subject, report.verdict()) {
             (Some(Subject::Transactions(_) | Subject::Collection(_)), VerdictWord::Violation) => {
                 "it draws violations of single objects, and this one is told in full above"
             }
@@ -169,7 +165,7 @@ fn draw(judged: &Judged, path: &Path) -> Option<String> {
         };
         return Some(format!("note: --dot has nothing to draw: {why}"));
     };
-    let graph = ConflictGraph::of(&judged.history, model, &finding.explanation);
+    let graph = ConflictGraph::of(&report.history, model, &finding.explanation);
     let written = match graph {
         Ok(graph) => fs::write(path, graph.to_dot()).map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
@@ -180,7 +176,7 @@ fn draw(judged: &Judged, path: &Path) -> Option<String> {
 /// A file of a directory that turns out to be something else.
 fn not_a_history(source: &Source, error: &CheckError) -> Option<Skipped> {
     match (source, error) {
-        (Source::Perhaps(path), CheckError::Load(error)) if sources::is_none(error) => {
+        (Source::Perhaps(path), error) if error.unreadable().is_some_and(sources::is_none) => {
             Some(Skipped::new(path, Reason::Content))
         }
         (Source::Perhaps(path), CheckError::Results { .. }) => {

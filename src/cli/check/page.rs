@@ -9,7 +9,7 @@ use rashomon_harness::judge::{coverage, functions};
 use rashomon_report::html::{Operations, Page, render_page, stride};
 
 use super::arguments::JudgeArguments;
-use super::judge::{Judged, check_operations};
+use super::judge::{Checked, check};
 use super::show;
 use super::sources::Source;
 use crate::cli::{complain, look, print, print_text};
@@ -33,24 +33,24 @@ pub(in crate::cli) fn run(arguments: &ReportArguments) -> Exit {
         true => Source::Stdin,
         false => Source::File(arguments.path.clone()),
     };
-    let judged = match check_operations(&source, &arguments.judging) {
-        Ok(judged) => judged,
+    let checked = match check(&source, arguments.judging.spec().keep_operations()) {
+        Ok(checked) => checked,
         Err(error) => {
             complain(&error, error.hint().as_deref());
             return error.exit();
         }
     };
     let output = arguments.output.clone().unwrap_or_else(|| beside(&source));
-    if let Err(error) = fs::write(&output, render(&judged)) {
+    print(&show::picture(&checked, &look()));
+    if let Err(error) = fs::write(&output, render(&checked)) {
         tell!(
             "error: cannot write {}: {error}; choose another place with --output",
             output.display()
         );
-        return judged.checked.exit().worst(Exit::Infrastructure);
+        return checked.exit().worst(Exit::Infrastructure);
     }
-    print(&show::picture(&judged.checked, &look()));
     print_text(&format!("{:11}{}\n", "report", output.display()));
-    judged.checked.exit()
+    checked.exit()
 }
 
 /// `jepsen/history.html` for `jepsen/history.edn.gz`.
@@ -61,8 +61,10 @@ fn beside(source: &Source) -> PathBuf {
     plain.with_extension("html")
 }
 
-fn render(judged: &Judged) -> String {
-    let Judged { checked, history, .. } = judged;
+fn render(Checked { report: checked, cause }: &Checked) -> String {
+    let history = &checked.history;
+    let mut rows = checked.guarantees.clone();
+    checked.findings().attach_to(&mut rows);
     let coverage = coverage(history);
     let functions = functions(history);
     let ends = history.operations().map(|operation| (operation.process(), operation.outcome()));
@@ -74,20 +76,20 @@ fn render(judged: &Judged) -> String {
     let page = Page {
         name: name.unwrap_or_else(|| checked.file.clone()),
         about: format!("{} · {}{keys}", checked.model, checked.format),
-        verdict: checked.verdict,
-        why: &checked.why,
+        verdict: checked.verdict(),
+        why: checked.why(),
         hint: checked.hint.as_deref(),
         proof: &checked.proof,
         model: &checked.model,
-        finding: checked.finding.as_ref(),
-        cause: checked.cause.as_ref(),
-        guarantees: &checked.guarantees,
+        finding: checked.counterexample.as_ref(),
+        cause: cause.as_ref(),
+        guarantees: &rows,
         coverage: &coverage,
         functions: &functions,
         stride: stride(ends),
         run: None,
     };
-    render_page(&page, &Operations::of(history, checked.finding.as_ref()))
+    render_page(&page, &Operations::of(history, checked.counterexample.as_ref()))
 }
 
 #[cfg(test)]

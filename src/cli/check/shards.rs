@@ -5,18 +5,15 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 
-use rashomon_checker::history::{Loaded, Share};
-use rashomon_checker::model::Model;
+use rashomon_checker::Spec;
+use rashomon_checker::history::Share;
+use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::campaign::Shard;
-use rashomon_harness::guarantees::{Kept, LINEARIZABLE, Row};
-use rashomon_harness::results::VerdictWord;
-use rashomon_harness::subject::Subject;
 use serde::{Deserialize, Serialize};
 
 use super::arguments::JudgeArguments;
-use super::judge::{CheckError, Checked, beside, decide, explain, since, told, weaker};
+use super::judge::{CheckError, Checked, Task};
 use super::show::{self, Document, Entry};
 use super::sources::{Source, Sources};
 use crate::cli::shards::{self, Merged};
@@ -64,14 +61,14 @@ pub(super) fn run(
             return Exit::Usage;
         }
     };
-    let (whole, checked) = match check(&source, arguments, shard) {
+    let (whole, checked) = match check(&source, arguments.spec(), shard) {
         Ok(checked) => checked,
         Err(error) => {
             complain(&error, error.hint().as_deref());
             return error.exit();
         }
     };
-    let exit = if checked.operations == 0 {
+    let exit = if checked.report.operations == 0 {
         tell!("there are fewer keys than shards, and none for this one");
         Exit::Valid
     } else {
@@ -85,38 +82,17 @@ pub(super) fn run(
     exit
 }
 
-/// Judges the keys of a shard.
+/// Checks the keys of a shard.
 fn check(
     source: &Source,
-    arguments: &JudgeArguments,
+    spec: Spec,
     Shard { index, count }: Shard,
 ) -> Result<(Whole, Checked), CheckError> {
-    let (file, began) = (source.name(), Instant::now());
-    let share = Share { index: index - 1, count };
-    let loaded = arguments.load(source, Some(share)).map_err(|error| explain(source, error))?;
-    let read = since(began);
-    let plan = beside(source);
-    let Loaded { history, format, .. } = &loaded;
-    let subject = told(history, *format, plan.as_ref(), arguments);
-    let guarantees = weaker(plan.as_ref(), arguments);
-    let local = match subject {
-        _ if arguments.levels.are_given() => Err("transactions touch several".to_owned()),
-        None => Err("those of one shard do not show what all are: say --model".to_owned()),
-        Some(Subject::Object(Model::Etcd)) => Err("requests to etcd touch several".to_owned()),
-        Some(Subject::Object(model)) => Ok(model.to_string()),
-        Some(other) => Err(format!("{other} is judged as a whole")),
-    };
-    let across = guarantees.iter().flat_map(|it| &it.others).find(|it| !it.is_local());
-    let local = match across {
-        Some(guarantee) => Err(format!("{guarantee} needs the whole history")),
-        None => local,
-    };
-    let model = local.map_err(|why| CheckError::Whole { file: file.clone(), why })?;
-    let guarantees = guarantees.map_or(LINEARIZABLE.to_owned(), |it| it.to_string());
-    let whole = Whole { file: file.clone(), events: history.ranks(), model, guarantees };
-    let mut checked = decide(loaded, file, plan, arguments, read)?.checked;
-    checked.witness = None;
-    Ok((whole, checked))
+    let task = Task::new(source, spec.share(Share { index: index - 1, count }))?;
+    let checked = task.check()?.without_witness();
+    let (events, model) = (checked.report.history.ranks(), checked.report.model.clone());
+    let guarantees = task.spec.required().to_string();
+    Ok((Whole { file: source.name(), events, model, guarantees }, checked))
 }
 
 /// Tells what all shards in some directories came to; `None` if there are none.
@@ -126,12 +102,9 @@ pub(in crate::cli) fn merge(directories: &[PathBuf], json: bool) -> Fallible<Opt
     else {
         return Ok(None);
     };
-    checked.conclude();
     if !missing.is_empty() {
         let missing = shards::not_complete(&missing);
-        if checked.verdict == VerdictWord::Valid {
-            (checked.verdict, checked.why) = (VerdictWord::Unknown, missing.clone());
-        }
+        checked.report.add(Finding::new(FindingKind::MissingShards, &missing));
         tell!("{missing}");
     }
     let exit = checked.exit();
@@ -141,7 +114,7 @@ pub(in crate::cli) fn merge(directories: &[PathBuf], json: bool) -> Fallible<Opt
 
 fn tell(checked: Checked, json: bool) {
     if json {
-        let milliseconds = checked.milliseconds.total();
+        let milliseconds = checked.report.milliseconds.total();
         let entries = vec![Entry::Checked(Box::new(checked))];
         print_json(&Document::new(entries, Vec::new(), milliseconds));
     } else {
@@ -151,51 +124,10 @@ fn tell(checked: Checked, json: bool) {
 
 impl Checked {
     /// Adds what was found on other keys of the same history.
-    fn add(&mut self, mut other: Checked) {
-        if other.weight() > self.weight() {
-            std::mem::swap(self, &mut other);
+    fn add(&mut self, other: Checked) {
+        if self.report.merge(other.report) {
+            self.cause = other.cause;
         }
-        self.operations += other.operations;
-        self.keys += other.keys;
-        for (engine, count) in other.engines {
-            *self.engines.entry(engine).or_default() += count;
-        }
-        self.milliseconds.read += other.milliseconds.read;
-        self.milliseconds.check += other.milliseconds.check;
-        self.memory.history = self.memory.history.max(other.memory.history);
-        self.memory.engines = self.memory.engines.max(other.memory.engines);
-        if let (Some(own), Some(finding)) = (&mut self.finding, other.finding) {
-            let also = &mut own.explanation.also_violated;
-            also.extend(finding.explanation.key);
-            also.extend(finding.explanation.also_violated);
-        }
-        // Rows are those of the same guarantees, in the same order.
-        for (own, row) in self.guarantees.iter_mut().zip(other.guarantees) {
-            add_row(own, row);
-        }
-    }
-
-    /// Of two, the one with more is told: a violation, the earlier the more; then what could not be decided, and
-    /// last where nothing was tested.
-    fn weight(&self) -> (bool, std::cmp::Reverse<u32>, bool, bool) {
-        let place = self.finding.as_ref().map_or(u32::MAX, |it| it.explanation.place.event);
-        let is_violation = self.verdict == VerdictWord::Violation;
-        (is_violation, std::cmp::Reverse(place), self.bound.is_some(), !self.untested)
-    }
-}
-
-/// Adds what other keys say of the same guarantee.
-fn add_row(row: &mut Row, mut other: Row) {
-    let weight = |row: &Row| match row.verdict {
-        Kept::Held => 0,
-        Kept::Unknown => 1,
-        Kept::Violated => 2,
-    };
-    if weight(&other) > weight(row) {
-        std::mem::swap(row, &mut other);
-    }
-    if let (Some(tested), Some(more)) = (&mut row.tested, other.tested) {
-        *tested += more;
     }
 }
 
@@ -205,6 +137,8 @@ mod tests {
 
     use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
+
+    use rashomon_checker::VerdictWord;
 
     use super::*;
     use crate::cli::{Command, parse};
@@ -238,12 +172,12 @@ mod tests {
     }
 
     /// What was found out. Of several keys that break a guarantee, another one may be told.
-    fn found(checked: &Checked) -> (VerdictWord, [usize; 2], String) {
+    fn found(Checked { report: checked, .. }: &Checked) -> (VerdictWord, [usize; 2], String) {
         let rows =
             checked.guarantees.iter().map(|row| format!("{} {:?}", row.guarantee, row.verdict));
         let rows: Vec<String> = rows.collect();
-        let why = if rows.is_empty() { checked.why.clone() } else { rows.join(", ") };
-        (checked.verdict, [checked.operations, checked.keys], why)
+        let why = if rows.len() == 1 { checked.why().to_owned() } else { rows.join(", ") };
+        (checked.verdict(), [checked.operations, checked.keys], why)
     }
 
     #[test]
@@ -261,23 +195,21 @@ mod tests {
             let Ok(Command::Check(arguments)) = parse(words.into_iter().map(str::to_owned)) else {
                 panic!("a command");
             };
-            let arguments = &arguments.judging;
+            let spec = || arguments.judging.spec();
             for _ in 0..60 {
                 let text = history(&mut rng);
                 fs::write(&path, &text).expect("a file");
-                let whole =
-                    super::super::judge::check(&source, arguments).expect("a verdict").checked;
-                *seen.entry(format!("{:?}", whole.verdict)).or_default() += 1;
+                let whole = super::super::judge::check(&source, spec()).expect("a verdict");
+                *seen.entry(format!("{:?}", whole.report.verdict())).or_default() += 1;
                 for count in [1, 2, 3, 5] {
                     let shard = |index| {
-                        check(&source, arguments, Shard { index, count }).expect("a verdict").1
+                        check(&source, spec(), Shard { index, count }).expect("a verdict").1
                     };
                     let merged = (1..=count).map(shard).reduce(|mut all, next| {
                         all.add(next);
                         all
                     });
-                    let mut merged = merged.expect("there is one");
-                    merged.conclude();
+                    let merged = merged.expect("there is one");
                     assert_eq!(found(&merged), found(&whole), "{count} shards of\n{text}");
                 }
             }

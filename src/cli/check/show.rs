@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
 
+use rashomon_checker::Report;
 use rashomon_checker::linearizability::Engine;
+use rashomon_checker::verdict::FindingKind;
 use rashomon_harness::figures::size;
-use rashomon_harness::guarantees;
+use rashomon_harness::guarantees::{self, LINEARIZABLE};
 use rashomon_harness::results::VerdictWord;
 use rashomon_report::cases::{Case, Ending};
-use rashomon_report::terminal::{Detail, Ink, Look, evidence, printable, proof, told};
+use rashomon_report::terminal::{Detail, Ink, Look, evidence, findings, printable, proof, told};
 use serde::Serialize;
 
 use super::judge::{CheckError, Checked};
@@ -50,16 +52,16 @@ impl Entry {
     pub(super) fn case(&self) -> Case {
         match self {
             Entry::Checked(checked) => Case {
-                name: checked.file.clone(),
-                ending: match checked.verdict {
+                name: checked.report.file.clone(),
+                ending: match checked.report.verdict() {
                     VerdictWord::Valid => Ending::Valid,
                     VerdictWord::Violation => Ending::Violation,
                     VerdictWord::Unknown => Ending::Unknown,
                 },
-                why: checked.why.clone(),
-                details: shown(checked),
-                operations: checked.operations,
-                seconds: checked.milliseconds.total() / 1e3,
+                why: checked.report.why().to_owned(),
+                details: shown(&checked.report),
+                operations: checked.report.operations,
+                seconds: checked.report.milliseconds.total() / 1e3,
             },
             Entry::Failed(failed) => Case {
                 name: failed.file.clone(),
@@ -108,9 +110,10 @@ impl Document {
                 summary.errors += 1;
                 continue;
             };
+            let checked = &checked.report;
             summary.operations += checked.operations;
             summary.certified += usize::from(checked.certified == Some(true));
-            match checked.verdict {
+            match checked.verdict() {
                 VerdictWord::Valid => summary.valid += 1,
                 VerdictWord::Violation => summary.violations += 1,
                 VerdictWord::Unknown => summary.unknown += 1,
@@ -150,57 +153,62 @@ impl Document {
 }
 
 /// The one history that was asked about, with all there is to say.
-pub(super) fn picture(checked: &Checked, look: &Look) -> String {
+pub(super) fn picture(Checked { report: checked, cause }: &Checked, look: &Look) -> String {
     let keys = match checked.keys {
         0 | 1 => String::new(),
         keys => format!(", {keys} keys"),
     };
-    let engines = match engines(&checked.engines) {
-        none if none.is_empty() => none,
-        engines => format!("{engines}, "),
-    };
-    let ink = match checked.verdict {
+    let time = Some(checked.milliseconds.total()).filter(|time| *time > 0.0).map(duration);
+    let engines = Some(engines(&checked.engines)).filter(|engines| !engines.is_empty());
+    let measured = [engines, time, memory(checked)].into_iter().flatten();
+    let measured: String = measured.map(|figure| format!(", {figure}")).collect();
+    let ink = match checked.verdict() {
         VerdictWord::Valid => Ink::Good,
         VerdictWord::Violation => Ink::Bad,
         VerdictWord::Unknown => Ink::Open,
     };
     let headline = format!(
-        "{}  {}{keys}, {}, {engines}{}, {}",
+        "{}  {}{keys}, {}{measured}",
         checked.file,
         counted(checked.operations, "operation", "operations"),
         checked.model,
-        duration(checked.milliseconds.total()),
-        size(checked.memory.history + checked.memory.engines),
     );
-    let headline = look.field(ink, checked.verdict.as_str(), &headline);
+    let headline = look.field(ink, checked.verdict().as_str(), &headline);
     if look.detail == Detail::Quiet {
         return headline;
     }
     let mut text = String::new();
-    let rows = &checked.guarantees;
-    let is_in_a_row = guarantees::broken(rows).or(guarantees::undecided(rows)).is_some();
-    if checked.verdict != VerdictWord::Valid && !is_in_a_row {
-        let _ = writeln!(text, "           {}", checked.why);
+    // Linearizability alone needs no table.
+    let rows = match &*checked.guarantees {
+        [only] if only.guarantee == LINEARIZABLE => &[],
+        rows => rows,
+    };
+    if let Some(finding) = checked.findings().decisive() {
+        let is_of_row = matches!(finding.kind, FindingKind::Guarantee | FindingKind::Undecided);
+        if rows.is_empty() || !is_of_row || finding.name.is_none() {
+            let _ = writeln!(text, "           {}", finding.message);
+        }
     }
     if let (Some(true), Some(took)) = (checked.certified, checked.milliseconds.certify) {
         let _ = writeln!(text, "           certified: the verifier accepts ({})", duration(took));
     }
-    let names = checked.guarantees.iter().map(|row| row.guarantee.len());
+    let names = rows.iter().map(|row| row.guarantee.len());
     let width = names.max().unwrap_or(0).max(22);
-    for row in &checked.guarantees {
+    for row in rows {
         let _ = writeln!(text, "           {:width$} {}", row.guarantee, row.remark());
     }
     for line in shown(checked).lines() {
         let _ = writeln!(text, "           {line}");
     }
-    let cause = checked.cause.as_ref().map_or(String::new(), |cause| told(cause, look));
+    let cause = cause.as_ref().map_or(String::new(), |cause| told(cause, look));
     let hint = checked.hint.as_ref().map_or(String::new(), |hint| format!("\nhint: {hint}\n"));
-    format!("{headline}{}{cause}{}", printable(&text), printable(&hint))
+    let findings = findings(checked.findings(), look);
+    format!("{headline}{}{cause}{findings}{}", printable(&text), printable(&hint))
 }
 
 /// The operations that prove a violation.
-fn shown(checked: &Checked) -> String {
-    match (&checked.finding, guarantees::broken(&checked.guarantees)) {
+fn shown(checked: &Report) -> String {
+    match (&checked.counterexample, guarantees::broken(&checked.guarantees)) {
         _ if !checked.proof.is_empty() => checked.proof.clone(),
         (Some(finding), _) => proof(finding),
         (None, Some(row)) => evidence(row),
@@ -211,7 +219,7 @@ fn shown(checked: &Checked) -> String {
 /// One history among several; `width` is that of the longest name.
 pub(super) fn line(entry: &Entry, width: usize) -> String {
     let checked = match entry {
-        Entry::Checked(checked) => checked,
+        Entry::Checked(checked) => &checked.report,
         Entry::Failed(failed) => return format!("{:10} {}\n", "ERROR", failed.file),
     };
     let keys = match checked.keys {
@@ -220,7 +228,7 @@ pub(super) fn line(entry: &Entry, width: usize) -> String {
         keys => format!("{keys:>5} keys"),
     };
     let broken = guarantees::broken(&checked.guarantees);
-    let remark = match (&checked.finding, &checked.bound, checked.certified) {
+    let remark = match (&checked.counterexample, &checked.bound, checked.certified) {
         (None, ..) if broken.is_some() => {
             broken.map_or(String::new(), |row| format!("  {}", guarantees::sentence(row)))
         }
@@ -229,19 +237,24 @@ pub(super) fn line(entry: &Entry, width: usize) -> String {
             format!("  {} at {}", explanation.cause, explanation.place)
         }
         (_, Some(bound), _) => format!("  undecided within {}", bound.resource),
+        _ if checked.verdict() != VerdictWord::Valid => format!("  {}", checked.why()),
         (_, _, Some(true)) => "  certified".to_owned(),
-        _ if checked.verdict == VerdictWord::Unknown => format!("  {}", checked.why),
         _ => String::new(),
     };
     format!(
         "{:10} {:width$}  {:>9} ops  {keys:10}  {:14}  {:>9}  {:>9}{remark}\n",
-        checked.verdict.as_str(),
+        checked.verdict().as_str(),
         checked.file,
         checked.operations,
         engines(&checked.engines),
         duration(checked.milliseconds.total()),
-        size(checked.memory.history + checked.memory.engines),
+        memory(checked).unwrap_or_default(),
     )
+}
+
+/// Returns the memory that the check held. Only the linearizability engines measure theirs.
+fn memory(report: &Report) -> Option<String> {
+    (!report.engines.is_empty()).then(|| size(report.memory.history + report.memory.engines))
 }
 
 /// What was left out of directories, by reason.

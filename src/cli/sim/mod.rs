@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use rashomon_harness::campaign::Shard;
+use rashomon_harness::comparison::standing::Round;
 use rashomon_stores::replica::NodeId;
 
 use super::signals::Signals;
@@ -28,7 +29,7 @@ use rashomon_report::terminal::{self, Detail};
 use rashomon_simulator::explore::{self, explore};
 use rashomon_simulator::verdict::{Seed, run_scenario};
 use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Stores};
-use settings::SettingsArguments;
+pub(super) use settings::SettingsArguments;
 use shards::Seeds;
 use summary::Summary;
 
@@ -67,16 +68,9 @@ pub(super) struct SimArguments {
     /// Print the results as JSON on standard output
     #[arg(long, help_heading = "Output")]
     json: bool,
-}
-
-impl SimArguments {
-    /// What all seeds have in common.
-    ///
-    /// # Errors
-    /// When that makes no sense.
-    pub(super) fn settings(&self) -> Result<Settings, String> {
-        self.settings.settings()
-    }
+    /// Whether the scenario is that of a comparison, whose waiver applies.
+    #[arg(skip)]
+    is_compared: bool,
 }
 
 /// Reads `A..B`, both included: nobody who writes 1..100 wants 99.
@@ -118,13 +112,13 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
     })
 }
 
-/// Repeats the run of a scenario from its file.
-pub(super) fn again(scenario: &Path, json: bool) -> Exit {
-    let scenario = scenario.display().to_string();
-    let mut words = vec!["sim", "--scenario", &scenario];
+/// Repeats the run of a scenario from its file. `is_compared` says that it was part of a comparison.
+pub(super) fn again(scenario: &Path, json: bool, is_compared: bool) -> Exit {
+    let scenario = format!("--scenario={}", scenario.display());
+    let mut words = vec!["sim", &scenario];
     words.extend(json.then_some("--json"));
     match super::parse(words.into_iter().map(str::to_owned)) {
-        Ok(super::Command::Sim(arguments)) => run(&arguments),
+        Ok(super::Command::Sim(arguments)) => run(&SimArguments { is_compared, ..*arguments }),
         _ => Exit::Bug,
     }
 }
@@ -173,15 +167,23 @@ fn run_one(scenario: Scenario, command: String, arguments: &SimArguments) -> Out
     let told = RecordOptions { story: arguments.trace, node_traces, ..RecordOptions::NOTHING };
     let mut run = run_scenario(&Stores, scenario, told)?;
     let took = began.elapsed();
-    if let Some(path) = &arguments.trace_nodes {
-        let written = write_traces(path, &run.recorded.traces);
-        written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+    if arguments.is_compared {
+        let profile = Stores.profile(&run.scenario.store, run.scenario.nodes)?;
+        let results = &mut run.judged.results;
+        Round::waiver(&results.plan, &profile).into_iter().for_each(|kind| results.waive(kind));
+    }
+    let mut exit = Exit::from(run.judged.results.verdict);
+    if let Some(path) = &arguments.trace_nodes
+        && let Err(error) = write_traces(path, &run.recorded.traces)
+    {
+        tell!("error: cannot write {}: {error}", path.display());
+        exit = exit.worst(Exit::Infrastructure);
     }
     run.judged.results.reproduce = command;
     if let Some(story) = run.recorded.story.take() {
         print_text(&story);
     }
-    save(&mut run, arguments)?;
+    exit = exit.worst(save(&mut run, arguments));
     let results = &run.judged.results;
     if arguments.json {
         print_json(results);
@@ -192,7 +194,7 @@ fn run_one(scenario: Scenario, command: String, arguments: &SimArguments) -> Out
         print(&terminal::render(results, &look()));
     }
     say_speed(run.recorded.virtual_ns, run.recorded.simulated, took);
-    Ok(results.verdict.into())
+    Ok(exit)
 }
 
 fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
@@ -219,17 +221,18 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
     progress.end();
     let mut exploration = explored?;
     let took = began.elapsed();
-    if let Some(first) = &mut exploration.first {
-        save(first, arguments)?;
-    }
+    let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save(first, arguments));
     let summary = Summary::of(exploration);
     summary::tell(&summary, arguments.json);
     say_speed(summary.coverage.virtual_ns, summary.coverage.events, took);
-    let verdict = Exit::from(summary.verdict);
-    if let (Some(shard), Some(out), None) = (arguments.shard, &arguments.out, signals.exit()) {
-        all.complete(out, shard, summary)?;
+    let mut exit = saved.worst(summary.verdict.into());
+    if let (Some(shard), Some(out), None) = (arguments.shard, &arguments.out, signals.exit())
+        && let Err(error) = all.complete(out, shard, summary)
+    {
+        complain(&*error, None);
+        exit = exit.worst(Exit::Infrastructure);
     }
-    Ok(signals.exit().map_or(verdict, |signal| signal.worst(verdict)))
+    Ok(signals.exit().map_or(exit, |signal| signal.worst(exit)))
 }
 
 /// Writes the traces of nodes, each into a file of its own unless the path names one.
@@ -242,14 +245,27 @@ fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
     traces.iter().try_for_each(|(node, trace)| fs::write(path.join(format!("{node}.jsonl")), trace))
 }
 
-fn save(run: &mut Seed, arguments: &SimArguments) -> Outcome {
-    if let Some(out) = &arguments.out {
-        run.add_messages(&Stores)?;
-        let directory = run.write(out)?;
-        rashomon_report::save(&run.judged, &directory)?;
-        tell!("run in {}", directory.path().display());
+/// Saves a run if that was asked for. A failure is reported and returned as an exit code, so that the verdict is
+/// still printed.
+fn save(run: &mut Seed, arguments: &SimArguments) -> Exit {
+    let Some(out) = &arguments.out else { return Exit::Valid };
+    if let Err(error) = run.add_messages(&Stores) {
+        complain(&error, None);
+        return Exit::Bug;
     }
-    Ok(run.judged.results.verdict.into())
+    let saved = run.write(out).map_err(Box::<dyn std::error::Error>::from).and_then(|directory| {
+        tell!("run in {}", directory.path().display());
+        Ok(rashomon_report::save(&run.judged, &directory)?)
+    });
+    saved.map_or_else(
+        |error| {
+            complain(&*error, None);
+            // There is no report to point to.
+            run.judged.results.run.clear();
+            Exit::Infrastructure
+        },
+        |()| Exit::Valid,
+    )
 }
 
 /// On standard error, because it is never the same twice.

@@ -4,10 +4,12 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
+use rashomon_harness::plan::check_schedule;
 use rashomon_harness::workload::{UnknownWorkload, WorkloadName};
 use rashomon_nemesis::Schedule;
 use rashomon_stores::catalogue::{Store, UnknownName};
 
+use crate::cli::campaign::Size;
 use crate::cli::duration;
 use crate::cli::system;
 use crate::cli::test::rate;
@@ -18,7 +20,7 @@ use rashomon_simulator::environment::suiting;
 
 /// What a seed's scenario is drawn from.
 #[derive(Clone, Debug, Args)]
-pub(super) struct SettingsArguments {
+pub(in crate::cli) struct SettingsArguments {
     /// The built-in store to test, with its settings, as in eventual:r=2,w=2; see `rashomon list stores`
     #[arg(long, default_value = "raft", value_parser = simulated, help_heading = "Store")]
     store: String,
@@ -38,7 +40,7 @@ pub(super) struct SettingsArguments {
     #[arg(long, value_parser = rate, help_heading = "Workload")]
     rate: Option<f64>,
     /// How long the clients work, in virtual time
-    #[arg(long, default_value = "20s", value_parser = duration::parse, help_heading = "Workload")]
+    #[arg(long, default_value = TIME_LIMIT, value_parser = duration::parse, help_heading = "Workload")]
     time_limit: Duration,
     /// Kinds of fault that a seed may have, with commas; all, none or swarm; see `rashomon list faults`
     ///
@@ -95,7 +97,32 @@ impl FromStr for Nemesis {
 /// The longest simulated run.
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(3600);
 
+/// How long clients work by default.
+const TIME_LIMIT: &str = "20s";
+
 impl SettingsArguments {
+    /// Returns the settings of one cell of a campaign. What is not given has the default of `rashomon sim`.
+    pub(in crate::cli) fn of_campaign(
+        store: &system::Chosen,
+        bug: Option<&str>,
+        workload: &str,
+        faults: Option<&str>,
+        size: &Size,
+    ) -> Result<Settings, Box<dyn std::error::Error>> {
+        let arguments = SettingsArguments {
+            store: simulated(&store.to_string())?,
+            nodes: size.nodes,
+            bug: bug.map(str::to_owned),
+            workload: workload.parse()?,
+            concurrency: size.concurrency,
+            rate: size.rate,
+            time_limit: size.time_limit.map_or_else(|| duration::parse(TIME_LIMIT), Ok)?,
+            nemesis: faults.unwrap_or("all").parse()?,
+            schedule: None,
+        };
+        Ok(arguments.settings()?)
+    }
+
     /// The settings asked for.
     pub(super) fn settings(&self) -> Result<Settings, String> {
         let chosen: system::Chosen = self.store.parse().map_err(|error| format!("{error}"))?;
@@ -109,7 +136,7 @@ impl SettingsArguments {
             return Err("--schedule says what strikes: swarm has nothing to draw".into());
         }
         if let Some(schedule) = &self.schedule {
-            system::check_schedule(schedule, &profile, nodes, self.time_limit)?;
+            check_schedule(schedule, &profile, nodes, self.time_limit).map_err(|error| error.0)?;
         }
         // A schedule names nodes.
         let given = self.nodes.or(self.schedule.as_ref().map(|_| nodes));

@@ -4,8 +4,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use rashomon_checker::verdict::FindingKind;
 use rashomon_harness::campaign::Shard;
-use rashomon_harness::results::VerdictWord;
 use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
 
@@ -61,8 +61,8 @@ pub(in crate::cli) fn merge(
     let Some(merged) = shards::merge(left, Summary::add)? else { return Ok(None) };
     let Merged { work, mut summary, mut missing } = merged;
     missing.retain(|shard| work.of_shard(*shard).is_some());
-    if !missing.is_empty() && summary.verdict == VerdictWord::Valid {
-        summary.verdict = VerdictWord::Unknown;
+    if !missing.is_empty() {
+        summary.verdict = summary.verdict.worst(FindingKind::MissingShards.verdict());
     }
     tell(&summary, json);
     if !missing.is_empty() {

@@ -3,12 +3,10 @@
 use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
-use tokio::sync::watch;
-
 use super::*;
 use crate::operation::Outcome;
 use crate::run::limits::Limits;
-use crate::run::live::{RunError, Tally, run_within};
+use crate::run::live::{Control, RunError, Tally, record};
 use crate::run::run_dir::RunDir;
 use crate::system::*;
 
@@ -117,10 +115,13 @@ async fn live(asked: Asked) -> (Result<Option<Recovery>, RunError>, u64, u64) {
     (plan.time_limit_s, plan.operation_timeout_ms) = (1.0, 100);
     let parent = tempfile::tempdir().expect("a directory can be made");
     let directory = RunDir::create(parent.path(), "silent", SystemTime::now()).expect("it can");
-    let (_held, stop) = watch::channel(false);
+    let control = Control { limits, ..Control::default() };
     let tally = std::sync::Arc::new(Tally::default());
     let system = Silent(asked);
-    let run = run_within(limits, &system, &plan, &directory, &(), tally.clone(), stop);
+    let run = async {
+        let ending = record(control, &system, &plan, &directory, &(), tally.clone()).await?;
+        ending.map(|ending| ending.failure.map_or(Ok(ending.recovery), Err)).transpose()
+    };
     let ended = tokio::time::timeout(Duration::from_secs(60), run).await;
     let count = |count: &std::sync::atomic::AtomicU64| count.load(Ordering::Relaxed);
     (

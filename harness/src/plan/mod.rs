@@ -1,5 +1,8 @@
 //! The plan of a run: every choice resolved, so that the run can be read about and repeated.
 
+mod file;
+mod request;
+
 use std::time::Duration;
 
 use rashomon_checker::model::Model;
@@ -13,9 +16,11 @@ use crate::subject::Subject;
 use crate::system::Profile;
 use crate::workload::{Reads, WorkloadName};
 
+pub use file::{Claims, PlanFile, PlanFileError};
+pub use request::{Nemesis, Request, check_bug, check_schedule, profile, random_seed};
+
 /// What a run does, fully resolved; written to `plan.toml` in the run's directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Plan {
     /// The version of Rashomon that made the plan.
     pub version: String,

@@ -7,10 +7,10 @@ use std::fs::File;
 use std::io::{self, BufRead, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
+use crate::history::{Event, Format, ReadOptions, jsonl, read_bytes_with};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
-use rashomon_checker::history::{Event, Format, ReadOptions, jsonl, read_bytes_with};
 
 /// Where a block begins, and its length.
 pub(super) type Block = (u64, u64);

@@ -1,7 +1,7 @@
 //! Functions that nothing knows, and what may have been meant.
 
-use rashomon_checker::history::History;
-use rashomon_checker::model::known_functions;
+use crate::history::History;
+use crate::model::known_functions;
 
 /// Less alike than this are not taken for a slip of the pen.
 const ALIKE: f64 = 0.7;
@@ -44,7 +44,7 @@ pub(super) fn similar(f: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rashomon_checker::history::read_bytes;
+    use crate::history::read_bytes;
 
     fn why(functions: &[&str]) -> String {
         let event = |f: &&str| format!("0 :invoke :{f} nil\n0 :ok :{f} nil\n");

@@ -1,8 +1,8 @@
 //! What newcomers get wrong, where a violation shows it.
 
-use rashomon_checker::explain::{Cause, Explanation};
-use rashomon_checker::history::{History, Value};
-use rashomon_checker::model::{Model, NilRead};
+use crate::explain::{Cause, Explanation};
+use crate::history::{History, Value};
+use crate::model::{Model, NilRead};
 
 /// What the cause of a violation may be, if not the store.
 pub(super) fn hint(history: &History, model: &Model, explanation: &Explanation) -> Option<String> {

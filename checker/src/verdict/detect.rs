@@ -1,49 +1,50 @@
-//! What a history is judged as: one object, a whole collection, or transactions.
+//! Model detection: which model applies, given its name or else the operations.
 //!
-//! All of them are asked for by `--model`, also by the names that elle-cli has for them. What is not
-//! asked for is guessed only where the operations give evidence of it.
+//! A model is detected only where the operations give evidence of it.
 
 use std::str::FromStr;
 
-use rashomon_checker::collections::Collection;
-use rashomon_checker::history::{Format, History};
-use rashomon_checker::model::{Model, NilRead};
-use rashomon_harness::subject::{ParseSubjectError, Subject, Transactions};
+use super::functions;
+use super::subject::{ParseSubjectError, Subject, Transactions};
+use crate::collections::Collection;
+use crate::history::{Format, History};
+use crate::model::{Model, NilRead};
 
-/// What `--model` says.
+/// A model as a user names it, such as `cas-register(0)`, `bank` or `list-append`. The names that elle-cli uses
+/// are accepted too. What a read of `nil` means depends on the file format, unless the name says it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Asked {
+pub struct ModelChoice {
     subject: Subject,
     /// Whether it says what a read of `nil` means.
-    tells_nil: bool,
+    specifies_nil: bool,
 }
 
-impl FromStr for Asked {
-    type Err = String;
+impl FromStr for ModelChoice {
+    type Err = ParseSubjectError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ParseSubjectError> {
         // Older versions of elle-cli say whose checker it is.
         let prefixes = ["knossos-", "jepsen-", "elle-"];
         let name = prefixes.iter().find_map(|prefix| text.strip_prefix(prefix)).unwrap_or(text);
-        let subject = name.parse().map_err(|error: ParseSubjectError| error.to_string())?;
-        Ok(Asked { subject, tells_nil: text.contains("nil=") })
+        let subject = name.parse()?;
+        Ok(ModelChoice { subject, specifies_nil: text.contains("nil=") })
     }
 }
 
-impl Asked {
+impl ModelChoice {
     /// Whether it is one of transactions.
     pub(super) fn is_transactional(&self) -> bool {
         matches!(self.subject, Subject::Transactions(_))
     }
 
-    /// What was asked for, given the history and its format.
-    pub(super) fn of(&self, history: &History, format: Format) -> Subject {
+    /// Returns the subject that this name stands for, given the history and its format.
+    pub(super) fn resolve(&self, history: &History, format: Format) -> Subject {
         match &self.subject {
             // elle-cli's `set` reads the set as a whole.
             Subject::Object(Model::Set) if history.functions().any(|f| f == "read") => {
                 Subject::Collection(Collection::SetFull { linearizable: false })
             }
-            Subject::Object(model) if !self.tells_nil => {
+            Subject::Object(model) if !self.specifies_nil => {
                 Subject::Object(understand_nil(model.clone(), format))
             }
             subject => subject.clone(),
@@ -59,9 +60,18 @@ pub(super) fn suggest(history: &History, format: Format) -> Option<Subject> {
     transactions.or_else(collection).or_else(object)
 }
 
-/// What a history may be of, as far as its operations have the right names.
-pub(super) fn candidates(history: &History) -> Vec<&'static str> {
-    [Model::candidates(history), Collection::candidates(history)].concat()
+/// Says why no model was detected, and which could be named. `None` if no operation observed anything, so that
+/// no model could find a violation.
+pub(super) fn why_undetected(history: &History) -> Option<String> {
+    let models = [Model::candidates(history), Collection::candidates(history)].concat();
+    if models.is_empty() {
+        return functions::why_no_model(history);
+    }
+    let mut objects = models.iter().filter_map(|name| name.parse::<Model>().ok());
+    objects.any(|model| model.is_tested_by(history)).then(|| {
+        let models = models.join(", ");
+        format!("the operations do not show what they are of; say --model with one of {models}")
+    })
 }
 
 /// In Jepsen's and Knossos's recordings a read of `nil` says nothing; in all others it says that there
@@ -83,7 +93,7 @@ mod tests {
 
     #[test]
     fn models_have_the_names_of_elle_cli_too() {
-        let of = |text: &str| text.parse::<Asked>().map(|asked| asked.subject.to_string());
+        let of = |text: &str| text.parse::<ModelChoice>().map(|asked| asked.subject.to_string());
         for name in ["cas-register", "mutex", "bank", "counter", "set", "set-full", "list-append"] {
             assert_eq!(of(name).as_deref(), Ok(name));
         }

@@ -8,15 +8,17 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::path::Path;
 
+use crate::consistency::{FINAL_READS, Guarantee};
+use crate::history::{Event, EventType, History, Process, Value};
+use crate::linearizability::Options;
+use crate::model::Model;
 use indexmap::IndexMap;
-use rashomon_checker::consistency::{self, FINAL_READS, Guarantee, NOT_READ, NOT_READ_TWICE};
-use rashomon_checker::history::{Event, EventType, History, Process, Value};
-use rashomon_checker::linearizability::{Options, Verdict, certify, check};
-use rashomon_checker::model::Model;
 
+use super::Found;
 use super::key_file::{Block, KeyFile};
-use super::{Found, JudgeError};
-use crate::guarantees::{self, Guarantees, Judgement, Kept, LINEARIZABLE, Row};
+use crate::verdict::guarantees::{self, Guarantees, Row};
+use crate::verdict::subject::Subject;
+use crate::verdict::{Finding, JudgeError, Report, Spec};
 
 /// For each new event so many old ones may be judged again, and for each look. Long keys have to wait for their turn,
 /// so that the clients keep their processors.
@@ -26,9 +28,8 @@ const CREDIT_OF_LOOK: i64 = 4_000;
 /// Judges a history while it grows.
 #[derive(Debug)]
 pub struct ByKey {
-    model: Model,
-    guarantees: Guarantees,
-    limits: Options,
+    subject: Subject,
+    spec: Spec,
     keys: IndexMap<Option<Value>, Key>,
     file: KeyFile,
     /// The key that each process is busy with, by its place.
@@ -37,12 +38,11 @@ pub struct ByKey {
     changed: VecDeque<usize>,
     /// How many events may be judged now.
     credit: i64,
-    /// The event after which reads are final.
-    end: Option<Event>,
+    /// The events that affect every key: the start of the final reads, and findings that cut the run short.
+    common: Vec<Event>,
     operations: u64,
-    /// Whether some answer depended on what had been done before.
-    is_tested: bool,
-    broken: Option<usize>,
+    /// The first key with a certain violation.
+    broken: Option<(usize, Finding)>,
 }
 
 #[derive(Debug, Default)]
@@ -72,17 +72,15 @@ impl ByKey {
         directory: &Path,
     ) -> Result<Self, JudgeError> {
         Ok(ByKey {
-            model,
-            guarantees,
-            limits,
+            subject: Subject::Object(model),
+            spec: Spec::new().guarantees(guarantees).limits(limits).certify(true),
             keys: IndexMap::new(),
             file: KeyFile::new(directory)?,
             busy: BTreeMap::new(),
             changed: VecDeque::new(),
             credit: 0,
-            end: None,
+            common: Vec::new(),
             operations: 0,
-            is_tested: false,
             broken: None,
         })
     }
@@ -95,6 +93,11 @@ impl ByKey {
     /// Whether a guarantee is broken, whatever will follow.
     pub fn is_broken(&self) -> bool {
         self.broken.is_some()
+    }
+
+    /// Returns the violation that stands whatever follows, if one was found.
+    pub fn violation(&self) -> Option<&Finding> {
+        self.broken.as_ref().map(|(_, finding)| finding)
     }
 
     /// Adds the next events, if any, and judges keys that have changed.
@@ -115,9 +118,9 @@ impl ByKey {
             && let Some(place) = self.changed.pop_front()
         {
             self.keys[place].has_changed = false;
-            let (events, rows) = self.judge(place)?;
+            let (events, report) = self.judge(place)?;
             self.credit -= events.len() as i64;
-            self.broken = guarantees::broken_for_good(&rows).map(|_| place);
+            self.broken = report.certain_violation().map(|finding| (place, finding.clone()));
         }
         Ok(())
     }
@@ -127,8 +130,10 @@ impl ByKey {
         let mut sorted: BTreeMap<usize, Vec<Event>> = BTreeMap::new();
         for event in events {
             let Process::Client(process) = event.process else {
-                if &*event.f == FINAL_READS {
-                    self.end.get_or_insert_with(|| event.clone());
+                let cuts_short =
+                    Finding::of_event(event).is_some_and(|it| it.kind.cuts_run_short());
+                if cuts_short || &*event.f == FINAL_READS {
+                    self.common.push(event.clone());
                 }
                 continue;
             };
@@ -153,57 +158,25 @@ impl ByKey {
     /// # Errors
     /// As [`Self::add`].
     pub fn finish(&mut self) -> Result<Found, JudgeError> {
-        let mut all: Option<Vec<Row>> = None;
-        let (broken, count) = (self.broken, self.keys.len());
+        let mut rows: Vec<Row> = Vec::new();
+        let (broken, count) = (self.broken.as_ref().map(|(place, _)| *place), self.keys.len());
         for place in broken.into_iter().chain((0..count).filter(|place| Some(*place) != broken)) {
-            let (events, rows) = self.judge(place)?;
-            if guarantees::broken(&rows).is_some() {
+            let (events, report) = self.judge(place)?;
+            if guarantees::broken(&report.guarantees).is_some() {
                 return Ok(Found::Violation(events));
             }
-            all = Some(match all {
-                Some(all) => all.into_iter().zip(rows).map(together).collect(),
-                None => rows,
-            });
-        }
-        let mut rows = all.unwrap_or_default();
-        for row in rows.iter_mut().filter(|row| row.guarantee == LINEARIZABLE && !self.is_tested) {
-            row.tested = Some(0);
+            guarantees::merge(&mut rows, report.guarantees);
         }
         Ok(Found::Rows(rows))
     }
 
-    /// All that has happened to a key, and what that says of each guarantee.
-    fn judge(&mut self, place: usize) -> Result<(Vec<Event>, Vec<Row>), JudgeError> {
+    /// Reads all events of a key, and checks them.
+    fn judge(&mut self, place: usize) -> Result<(Vec<Event>, Report), JudgeError> {
         let mut events = self.file.read(self.keys[place].last)?;
-        if let Some(end) = &self.end {
-            events.insert(events.partition_point(|it| it.line < end.line), end.clone());
+        for common in &self.common {
+            events.insert(events.partition_point(|it| it.line < common.line), common.clone());
         }
-        let (history, model) = (History::from_events(&events)?, &self.model);
-        self.is_tested |= model.is_tested_by(&history);
-        let verdict = self
-            .guarantees
-            .linearizable
-            .then(|| check(&history, model, &self.limits))
-            .transpose()?;
-        if let Some(Verdict::Valid(witness)) = &verdict {
-            certify(&history, model, witness)?;
-        }
-        let options = &consistency::Options::of(model, self.guarantees.clocks);
-        let judgement = Judgement { guarantees: &self.guarantees, all: false, options };
-        Ok((events, judgement.rows(&history, verdict.as_ref())))
-    }
-}
-
-/// What two keys say of a guarantee that neither breaks.
-fn together((one, other): (Row, Row)) -> Row {
-    let says_nothing = |row: &Row| matches!(row.why.as_deref(), Some(NOT_READ | NOT_READ_TWICE));
-    match (one.verdict, other.verdict) {
-        _ if says_nothing(&other) => one,
-        _ if says_nothing(&one) => other,
-        (Kept::Held, Kept::Held) => {
-            Row { tested: [one.tested, other.tested].into_iter().sum(), ..one }
-        }
-        (Kept::Held, _) => other,
-        _ => one,
+        let report = self.spec.check_as(&self.subject, &History::from_events(&events)?)?;
+        Ok((events, report))
     }
 }

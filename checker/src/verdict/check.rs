@@ -1,0 +1,236 @@
+//! Runs the engines that a specification calls for, and collects their results in a report.
+
+use std::time::{Duration, Instant};
+
+use super::guarantees::{Judgement, Kept, LINEARIZABLE, Row, collection_rows};
+use super::subject::{Subject, Transactions};
+use super::{
+    CheckError, Counterexample, Extra, Findings, JudgeError, Outcomes, Report, Spec, detect, hints,
+    isolation,
+};
+use crate::history::{EventType, Format, History, Loaded};
+use crate::linearizability::{self, Examined, Resource, Verdict};
+use crate::model::Model;
+use crate::transactions::{self, Level};
+
+impl Spec {
+    /// Checks a history as `subject`, whatever model the specification names. Reads no clock unless the
+    /// limits do, so it is safe inside a simulator.
+    ///
+    /// # Errors
+    /// When the operations are not those of `subject`.
+    pub fn check_as(&self, subject: &Subject, history: &History) -> Result<Report, JudgeError> {
+        self.decide(Some(subject), history, None)
+    }
+
+    /// Checks a history that was read from `file` since `began`.
+    pub(super) fn check_loaded(
+        &self,
+        file: String,
+        Loaded { history, format, warnings }: Loaded,
+        began: Instant,
+    ) -> Result<Report, CheckError> {
+        let (read, began) = (milliseconds(began.elapsed()), Instant::now());
+        if let Some(event) = history.named_events().iter().find(|it| it.kind != EventType::Info) {
+            let name = event.process.to_string();
+            return Err(CheckError::NamedClient { file, line: event.line, name });
+        }
+        if let Some(why) = self.why_not_shardable(&history, format) {
+            return Err(CheckError::NotShardable { file, why });
+        }
+        let subject = self.subject(&history, format);
+        match subject {
+            Some(subject @ (Subject::Collection(_) | Subject::Transactions(_)))
+                if self.guarantees.is_some() =>
+            {
+                return Err(CheckError::NotAnObject { file, subject });
+            }
+            None if self.required().linearizable => {
+                if let Some(why) = detect::why_undetected(&history) {
+                    return Err(CheckError::NoModel { file, why });
+                }
+            }
+            _ => {}
+        }
+        let mut report = match self.decide(subject.as_ref(), &history, Some(began)) {
+            Ok(report) => report,
+            Err(error) => return Err(CheckError::of(file, error)),
+        };
+        // An unsuitable engine is a usage error. Other limits give an unknown verdict.
+        if let Some(bound) = &report.bound
+            && let Resource::Engine(engine) = bound.resource
+        {
+            let what = bound.key.as_ref().map_or("it".to_owned(), |key| format!("key {key}"));
+            return Err(CheckError::Engine { file, engine, what, model: report.model });
+        }
+        report.warnings = warnings.iter().map(ToString::to_string).collect();
+        (report.file, report.format, report.history) = (file, format.to_string(), history);
+        report.time(read, began);
+        Ok(report)
+    }
+
+    /// Checks transactions that were read from `file` since `began`, without general operations.
+    pub(super) fn check_transactions_of(
+        &self,
+        file: String,
+        format: Option<String>,
+        history: &transactions::History,
+        began: Instant,
+    ) -> Result<Report, CheckError> {
+        let (read, began) = (milliseconds(began.elapsed()), Instant::now());
+        let subject = Subject::Transactions(Transactions::new(history.appends()));
+        let mut report = Report::new(Some(subject), history.len());
+        let (required, others) = self.all_levels();
+        let judged = isolation::judge_transactions(history, (&required, &others), self.certify);
+        if let Err(error) = self.add_transactions(&mut report, judged) {
+            return Err(CheckError::of(file, error));
+        }
+        (report.file, report.format) = (file, format.unwrap_or_else(|| "transactions".to_owned()));
+        report.time(read, began);
+        report.conclude();
+        Ok(report)
+    }
+
+    /// Says why a share of the keys cannot be checked by itself, if one is asked for.
+    fn why_not_shardable(&self, history: &History, format: Format) -> Option<String> {
+        self.read.share?;
+        if let Some(guarantee) = self.required().others.iter().find(|it| !it.is_local()) {
+            return Some(format!("{guarantee} needs the whole history"));
+        }
+        Some(match self.named_subject(history, format) {
+            _ if !self.levels.is_empty() => "transactions touch several".to_owned(),
+            None => "those of one shard do not show what all are: say --model".to_owned(),
+            Some(Subject::Object(Model::Etcd)) => "requests to etcd touch several".to_owned(),
+            Some(Subject::Object(_)) => return None,
+            Some(other) => format!("{other} is judged as a whole"),
+        })
+    }
+
+    /// Checks a history. Steps are timed only if the caller passes a `clock`.
+    fn decide(
+        &self,
+        subject: Option<&Subject>,
+        history: &History,
+        clock: Option<Instant>,
+    ) -> Result<Report, JudgeError> {
+        let mut report = Report::new(subject.cloned(), history.len());
+        report.memory.history = history.bytes();
+        match subject {
+            // A short run may end before its first operation. It tested nothing, which is not an error.
+            _ if history.is_empty() => {}
+            Some(Subject::Collection(collection)) => {
+                report.guarantees = collection_rows(history, collection, &self.required())?;
+            }
+            Some(Subject::Transactions(_)) => {
+                let (required, others) = self.all_levels();
+                let judged = isolation::judge(history, (&required, &others), self.certify)?;
+                self.add_transactions(&mut report, judged)?;
+            }
+            Some(Subject::Object(model)) => {
+                self.add_objects(&mut report, history, Some(model), clock)?;
+            }
+            None => self.add_objects(&mut report, history, None, clock)?,
+        }
+        report.add_history(Outcomes::of(history), Findings::of_events(history.named_events()));
+        Ok(report)
+    }
+
+    /// Returns the isolation levels that decide the verdict, and those that are checked for information.
+    fn all_levels(&self) -> (Vec<Level>, Vec<Level>) {
+        let required = self.required_levels();
+        let mut others = isolation::well_known().to_vec();
+        others.retain(|level| self.extra == Extra::Everything && !required.contains(level));
+        (required, others)
+    }
+
+    fn add_transactions(
+        &self,
+        report: &mut Report,
+        judged: isolation::Judged,
+    ) -> Result<(), JudgeError> {
+        report.proof = judged.proof(&self.levels);
+        report.orders = judged.orders();
+        report.guarantees = judged.rows;
+        if let Some((verified, took)) = judged.verified {
+            verified?;
+            if report.guarantees.iter().all(|row| row.verdict == Kept::Held) {
+                report.certified = Some(true);
+                report.milliseconds.certify = Some(milliseconds(took));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks single objects. Without a `model`, no operation observed anything.
+    fn add_objects(
+        &self,
+        report: &mut Report,
+        history: &History,
+        model: Option<&Model>,
+        clock: Option<Instant>,
+    ) -> Result<(), JudgeError> {
+        let required = self.required();
+        let searched = model.filter(|_| required.linearizable || self.extra != Extra::Nothing);
+        let verdict = searched.map(|model| self.search(report, history, model, clock));
+        let verdict = verdict.transpose()?;
+        let options = &Spec::consistency(model, required.clocks);
+        let all = self.extra == Extra::Everything;
+        let mut rows =
+            Judgement { guarantees: &required, all, options }.rows(history, verdict.as_ref());
+        match verdict {
+            Some(Verdict::Valid(witness)) => {
+                if searched.is_some_and(|model| !model.is_tested_by(history)) {
+                    rows[0].tested = Some(0);
+                }
+                report.witness = Some(witness);
+            }
+            Some(Verdict::Unknown(bound)) => report.bound = Some(bound),
+            None if required.linearizable => {
+                rows.insert(0, Row { tested: Some(0), ..Row::new(LINEARIZABLE, true, Kept::Held) });
+            }
+            Some(Verdict::Invalid(_)) | None => {}
+        }
+        report.guarantees = rows;
+        Ok(())
+    }
+
+    /// Searches for a linearization, and explains or certifies the result.
+    fn search(
+        &self,
+        report: &mut Report,
+        history: &History,
+        model: &Model,
+        clock: Option<Instant>,
+    ) -> Result<Verdict, JudgeError> {
+        let Examined { verdict, parts, engines, memory } =
+            linearizability::examine(history, model, &self.limits)?;
+        (report.keys, report.engines, report.memory.engines) = (parts, engines, memory);
+        match &verdict {
+            Verdict::Invalid(explanation) => {
+                report.hint = hints::hint(history, model, explanation);
+                report.counterexample = Some(Counterexample::of(history, explanation));
+            }
+            Verdict::Valid(witness) if self.certify => {
+                let began = clock.map(|_| Instant::now());
+                linearizability::certify(history, model, witness)?;
+                report.milliseconds.certify = began.map(|began| milliseconds(began.elapsed()));
+                report.certified = Some(true);
+            }
+            Verdict::Valid(_) | Verdict::Unknown(_) => {}
+        }
+        Ok(verdict)
+    }
+}
+
+impl Report {
+    /// Records the time for reading, and the time for checking since `began`.
+    fn time(&mut self, read: f64, began: Instant) {
+        let times = &mut self.milliseconds;
+        (times.read, times.check) =
+            (read, milliseconds(began.elapsed()) - times.certify.unwrap_or(0.0));
+    }
+}
+
+fn milliseconds(time: Duration) -> f64 {
+    time.as_secs_f64() * 1e3
+}

@@ -1,0 +1,289 @@
+//! The result of a check. Its JSON form is what `rashomon check --json` prints for each history.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::mem;
+
+use serde::{Deserialize, Serialize};
+
+use super::guarantees::{self, Kept, LINEARIZABLE, Row};
+use super::isolation::LevelOrder;
+use super::subject::Subject;
+use super::{Counterexample, Finding, FindingKind, Findings, Outcomes, VerdictWord};
+use crate::history::History;
+use crate::linearizability::{Bound, Engine, Witness};
+
+/// The result of checking one history.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Report {
+    /// The name of the history.
+    pub file: String,
+    /// Its format.
+    pub format: String,
+    /// The model that it was checked against.
+    pub model: String,
+    /// The number of operations.
+    pub operations: usize,
+    /// The number of objects that were checked separately: keys, or the elements of a set.
+    pub keys: usize,
+    /// How many of those objects each engine decided.
+    pub engines: BTreeMap<Engine, usize>,
+    // These three follow from `findings`, and only `conclude` sets them.
+    verdict: VerdictWord,
+    why: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    untested: bool,
+    #[serde(default)]
+    findings: Findings,
+    /// A likely cause of a violation other than the store, such as a wrong initial value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
+    /// For transactions, which levels hold and why the others do not, as text.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub proof: String,
+    /// Whether the independent verifier accepted the order, if it was asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certified: Option<bool>,
+    /// Why the history is not linearizable, if it is not.
+    #[serde(default, rename = "finding", skip_serializing_if = "Option::is_none")]
+    pub counterexample: Option<Counterexample>,
+    /// The limit that the search reached, if it reached one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bound: Option<Bound>,
+    /// A linearization, if one was found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness: Option<Witness>,
+    /// Orders of the transactions that prove the levels which hold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub orders: Vec<LevelOrder>,
+    /// One row for each guarantee that was checked.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub guarantees: Vec<Row>,
+    /// Absent only in reports stored by releases that had no findings.
+    #[serde(default)]
+    outcomes: Option<Outcomes>,
+    /// How long each step took.
+    pub milliseconds: Milliseconds,
+    /// How much memory the check held.
+    pub memory: Memory,
+    /// Irregularities in the file, such as a last line that is cut off.
+    pub warnings: Vec<String>,
+    /// What the history was checked as. Not serialized.
+    #[serde(skip)]
+    pub subject: Option<Subject>,
+    /// The operations, which the counterexample refers to. Empty after [`Spec::check_as`](super::Spec::check_as),
+    /// which borrows them, and for a plain file of transactions. Not serialized.
+    #[serde(skip)]
+    pub history: History,
+    #[serde(skip)]
+    waived: Vec<FindingKind>,
+}
+
+/// How long the steps of a check took.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Milliseconds {
+    /// Reading the history.
+    pub read: f64,
+    /// Checking it.
+    pub check: f64,
+    /// Verifying the order that was found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certify: Option<f64>,
+}
+
+impl Milliseconds {
+    /// Returns the sum of all steps.
+    pub fn total(self) -> f64 {
+        self.read + self.check + self.certify.unwrap_or(0.0)
+    }
+}
+
+/// The memory that a check held, in bytes, by its own accounting. Zero where it was not measured.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Memory {
+    /// The history's columns and values.
+    pub history: usize,
+    /// The peak of all linearizability engines together.
+    pub engines: usize,
+}
+
+impl Report {
+    pub(super) fn new(subject: Option<Subject>, operations: usize) -> Self {
+        Report {
+            file: String::new(),
+            format: String::new(),
+            model: subject.as_ref().map_or("no model".to_owned(), Subject::to_string),
+            operations,
+            keys: 0,
+            engines: BTreeMap::new(),
+            verdict: VerdictWord::Unknown,
+            why: String::new(),
+            untested: false,
+            findings: Findings::default(),
+            hint: None,
+            proof: String::new(),
+            certified: None,
+            counterexample: None,
+            bound: None,
+            witness: None,
+            orders: Vec::new(),
+            guarantees: Vec::new(),
+            outcomes: Some(Outcomes::default()),
+            milliseconds: Milliseconds::default(),
+            memory: Memory::default(),
+            warnings: Vec::new(),
+            subject,
+            history: History::default(),
+            waived: Vec::new(),
+        }
+    }
+
+    /// Builds the report of a history that was checked piece by piece: `rows` are the results for its
+    /// `operations`, and `recorded` are the findings among its events.
+    pub fn of_rows(
+        subject: Subject,
+        operations: usize,
+        rows: Vec<Row>,
+        outcomes: Outcomes,
+        recorded: Findings,
+    ) -> Self {
+        let mut report = Report { guarantees: rows, ..Report::new(Some(subject), operations) };
+        report.add_history(outcomes, recorded);
+        report
+    }
+
+    /// Returns the verdict, which follows from the [findings](Self::findings).
+    pub fn verdict(&self) -> VerdictWord {
+        self.verdict
+    }
+
+    /// Explains the verdict in one line.
+    pub fn why(&self) -> &str {
+        &self.why
+    }
+
+    /// Returns every reason why the history is not valid.
+    pub fn findings(&self) -> &Findings {
+        &self.findings
+    }
+
+    /// Returns how the operations ended while clients were working.
+    pub fn outcomes(&self) -> Option<&Outcomes> {
+        self.outcomes.as_ref()
+    }
+
+    /// Returns a violation that stands whatever is appended to the history.
+    pub fn certain_violation(&self) -> Option<&Finding> {
+        self.findings.iter().find(|finding| finding.is_certain_violation())
+    }
+
+    /// Adds a finding from outside the history.
+    pub fn add(&mut self, finding: Finding) {
+        self.findings.add(finding);
+        self.conclude();
+    }
+
+    /// Stops findings of `kind` from affecting the verdict.
+    pub fn waive(&mut self, kind: FindingKind) {
+        self.waived.push(kind);
+        self.conclude();
+    }
+
+    /// Adds the report on another [share](super::Spec::share) of the same history. Returns `true` if the
+    /// counterexample now shown is that of `other`.
+    pub fn merge(&mut self, mut other: Report) -> bool {
+        self.upgrade();
+        other.upgrade();
+        let is_swapped = other.weight() > self.weight();
+        if is_swapped {
+            mem::swap(self, &mut other);
+        }
+        self.operations += other.operations;
+        self.keys += other.keys;
+        for (engine, count) in other.engines {
+            *self.engines.entry(engine).or_default() += count;
+        }
+        self.milliseconds.read += other.milliseconds.read;
+        self.milliseconds.check += other.milliseconds.check;
+        self.memory.history = self.memory.history.max(other.memory.history);
+        self.memory.engines = self.memory.engines.max(other.memory.engines);
+        if let (Some(own), Some(more)) = (&mut self.counterexample, other.counterexample) {
+            let also = &mut own.explanation.also_violated;
+            also.extend(more.explanation.key);
+            also.extend(more.explanation.also_violated);
+        }
+        // An order of one share says nothing about the others.
+        self.witness = None;
+        guarantees::merge(&mut self.guarantees, other.guarantees);
+        self.outcomes.get_or_insert_default().merge(other.outcomes.unwrap_or_default());
+        self.findings.extend(other.findings);
+        self.conclude();
+        is_swapped
+    }
+
+    /// Ranks the reports of shares: the earliest violation comes first, then a limit that was reached.
+    fn weight(&self) -> (Reverse<u32>, bool, bool) {
+        let place = self.counterexample.as_ref().map_or(u32::MAX, |it| it.explanation.place.event);
+        (Reverse(place), guarantees::broken(&self.guarantees).is_some(), self.bound.is_some())
+    }
+
+    /// Adds what the history says beside the guarantees, and computes the verdict.
+    pub(super) fn add_history(&mut self, outcomes: Outcomes, recorded: Findings) {
+        self.outcomes = Some(outcomes);
+        self.findings.extend(recorded);
+        self.conclude();
+    }
+
+    /// Derives the findings of the guarantees and outcomes afresh, and computes the verdict.
+    pub(super) fn conclude(&mut self) {
+        use FindingKind::{AlwaysFailed, Guarantee, NotExercised, Undecided};
+        self.upgrade();
+        let is_derived = |it: &Finding| match it.kind {
+            Guarantee | Undecided => it.name.is_some(),
+            kind => matches!(kind, AlwaysFailed | NotExercised),
+        };
+        let recorded = mem::take(&mut self.findings).into_iter().filter(|it| !is_derived(it));
+        let mut findings: Findings = recorded.collect();
+        if findings.is_cut_short() {
+            guarantees::doubt_final_state(&mut self.guarantees);
+        }
+        findings.extend(Findings::of_rows(&self.guarantees));
+        let outcomes = self.outcomes.get_or_insert_default();
+        findings.extend(outcomes.always_failed());
+        let unexercised = match self.operations {
+            0 => Some("nothing was tested: there are no operations".to_owned()),
+            _ => guarantees::why_unexercised(&self.guarantees, &self.model),
+        };
+        findings
+            .extend(unexercised.map(|why| Finding::new(NotExercised, why + &outcomes.remark())));
+        self.waived.iter().for_each(|kind| findings.waive(*kind));
+        let is_linearizable = |row: &Row| row.given && row.guarantee == LINEARIZABLE;
+        self.why = match findings.decisive() {
+            Some(finding) => finding.message.clone(),
+            None if self.guarantees.iter().any(is_linearizable) => LINEARIZABLE.to_owned(),
+            None => "every guarantee held".to_owned(),
+        };
+        (self.verdict, self.untested) = (findings.verdict(), findings.is_untested());
+        self.findings = findings;
+    }
+
+    /// Gives a report stored by a release without findings the row for linearizability that it left out.
+    fn upgrade(&mut self) {
+        if self.outcomes.is_some() {
+            return;
+        }
+        self.outcomes = Some(Outcomes::default());
+        if self.guarantees.is_empty() {
+            let row = |verdict| Row::new(LINEARIZABLE, true, verdict);
+            let why = Some(self.why.clone());
+            self.guarantees.push(match (self.verdict, &self.bound) {
+                (VerdictWord::Violation, _) => Row { why, ..row(Kept::Violated) },
+                (_, Some(_)) => Row { why, ..row(Kept::Unknown) },
+                _ if self.untested => Row { tested: Some(0), ..row(Kept::Held) },
+                _ => Row { tested: Some(self.operations as u64), ..row(Kept::Held) },
+            });
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! The specification of a check: how to read a history, and what it must satisfy.
+
+use std::io::Read;
+use std::path::Path;
+use std::time::Instant;
+
+use super::guarantees::Guarantees;
+use super::subject::{Subject, Transactions};
+use super::{CheckError, ModelChoice, Report, detect};
+use crate::consistency::{self, Clocks};
+use crate::history::{
+    Format, History, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions, Rotated, Share,
+    load_file, load_mapped, load_reader,
+};
+use crate::linearizability::Options;
+use crate::model::Model;
+use crate::transactions::{self, Level};
+
+/// How to read a history, and what it must satisfy.
+///
+/// By default the format and the model are detected, objects must be linearizable, and transactions must be
+/// strictly serializable. Each setter corresponds to a flag of `rashomon check`, and accepts `None` for the
+/// default.
+#[derive(Clone, Debug, Default)]
+pub struct Spec {
+    pub(super) model: Option<ModelChoice>,
+    pub(super) guarantees: Option<Guarantees>,
+    pub(super) clocks: Option<Clocks>,
+    pub(super) levels: Vec<Level>,
+    /// The model of the system's workload, and the guarantees that the system gives.
+    pub(super) system: Option<(Subject, Guarantees)>,
+    pub(super) read: ReadOptions,
+    pub(super) map: Option<Mapping>,
+    pub(super) limits: Options,
+    pub(super) certify: bool,
+    pub(super) extra: Extra,
+    keeps_operations: bool,
+}
+
+/// Which properties are checked for information, beyond those that decide the verdict.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Extra {
+    /// None.
+    #[default]
+    Nothing,
+    /// Linearizability, for objects.
+    Linearizability,
+    /// Every guarantee of objects, and the well-known isolation levels of transactions.
+    Everything,
+}
+
+impl Spec {
+    /// Returns the default specification.
+    pub fn new() -> Self {
+        Spec::default()
+    }
+
+    /// Sets the model, such as `"cas-register(0)".parse::<ModelChoice>()?`.
+    #[must_use]
+    pub fn model(self, model: impl Into<Option<ModelChoice>>) -> Self {
+        Spec { model: model.into(), ..self }
+    }
+
+    /// Sets the guarantees that objects must keep, in place of linearizability.
+    #[must_use]
+    pub fn guarantees(self, guarantees: impl Into<Option<Guarantees>>) -> Self {
+        Spec { guarantees: guarantees.into(), ..self }
+    }
+
+    /// Sets the clocks by which the store orders writes.
+    #[must_use]
+    pub fn clocks(self, clocks: impl Into<Option<Clocks>>) -> Self {
+        Spec { clocks: clocks.into(), ..self }
+    }
+
+    /// Adds isolation levels that transactions must keep, in place of strict serializability.
+    #[must_use]
+    pub fn levels(mut self, levels: impl IntoIterator<Item = Level>) -> Self {
+        for level in levels {
+            if !self.levels.contains(&level) {
+                self.levels.push(level);
+            }
+        }
+        self
+    }
+
+    /// Describes the system that produced the history: the model of its workload, and the guarantees that it
+    /// gives. They apply unless [`model`](Self::model), [`guarantees`](Self::guarantees) or
+    /// [`levels`](Self::levels) is set.
+    #[must_use]
+    pub fn system(self, subject: Subject, guarantees: Guarantees) -> Self {
+        Spec { system: Some((subject, guarantees)), ..self }
+    }
+
+    /// Sets the file format.
+    #[must_use]
+    pub fn format(mut self, format: impl Into<Option<Format>>) -> Self {
+        self.read.format = format.into();
+        self
+    }
+
+    /// Sets whether values are `[key value]` pairs, as `jepsen.independent` writes them.
+    #[must_use]
+    pub fn keyed(mut self, keyed: impl Into<Option<bool>>) -> Self {
+        self.read.keyed = keyed.into();
+        self
+    }
+
+    /// Sets where records have their fields.
+    #[must_use]
+    pub fn map(self, map: impl Into<Option<Mapping>>) -> Self {
+        Spec { map: map.into(), ..self }
+    }
+
+    /// Checks only one share of the keys. [`Report::merge`] combines the reports of all shares.
+    #[must_use]
+    pub fn share(mut self, share: impl Into<Option<Share>>) -> Self {
+        self.read.share = share.into();
+        self
+    }
+
+    /// Sets the limits of the search. The default counts steps, so that the verdict is the same on every
+    /// machine; the command uses `Options::within` 60 seconds.
+    #[must_use]
+    pub fn limits(self, limits: Options) -> Self {
+        Spec { limits, ..self }
+    }
+
+    /// Sets whether an independent verifier checks the order found for a valid history.
+    #[must_use]
+    pub fn certify(self, certify: bool) -> Self {
+        Spec { certify, ..self }
+    }
+
+    /// Sets which further properties are checked for information.
+    #[must_use]
+    pub fn extra(self, extra: Extra) -> Self {
+        Spec { extra, ..self }
+    }
+
+    /// Makes [`Report::history`] complete for plain files of transactions too, which are otherwise read by a
+    /// faster reader that keeps no operations.
+    #[must_use]
+    pub fn keep_operations(self) -> Self {
+        Spec { keeps_operations: true, ..self }
+    }
+
+    /// Returns the guarantees that objects must keep.
+    pub fn required(&self) -> Guarantees {
+        let given = self.guarantees.as_ref().or(self.system.as_ref().map(|(_, given)| given));
+        let given = given.cloned().unwrap_or_else(Guarantees::linearizable);
+        Guarantees { clocks: self.clocks.unwrap_or(given.clocks), ..given }
+    }
+
+    /// Reads a file and checks it.
+    ///
+    /// # Errors
+    /// When the file is not a history, or does not fit the specification.
+    pub fn check_file(&self, path: impl AsRef<Path>) -> Result<Report, CheckError> {
+        let (path, began) = (path.as_ref(), Instant::now());
+        let file = path.display().to_string();
+        let scanned = self.can_scan().then(|| transactions::scan_file(path)).flatten();
+        if let Some(history) = scanned {
+            let format = Format::of_file(path).map(|format| format.to_string());
+            return self.check_transactions_of(file, format, &history, began);
+        }
+        match self.load_file(path) {
+            Ok(loaded) => self.check_loaded(file, loaded, began),
+            // Other checkers have short forms of transactions, such as `r(key,value,session,transaction)`.
+            Err(error) => match transactions::read_file(path) {
+                Ok(history) if !history.is_empty() && self.read.share.is_none() => {
+                    self.check_transactions_of(file, None, &history, began)
+                }
+                _ => Err(error.into()),
+            },
+        }
+    }
+
+    /// Reads `reader` to its end and checks it. Messages call it `name`.
+    ///
+    /// # Errors
+    /// As [`Self::check_file`].
+    pub fn check_reader(&self, reader: impl Read + Send, name: &str) -> Result<Report, CheckError> {
+        let began = Instant::now();
+        let loaded = match &self.map {
+            Some(map) => load_mapped(reader, name, self.read, map),
+            None => load_reader(reader, name, self.read),
+        };
+        self.check_loaded(name.to_owned(), loaded?, began)
+    }
+
+    /// Checks a history in memory.
+    ///
+    /// # Errors
+    /// When the history does not fit the specification.
+    pub fn check(&self, history: History) -> Result<Report, CheckError> {
+        let loaded = Loaded { history, format: Format::Jsonl, warnings: Vec::new() };
+        self.check_loaded("history".to_owned(), loaded, Instant::now())
+    }
+
+    fn load_file(&self, path: &Path) -> Result<Loaded, LoadError> {
+        let Some(map) = &self.map else { return load_file(path, self.read) };
+        let name = path.display().to_string();
+        let unreadable =
+            |error| ReadError { file: name.clone(), position: None, problem: Problem::Io(error) };
+        load_mapped(Rotated::open(path).map_err(unreadable)?, &name, self.read, map)
+    }
+
+    /// Whether a plain file of transactions may be read by the fast reader.
+    fn can_scan(&self) -> bool {
+        let ReadOptions { format, keyed, share } = self.read;
+        let is_plain = format.is_none() && keyed.is_none() && share.is_none() && self.map.is_none();
+        is_plain
+            && !self.keeps_operations
+            && self.system.is_none()
+            && self.guarantees.is_none()
+            && self.model.as_ref().is_none_or(ModelChoice::is_transactional)
+    }
+
+    /// Returns the subject that the specification names, without guessing from the operations.
+    pub(super) fn named_subject(&self, history: &History, format: Format) -> Option<Subject> {
+        let chosen = self.model.as_ref().map(|choice| choice.resolve(history, format));
+        chosen.or_else(|| self.system.as_ref().map(|(subject, _)| subject.clone()))
+    }
+
+    /// Returns the subject that the specification names, or else the one that the operations indicate.
+    pub(super) fn subject(&self, history: &History, format: Format) -> Option<Subject> {
+        let subject =
+            self.named_subject(history, format).or_else(|| detect::suggest(history, format));
+        match subject {
+            Some(Subject::Transactions(_)) => subject,
+            // Isolation levels that were asked for must not be ignored.
+            _ if !self.levels.is_empty() => Some(Subject::Transactions(Transactions::RwRegister)),
+            _ => subject,
+        }
+    }
+
+    /// Returns the isolation levels that transactions must keep.
+    pub(super) fn required_levels(&self) -> Vec<Level> {
+        match self.levels.is_empty() {
+            true => self.required().level().into_iter().collect(),
+            false => self.levels.clone(),
+        }
+    }
+
+    /// Returns the options for the guarantees weaker than linearizability.
+    pub(super) fn consistency(model: Option<&Model>, clocks: Clocks) -> consistency::Options {
+        match model {
+            Some(model) => consistency::Options::of(model, clocks),
+            None => consistency::Options { clocks, ..Default::default() },
+        }
+    }
+}

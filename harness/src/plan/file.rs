@@ -1,0 +1,117 @@
+//! `plan.toml`: the plan that a run keeps in its directory.
+//!
+//! An unreadable plan is an error, because a history checked without it may get a wrong verdict. A key that only
+//! another release knows gives a warning.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use rashomon_checker::Spec;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
+
+use super::Plan;
+use crate::guarantees::Guarantees;
+use crate::run::run_dir::RunDir;
+use crate::workload::WorkloadName;
+
+/// The contents of a `plan.toml`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PlanFile {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    recovery_timeout_ms: Option<u64>,
+    /// The plan.
+    #[serde(flatten)]
+    pub plan: Plan,
+    #[serde(flatten, skip_serializing)]
+    unknown: BTreeMap<String, IgnoredAny>,
+}
+
+/// Why a `plan.toml` cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum PlanFileError {
+    /// The file cannot be read.
+    #[error("cannot read {}: {}", .0.display(), .1)]
+    Io(PathBuf, io::Error),
+    /// The file is not a plan. The message names the line.
+    #[error("{} is no plan of a run: {}", .0.display(), .1)]
+    Syntax(PathBuf, String),
+}
+
+impl PlanFile {
+    /// Combines a plan with the recovery timeout that its run uses.
+    pub fn new(plan: Plan, recovery_timeout: Option<Duration>) -> Self {
+        let recovery_timeout_ms =
+            recovery_timeout.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+        PlanFile { recovery_timeout_ms, plan, unknown: BTreeMap::new() }
+    }
+
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// When it cannot be read, or is not a plan.
+    pub fn read(path: &Path) -> Result<Self, PlanFileError> {
+        // Errors in flattened fields have no line, so the plan is first read alone.
+        read::<Plan>(path)?;
+        read(path)
+    }
+
+    /// Writes the file into a run's directory.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub fn write(&self, directory: &RunDir) -> io::Result<()> {
+        fs::write(directory.plan(), toml::to_string_pretty(self).map_err(io::Error::other)?)
+    }
+
+    /// Returns the [recovery timeout](crate::run::Runner::recovery_timeout), if the run had one.
+    pub fn recovery_timeout(&self) -> Option<Duration> {
+        self.recovery_timeout_ms.map(Duration::from_millis)
+    }
+
+    /// Returns the keys that this release does not know, and ignores.
+    pub fn unknown_keys(&self) -> impl Iterator<Item = &str> {
+        self.unknown.keys().map(String::as_str)
+    }
+}
+
+/// The part of a plan that says how its history is checked. Plans of every release have enough for this.
+#[derive(Clone, Debug, Deserialize)]
+#[non_exhaustive]
+pub struct Claims {
+    /// The system under test, with its settings.
+    pub store: String,
+    /// The workload.
+    pub workload: WorkloadName,
+    /// The guarantees that the system gives. The first release did not record them.
+    pub guarantees: Option<Guarantees>,
+}
+
+impl Claims {
+    /// Reads the plan beside `history`. Returns `None` unless that is the history in a run's directory.
+    ///
+    /// # Errors
+    /// When there is a plan, and it cannot be read.
+    pub fn beside(history: &Path) -> Result<Option<Self>, PlanFileError> {
+        let Some(directory) = history.parent().map(RunDir::open) else { return Ok(None) };
+        let is_of_run = directory.history() == history && directory.plan().exists();
+        is_of_run.then(|| read(&directory.plan())).transpose()
+    }
+
+    /// Makes the workload's model and the system's guarantees the defaults of `spec`.
+    pub fn apply(&self, spec: Spec) -> Spec {
+        let guarantees = self.guarantees.clone().unwrap_or_else(Guarantees::linearizable);
+        match self.workload.model.parse() {
+            Ok(subject) => spec.system(subject, guarantees),
+            Err(_) => spec,
+        }
+    }
+}
+
+fn read<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> {
+    let text = fs::read_to_string(path).map_err(|error| PlanFileError::Io(path.into(), error))?;
+    toml::from_str(&text).map_err(|error| PlanFileError::Syntax(path.into(), error.to_string()))
+}

@@ -1,0 +1,248 @@
+//! Builds a plan from what a user asks for, and validates plans against a system.
+//!
+//! Errors name the flags of `rashomon test`, which correspond to the fields of [`Request`].
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use rashomon_nemesis::{Fault, FaultKind, FaultKinds, FaultPlan, ParseError, Schedule};
+
+use super::Plan;
+use crate::guarantees::Guarantees;
+use crate::system::{Profile, System, Unsuitable};
+use crate::workload::WorkloadName;
+
+/// The longest run: a year.
+const TIME_LIMIT_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);
+/// The lowest and the highest rate, in operations per second.
+const RATES: (f64, f64) = (0.01, 100_000.0);
+/// The most clients.
+const CONCURRENCY_MAX: u16 = 1_000;
+
+/// The choices for a run. Start from [`Request::default`], which is what `rashomon test` does without flags.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Request {
+    /// The number of nodes; by default the system's usual number.
+    pub nodes: Option<u16>,
+    /// A bug to plant in a built-in store.
+    pub bug: Option<String>,
+    /// What the clients do; by default the first workload that the system supports.
+    pub workload: Option<WorkloadName>,
+    /// The number of clients.
+    pub concurrency: u16,
+    /// Operations per second, over all clients.
+    pub rate: f64,
+    /// How long the clients work.
+    pub time_limit: Duration,
+    /// Whether clients change their node with each operation.
+    pub roam: bool,
+    /// The faults; by default partitions, or kills for a system that cannot be partitioned.
+    pub nemesis: Option<Nemesis>,
+    /// Whether each client is partitioned together with its home node.
+    pub client_links: bool,
+    /// Whether nodes write traces.
+    pub trace_nodes: bool,
+    /// The memory that the nodes and the test may use together, in MiB.
+    pub memory_limit_mib: Option<u32>,
+    /// The seed of operations and faults; by default a random one.
+    pub seed: Option<u64>,
+    /// The guarantees to check, in place of the system's own.
+    pub expect: Option<Guarantees>,
+}
+
+/// Which faults a run has.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Nemesis {
+    /// Random faults of these kinds, in turn.
+    Kinds(FaultKinds),
+    /// A random mixture of all kinds that the system supports.
+    Swarm,
+    /// These steps.
+    Schedule(Schedule),
+}
+
+impl FromStr for Nemesis {
+    type Err = ParseError;
+
+    /// Parses `swarm`, or kinds of fault with commas.
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        match text {
+            "swarm" => Ok(Nemesis::Swarm),
+            _ => text.parse().map(Nemesis::Kinds),
+        }
+    }
+}
+
+impl Default for Request {
+    fn default() -> Self {
+        Request {
+            nodes: None,
+            bug: None,
+            workload: None,
+            concurrency: 10,
+            rate: 200.0,
+            time_limit: Duration::from_secs(20),
+            roam: false,
+            nemesis: None,
+            client_links: false,
+            trace_nodes: false,
+            memory_limit_mib: None,
+            seed: None,
+            expect: None,
+        }
+    }
+}
+
+impl Request {
+    /// Resolves every choice for `system`.
+    ///
+    /// # Errors
+    /// When the system cannot be tested as requested.
+    pub fn plan(&self, system: &dyn System) -> Result<Plan, Unsuitable> {
+        let (nodes, profile) = profile(system, self.nodes)?;
+        let time = self.time_limit;
+        if !(Duration::from_secs(1)..=TIME_LIMIT_MAX).contains(&time) {
+            return Err(Unsuitable("--time-limit must be from a second to a year".into()));
+        }
+        let seed = self.seed.unwrap_or_else(random_seed);
+        let drawn = |kinds, swarm| FaultPlan::Drawn { kinds, swarm, seed, time, nodes };
+        let faults = match &self.nemesis {
+            Some(Nemesis::Schedule(schedule)) => FaultPlan::Given(schedule.clone()),
+            Some(Nemesis::Swarm) => drawn(profile.mixed_faults(), true),
+            Some(Nemesis::Kinds(asked)) => drawn(supported(&profile, asked)?, false),
+            None => {
+                let usual = [FaultKind::Partition, FaultKind::Kill];
+                let first = usual.into_iter().find(|kind| profile.faults.0.contains(kind));
+                drawn(FaultKinds(first.into_iter().collect()), false)
+            }
+        };
+        let guarantees = match &self.expect {
+            Some(expect) => Guarantees { clocks: profile.guarantees.clocks, ..expect.clone() },
+            None => profile.guarantees.clone(),
+        };
+        let plan = Plan {
+            bug: self.bug.clone(),
+            expected: self.expect.is_some(),
+            guarantees,
+            workload: profile.workload(self.workload)?,
+            concurrency: self.concurrency,
+            rate: self.rate,
+            roam: self.roam,
+            client_links: self.client_links,
+            trace_nodes: self.trace_nodes,
+            memory_limit_mib: self.memory_limit_mib,
+            faults,
+            ..Plan::new(profile, nodes, seed, time)
+        };
+        if self.concurrency > CONCURRENCY_MAX {
+            return Err(Unsuitable(format!("--concurrency must be at most {CONCURRENCY_MAX}")));
+        }
+        plan.validate(system).map(|()| plan)
+    }
+
+    /// Returns the kinds of fault that were requested as part of `all`, and that `plan` leaves out because its
+    /// system does not support them.
+    pub fn skipped_faults(&self, plan: &Plan) -> FaultKinds {
+        let Some(Nemesis::Kinds(asked)) = &self.nemesis else { return FaultKinds::default() };
+        FaultKinds(asked.0.difference(&plan.faults.kinds().0).copied().collect())
+    }
+}
+
+/// Returns a random seed that is short enough to type.
+pub fn random_seed() -> u64 {
+    rand::random_range(0..1_000_000)
+}
+
+/// Returns the supported kinds among those `asked` for. Only `all` may include unsupported ones.
+fn supported(profile: &Profile, asked: &FaultKinds) -> Result<FaultKinds, Unsuitable> {
+    let (can, cannot) = profile.split_faults(asked);
+    if cannot.0.is_empty() || asked.0.len() == FaultKind::ALL.len() {
+        return Ok(can);
+    }
+    let (name, possible) = (&profile.name, &profile.faults);
+    Err(Unsuitable(format!("--nemesis {cannot}: {name} cannot have that; it can have {possible}")))
+}
+
+/// Returns the cluster size, which is `nodes` or else the system's usual one, and the system's capabilities at
+/// that size.
+///
+/// # Errors
+/// When the system cannot run on that many nodes.
+pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile), Unsuitable> {
+    let (range, usual) = system.nodes();
+    let nodes = nodes.unwrap_or(usual);
+    if !range.contains(&nodes) {
+        let (least, most) = range.into_inner();
+        let can = if least == most { format!("{least}") } else { format!("{least} to {most}") };
+        return Err(Unsuitable(format!("--nodes {nodes}: {} runs on {can}", system.name())));
+    }
+    let profile = system.profile(nodes).map_err(|error| Unsuitable(format!("--nodes: {error}")))?;
+    Ok((nodes, profile))
+}
+
+/// Checks that `bug`, if there is one, can be planted in `system`.
+///
+/// # Errors
+/// When it cannot.
+pub fn check_bug(system: &dyn System, bug: Option<&str>) -> Result<(), Unsuitable> {
+    let unknown = |error| Unsuitable(format!("--bug: {error} (see `rashomon list bugs`)"));
+    bug.map_or(Ok(()), |bug| system.check_bug(bug)).map_err(unknown)
+}
+
+/// Checks that a schedule fits a cluster of `nodes` nodes and ends within `time_limit`. Faults of processes and
+/// disks that the system does not support are accepted here, and skipped with a message when they are due.
+///
+/// # Errors
+/// Names the first step that does not fit.
+pub fn check_schedule(
+    schedule: &Schedule,
+    profile: &Profile,
+    nodes: u16,
+    time_limit: Duration,
+) -> Result<(), Unsuitable> {
+    let unsuitable = |why: String| Unsuitable(format!("--schedule: {why}"));
+    schedule.check(nodes).map_err(|error| unsuitable(error.to_string()))?;
+    for step in schedule.steps() {
+        if step.at > time_limit {
+            return Err(unsuitable(format!("`{step}` is after the time limit")));
+        }
+        let is_supported = match step.fault {
+            Fault::Transfer(_) => profile.hands_over || profile.changes_members,
+            _ => !step.fault.is_order() || profile.changes_members,
+        };
+        if !is_supported {
+            return Err(unsuitable(format!("`{step}`: members of {} never change", profile.name)));
+        }
+    }
+    Ok(())
+}
+
+impl Plan {
+    /// Checks that `system` can carry out this plan, which may come from a file.
+    ///
+    /// # Errors
+    /// Names the first choice that does not fit.
+    pub fn validate(&self, system: &dyn System) -> Result<(), Unsuitable> {
+        check_bug(system, self.bug.as_deref())?;
+        let (_, profile) = profile(system, Some(self.nodes))?;
+        profile.check_workload(self.workload)?;
+        let (least, most) = RATES;
+        if !(least..=most).contains(&self.rate) {
+            return Err(Unsuitable(format!("--rate must be from {least} to {most}")));
+        }
+        if !(0.0..=TIME_LIMIT_MAX.as_secs_f64()).contains(&self.time_limit_s) {
+            return Err(Unsuitable("--time-limit must be at most a year".into()));
+        }
+        if self.concurrency == 0 {
+            return Err(Unsuitable("--concurrency must be at least 1".into()));
+        }
+        match &self.faults {
+            FaultPlan::Given(steps) => {
+                check_schedule(steps, &profile, self.nodes, self.time_limit())
+            }
+            FaultPlan::Drawn { .. } => profile.check_faults(&self.faults),
+        }
+    }
+}

@@ -1,0 +1,436 @@
+//! Drives a run in real time: the [`Run`] decides, and this carries it out.
+//!
+//! Every client is a task that records both ends of its operations itself, so that nothing else is in its
+//! latencies. Actions on the cluster are carried out one after the other by a task of their own.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use rashomon_checker::verdict::{Finding, FindingKind, Findings};
+use rashomon_nemesis::Node;
+use tokio::sync::{OwnedRwLockReadGuard, RwLock, mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::clients::Worker;
+use super::limits::{Limits, within};
+use super::live::{Control, RunError, Tally, Watcher, raised};
+use super::memory::MemoryWatch;
+use super::orders::Reply;
+use super::recorder::Recorder;
+use super::recovery::Waiting;
+use super::{
+    Alarm, Effect, Input, Query, Recovery, Run, chronicle, name_final_readers, nanoseconds,
+};
+use crate::operation::{Answer, Operation, Outcome};
+use crate::plan::Plan;
+use crate::system::{Applied, Client, Cluster, SystemError, Unsettled};
+
+/// After a request to stop, how long healing and the final reads may take.
+const STOP_GRACE: Duration = Duration::from_secs(3);
+/// How long the run waits for recovery once a violation is certain.
+const VIOLATION_GRACE: Duration = Duration::from_secs(3);
+/// How long the run waits for recovery before it says what it is waiting for, and how often it repeats that.
+const FIRST_REPORT: Duration = Duration::from_secs(2);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Records findings in the history, and keeps them in case the history cannot be written.
+pub(super) struct Journal {
+    recorder: Arc<Recorder>,
+    findings: Mutex<Findings>,
+}
+
+impl Journal {
+    pub(super) fn new(recorder: Arc<Recorder>) -> Self {
+        Journal { recorder, findings: Mutex::default() }
+    }
+
+    pub(super) fn add(&self, finding: Finding) {
+        self.recorder.record(chronicle::finding(&finding));
+        self.findings.lock().unwrap_or_else(PoisonError::into_inner).add(finding);
+    }
+
+    /// Records the cluster's new findings, with the time.
+    pub(super) fn collect(&self, cluster: &dyn Cluster) {
+        for mut finding in cluster.take_findings() {
+            let seconds = self.recorder.began().elapsed().as_secs_f64();
+            finding.message = format!("at {seconds:.1} s, {}", finding.message);
+            self.add(finding);
+        }
+    }
+
+    pub(super) fn findings(&self) -> Findings {
+        self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+pub(super) type Shared = Arc<RwLock<Box<dyn Cluster>>>;
+
+/// What a task tells the run.
+type News = Result<Input, SystemError>;
+
+pub(super) struct Driver {
+    limits: Limits,
+    /// The longest that a client may need for an operation.
+    patience: Duration,
+    cluster: Shared,
+    journal: Arc<Journal>,
+    recorder: Arc<Recorder>,
+    tally: Arc<Tally>,
+    tasks: JoinSet<()>,
+    /// What clients are to perform, by their number.
+    clients: Vec<mpsc::UnboundedSender<Operation>>,
+    /// What is to be done with the cluster.
+    commands: mpsc::UnboundedSender<Effect>,
+    news: mpsc::UnboundedSender<News>,
+    inbox: mpsc::UnboundedReceiver<News>,
+    /// Alarms by time; of one time, in the order in which they were set.
+    alarms: BTreeMap<(u64, u64), Alarm>,
+    set: u64,
+    /// When the run was asked to stop, in nanoseconds since it began.
+    stopped_at: Option<u64>,
+    is_violated: bool,
+    is_stopped_by_violation: bool,
+    /// The earliest time for the next report on what the run is waiting for.
+    next_report: u64,
+}
+
+impl Driver {
+    pub(super) fn new(
+        plan: &Plan,
+        limits: Limits,
+        cluster: Shared,
+        journal: Arc<Journal>,
+        tally: Arc<Tally>,
+    ) -> Self {
+        let recorder = journal.recorder.clone();
+        let (news, inbox) = mpsc::unbounded_channel();
+        let (commands, commanded) = mpsc::unbounded_channel();
+        let mut tasks = JoinSet::new();
+        tasks.spawn(command(limits, cluster.clone(), journal.clone(), commanded, news.clone()));
+        let (watched, findings) = (cluster.clone(), journal.clone());
+        tasks.spawn(async move {
+            loop {
+                tokio::time::sleep(super::WATCH_INTERVAL).await;
+                findings.collect(&**watched.read().await);
+            }
+        });
+        let watch =
+            MemoryWatch::of(plan).until_exceeded(cluster.clone(), recorder.clone(), tally.clone());
+        let stop = news.clone();
+        tasks.spawn(async move {
+            if watch.await {
+                let _ = stop.send(Ok(Input::Stop));
+            }
+        });
+        let clients = Vec::with_capacity(usize::from(plan.concurrency));
+        Driver {
+            limits,
+            patience: Duration::from_millis(plan.operation_timeout_ms) + limits.operation,
+            cluster,
+            journal,
+            recorder,
+            tally,
+            tasks,
+            clients,
+            commands,
+            news,
+            inbox,
+            alarms: BTreeMap::new(),
+            set: 0,
+            stopped_at: None,
+            is_violated: false,
+            is_stopped_by_violation: false,
+            next_report: 0,
+        }
+    }
+
+    pub(super) async fn drive(
+        &mut self,
+        mut run: Run,
+        plan: &Plan,
+        watcher: &dyn Watcher,
+        control: &mut Control,
+    ) -> Result<Recovery, RunError> {
+        let count = run.clients();
+        for number in 0..count {
+            self.hire(number, Worker::new(number, count, plan.workload)).await?;
+        }
+        let recorder = self.recorder.clone();
+        let began = recorder.began();
+        let now = || nanoseconds(began.elapsed());
+        let tick = nanoseconds(super::WATCH_INTERVAL);
+        run.step(0, Input::Begin);
+        loop {
+            while let Some(effect) = run.next_effect() {
+                match effect {
+                    Effect::Done(recovery) => return Ok(recovery),
+                    Effect::Say(what) => watcher.say(began.elapsed(), &what),
+                    Effect::Reader(node) => {
+                        let worker = Worker::reader(node, plan.workload);
+                        self.hire(u64::from(node.0) - 1, worker).await?;
+                    }
+                    effect => self.carry_out(effect, &run),
+                }
+            }
+            self.reap();
+            if let Some(why) = self.supervise(&run, now(), watcher) {
+                self.journal.add(Finding::new(FindingKind::Interrupted, why));
+                return Ok(Recovery { took_ms: None, missing: None });
+            }
+            // What is due when a pause ends comes after that.
+            let alarm = self.alarms.first_entry().filter(|alarm| alarm.key().0 < run.pause());
+            let next = alarm.as_ref().map_or(run.pause(), |alarm| alarm.key().0);
+            if next <= now() {
+                let input = alarm.map_or(Input::PauseOver, |alarm| Input::Alarm(alarm.remove()));
+                run.step(now(), input);
+                continue;
+            }
+            let news = tokio::select! {
+                Some(news) = self.inbox.recv() => news?,
+                () = tokio::time::sleep_until(instant(began, next.min(now() + tick))) => continue,
+                lost = recorder.lost() => return Err(lost.into()),
+                () = raised(&mut control.stop), if self.stopped_at.is_none() => {
+                    self.stopped_at = Some(now());
+                    Input::Stop
+                }
+                Some(found) = first(&mut control.violation), if !self.is_violated => {
+                    self.is_violated = true;
+                    let found = name_final_readers(&found.message);
+                    watcher.say(began.elapsed(), &format!("a violation was found: {found}"));
+                    if !control.until_violation || !run.is_working() {
+                        continue;
+                    }
+                    self.is_stopped_by_violation = true;
+                    Input::Stop
+                }
+            };
+            run.step(now(), news);
+        }
+    }
+
+    /// Reports what the run is waiting for. Returns the reason to end it now, if there is one.
+    fn supervise(&mut self, run: &Run, now: u64, watcher: &dyn Watcher) -> Option<String> {
+        let has_passed = |time: Duration, since: u64| now >= since + nanoseconds(time);
+        let waiting = run.waiting();
+        if self.stopped_at.is_some_and(|since| has_passed(STOP_GRACE, since)) {
+            let obstacle = waiting.map_or("faults were still being healed", |it| it.obstacle);
+            return Some(format!("the run was stopped before the store had recovered: {obstacle}"));
+        }
+        let Waiting { obstacle, since, limit } = waiting?;
+        if self.is_violated && has_passed(VIOLATION_GRACE, since) {
+            return Some(format!("after the violation, recovery was not awaited: {obstacle}"));
+        }
+        if has_passed(FIRST_REPORT, since) && now >= self.next_report {
+            self.next_report = now + nanoseconds(REPORT_INTERVAL);
+            let left = Duration::from_nanos(limit.saturating_sub(now)).as_secs_f64();
+            let report =
+                format!("waiting for recovery, {left:.0} s left (--recovery-timeout): {obstacle}");
+            watcher.say(Duration::from_nanos(now), &report);
+        }
+        None
+    }
+
+    /// Ends every task, so that nothing else uses the cluster. Returns whether a violation ended the work.
+    pub(super) async fn shut_down(mut self) -> bool {
+        self.tasks.shutdown().await;
+        self.is_stopped_by_violation
+    }
+
+    /// Forgets the tasks that have ended.
+    fn reap(&mut self) {
+        while let Some(ended) = self.tasks.try_join_next() {
+            if let Err(error) = ended
+                && error.is_panic()
+            {
+                std::panic::resume_unwind(error.into_panic());
+            }
+        }
+    }
+
+    /// Lets one more client work; its number spreads the clients over the nodes.
+    async fn hire(&mut self, number: u64, worker: Worker) -> Result<(), SystemError> {
+        let home = u16::try_from(number).unwrap_or(u16::MAX);
+        let client = self.cluster.read().await.client(home, worker.process())?;
+        let (operations, work) = mpsc::unbounded_channel();
+        let place = self.clients.len();
+        self.clients.push(operations);
+        let (recorder, tally, news) =
+            (self.recorder.clone(), self.tally.clone(), self.news.clone());
+        let patience = self.patience;
+        self.tasks.spawn(async move {
+            let client = ClientTask { client, worker, patience, recorder, tally };
+            client.work(place, work, &news).await;
+        });
+        Ok(())
+    }
+
+    fn carry_out(&mut self, effect: Effect, run: &Run) {
+        match effect {
+            Effect::Record(entry) => {
+                self.recorder.record(entry);
+            }
+            Effect::Wake { at, alarm } => {
+                self.set += 1;
+                self.alarms.insert((at, self.set), alarm);
+            }
+            Effect::Invoke { client, operation } => {
+                // A client ends with the run only.
+                let _ = self.clients[client].send(operation);
+            }
+            Effect::Ask(query) => self.ask(query, run),
+            Effect::Order { request, node, task } => {
+                let unknown = Input::Replied { request, reply: Reply::Unknown };
+                self.inquire(unknown, move |cluster| {
+                    let ordered = cluster.order(node, task);
+                    // Faults go on while the node is at it.
+                    drop(cluster);
+                    async move { Input::Replied { request, reply: ordered.await } }
+                });
+            }
+            effect => {
+                let _ = self.commands.send(effect);
+            }
+        }
+    }
+
+    fn ask(&mut self, query: Query, run: &Run) {
+        match query {
+            Query::Watch | Query::Strike => {
+                let unproven: Vec<u64> = run.unproven().collect();
+                let nobody = Input::Leader { query, leader: None, took_effect: Vec::new() };
+                self.inquire(nobody, move |cluster| async move {
+                    let leader = cluster.leader().await;
+                    let took_effect = match unproven.is_empty() {
+                        true => Vec::new(),
+                        false => cluster.took_effect(unproven).await,
+                    };
+                    Input::Leader { query, leader, took_effect }
+                });
+            }
+            Query::Members { order, age, .. } => {
+                let nobody = Input::Members { order, age, members: Vec::new() };
+                self.inquire(nobody, move |cluster| async move {
+                    Input::Members { order, age, members: cluster.members().await }
+                });
+            }
+            // That real nodes agree at one moment by chance is left to the simulator to find.
+            Query::Settled { thorough: true } => {
+                let _ = self.news.send(Ok(Input::Settled(Ok(()))));
+            }
+            Query::Settled { thorough: false } => {
+                let nodes = run.living_members();
+                let why = "the system does not say whether its nodes agree".into();
+                let silent = Input::Settled(Err(Unsettled { why, state: 0 }));
+                self.inquire(silent, move |cluster| async move {
+                    Input::Settled(cluster.settled(&nodes).await)
+                });
+            }
+        }
+    }
+
+    /// Tells the run what the cluster answers; `otherwise` if it does not in time.
+    fn inquire<Answered>(
+        &mut self,
+        otherwise: Input,
+        question: impl FnOnce(OwnedRwLockReadGuard<Box<dyn Cluster>>) -> Answered + Send + 'static,
+    ) where
+        Answered: Future<Output = Input> + Send,
+    {
+        let (cluster, news, limit) =
+            (self.cluster.clone(), self.news.clone(), self.limits.question);
+        self.tasks.spawn(async move {
+            let cluster = cluster.read_owned().await;
+            let input = timeout(limit, question(cluster)).await.unwrap_or(otherwise);
+            let _ = news.send(Ok(input));
+        });
+    }
+}
+
+/// Waits for the first violation. Returns `None` if none can come any more.
+async fn first(violation: &mut watch::Receiver<Option<Finding>>) -> Option<Finding> {
+    violation.wait_for(Option::is_some).await.ok()?.clone()
+}
+
+/// Carries out what changes the cluster, one after the other.
+async fn command(
+    limits: Limits,
+    cluster: Shared,
+    journal: Arc<Journal>,
+    mut commands: mpsc::UnboundedReceiver<Effect>,
+    news: mpsc::UnboundedSender<News>,
+) {
+    while let Some(effect) = commands.recv().await {
+        let applied = match effect {
+            Effect::Apply { action, fault, ends } => {
+                let mut cluster = cluster.write().await;
+                journal.collect(&**cluster);
+                let apply = cluster.apply(&action, fault, &ends);
+                let applied =
+                    within(limits.action, || format!("carry out `{action}`"), apply).await;
+                journal.collect(&**cluster);
+                applied
+            }
+            Effect::Membership(change) => {
+                cluster.write().await.note(change);
+                continue;
+            }
+            // Real surroundings do nothing by themselves that could be ended.
+            _ => Ok(Applied::default()),
+        };
+        let _ = news.send(applied.map(Input::Applied));
+    }
+}
+
+/// One client and the process that it is at the moment.
+struct ClientTask {
+    client: Box<dyn Client>,
+    worker: Worker,
+    /// The longest that an operation may take.
+    patience: Duration,
+    recorder: Arc<Recorder>,
+    tally: Arc<Tally>,
+}
+
+impl ClientTask {
+    async fn work(
+        mut self,
+        place: usize,
+        mut operations: mpsc::UnboundedReceiver<Operation>,
+        news: &mpsc::UnboundedSender<News>,
+    ) {
+        while let Some(operation) = operations.recv().await {
+            let name = |node: Node| Arc::from(node.to_string());
+            let home = name(self.client.home());
+            self.recorder.record(self.worker.begins(&operation, home));
+            let mut answer = self.perform(&operation).await;
+            let process = self.worker.process();
+            let node = name(answer.node);
+            self.recorder.record(self.worker.ends(&operation, &mut answer, node));
+            self.tally.count(&answer.outcome);
+            if self.worker.process() != process {
+                self.client.renew(self.worker.process());
+            }
+            if news.send(Ok(Input::Ended { client: place, answer })).is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Performs an operation. Who does not return in time is taken to have got no answer.
+    async fn perform(&mut self, operation: &Operation) -> Answer {
+        let home = self.client.home();
+        timeout(self.patience, self.client.perform(operation)).await.unwrap_or_else(|_| {
+            let seconds = self.patience.as_secs_f64();
+            let outcome = Outcome::Info(format!("the client did not return within {seconds} s"));
+            Answer { outcome, node: home }
+        })
+    }
+}
+
+/// A time of the run as an instant; a year from now for one that is too far.
+fn instant(began: Instant, at: u64) -> tokio::time::Instant {
+    let far = Duration::from_secs(365 * 24 * 3_600);
+    (began + Duration::from_nanos(at).min(began.elapsed() + far)).into()
+}

@@ -1,0 +1,206 @@
+//! The runner: carries out a plan on real processes, and checks whatever was recorded.
+//!
+//! Every command that runs a live test uses it, so that all reach the same verdict from the same evidence.
+
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io, thread};
+
+use rashomon_checker::linearizability::{Limit, Options};
+use rashomon_checker::verdict::{FindingKind, Findings, VerdictWord};
+use tokio::sync::{oneshot, watch};
+
+use super::Recovery;
+use super::live::{self, Control, Ending, RunError, Tally, Watcher, raised};
+use super::monitor::{Follower, Summary, conclude};
+use super::run_dir::RunDir;
+use crate::judge::{JudgeError, Judged, Scope};
+use crate::plan::{Plan, PlanFile};
+use crate::system::System;
+
+/// After a request to stop, how long a check that is under way may go on, and how long each search of a new one
+/// may take. With the driver's limits, this gives a verdict within ten seconds.
+const LAST_CHECK: Duration = Duration::from_secs(1);
+
+/// What [`Results::stopped_by`](crate::results::Results::stopped_by) says after [`Runner::until_violation`].
+const A_VIOLATION: &str = "a violation";
+
+/// Runs a plan and checks its history.
+///
+/// ```no_run
+/// # use rashomon_harness::{plan::Request, run::{Runner, run_dir::RunDir}, system::System};
+/// # async fn test(system: &dyn System) -> Result<(), Box<dyn std::error::Error>> {
+/// let plan = Request::default().plan(system)?;
+/// let directory = RunDir::create_for(&plan, "runs".as_ref())?;
+/// let finished = Runner::new(system, &plan).run(&directory).await?;
+/// println!("{}", finished.judged.results.why);
+/// # Ok(()) }
+/// ```
+pub struct Runner<'a> {
+    system: &'a dyn System,
+    plan: &'a Plan,
+    watcher: &'a dyn Watcher,
+    tally: Arc<Tally>,
+    control: Control,
+}
+
+/// A run that recorded a history.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Finished {
+    /// The verdict and the history.
+    pub judged: Judged,
+    /// Why the test itself failed midway, if it did. The verdict is then a violation or unknown.
+    pub failure: Option<RunError>,
+}
+
+/// Why a run has no verdict.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RunnerError {
+    /// The plan or the system's input files could not be saved.
+    #[error("cannot write to the run's directory")]
+    Save(#[source] io::Error),
+    /// The run failed before it recorded anything.
+    #[error(transparent)]
+    Run(#[from] RunError),
+    /// The run was stopped before the system served.
+    #[error("the run was stopped before the system served")]
+    Stopped,
+    /// The history could not be checked.
+    #[error(transparent)]
+    Check(#[from] JudgeError),
+}
+
+impl<'a> Runner<'a> {
+    /// Prepares to run `plan` on `system`.
+    pub fn new(system: &'a dyn System, plan: &'a Plan) -> Self {
+        Runner { system, plan, watcher: &(), tally: Arc::default(), control: Control::default() }
+    }
+
+    /// Reports progress to `watcher`, and counts operations in `tally`.
+    #[must_use]
+    pub fn watch(self, watcher: &'a dyn Watcher, tally: Arc<Tally>) -> Self {
+        Runner { watcher, tally, ..self }
+    }
+
+    /// Ends the run early when `stop` turns true. Healing and the final reads get a few seconds, and then whatever
+    /// was recorded is checked.
+    #[must_use]
+    pub fn stop_on(mut self, stop: watch::Receiver<bool>) -> Self {
+        self.control.stop = stop;
+        self
+    }
+
+    /// Sets whether the first certain violation ends the clients' work.
+    #[must_use]
+    pub fn until_violation(mut self, until_violation: bool) -> Self {
+        self.control.until_violation = until_violation;
+        self
+    }
+
+    /// Sets how long the system may take to recover after all faults are healed; see
+    /// [`Run::set_recovery_timeout`](super::Run::set_recovery_timeout).
+    #[must_use]
+    pub fn recovery_timeout(mut self, timeout: Option<Duration>) -> Self {
+        self.control.recovery_timeout = timeout;
+        self
+    }
+
+    /// Stops a lack of evidence of these kinds from affecting the verdict. The history records the waiver.
+    #[must_use]
+    pub fn waive(mut self, kinds: impl IntoIterator<Item = FindingKind>) -> Self {
+        self.control.waived.extend(kinds);
+        self
+    }
+
+    /// Saves the plan in `directory`, runs it, and checks the history, also if the run fails midway.
+    ///
+    /// # Errors
+    /// When there is no history to check.
+    pub async fn run(self, directory: &RunDir) -> Result<Finished, RunnerError> {
+        let Runner { system, plan, watcher, tally, mut control } = self;
+        let file = PlanFile::new(plan.clone(), control.recovery_timeout);
+        let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
+        saved.map_err(RunnerError::Save)?;
+        let (alarm, violation) = watch::channel(None);
+        control.violation = violation.clone();
+        let follower = Follower::start(plan, directory, move |found| _ = alarm.send(Some(found)));
+        let stop = control.stop.clone();
+        let ending = live::record(control, system, plan, directory, watcher, tally).await?;
+        let Ending { recovery, failure, findings, is_stopped_by_violation } =
+            ending.ok_or(RunnerError::Stopped)?;
+        let check = Check { plan, directory, recovery, findings };
+        let mut judged = match check.within_deadline(follower, stop).await {
+            Ok(judged) => judged,
+            Err(error) => return Err(failure.map_or(error.into(), RunnerError::Run)),
+        };
+        let results = &mut judged.results;
+        // A search that reached its limit does not undo a violation that was proved earlier.
+        let is_undecided = results.verdict != VerdictWord::Violation
+            && results.findings().iter().any(|it| it.kind == FindingKind::Undecided);
+        if let Some(proved) = violation.borrow().clone().filter(|_| is_undecided) {
+            results.add_finding(proved);
+        }
+        results.stopped_by = is_stopped_by_violation.then(|| A_VIOLATION.to_owned());
+        if let Some(timeout) = file.recovery_timeout() {
+            results.reproduce += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
+        }
+        Ok(Finished { judged, failure })
+    }
+}
+
+impl std::fmt::Debug for Runner<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Runner").field("plan", self.plan).finish_non_exhaustive()
+    }
+}
+
+/// The final check of a run.
+struct Check<'a> {
+    plan: &'a Plan,
+    directory: &'a RunDir,
+    recovery: Recovery,
+    findings: Findings,
+}
+
+impl Check<'_> {
+    /// Checks the history. Once `stop` turns true, a thorough check is abandoned for a quick one.
+    async fn within_deadline(
+        &self,
+        follower: Follower,
+        mut stop: watch::Receiver<bool>,
+    ) -> Result<Judged, JudgeError> {
+        let is_long = follower.is_summarizing();
+        let thorough = self.start(Scope::live(), move || follower.finish());
+        // Only the follower can check a history that is too long to load.
+        let abandon = async {
+            raised(&mut stop).await;
+            tokio::time::sleep(LAST_CHECK).await;
+        };
+        tokio::select! {
+            judged = thorough => return judged,
+            () = abandon, if !is_long => {}
+        }
+        let limit = Limit::Time(LAST_CHECK);
+        let limits = Options { limit, explanation_limit: limit, ..Options::default() };
+        self.start(Scope { all: false, limits }, || None).await
+    }
+
+    /// Checks on a thread of its own, which nothing waits for if the future is dropped.
+    async fn start(
+        &self,
+        scope: Scope,
+        summary: impl FnOnce() -> Option<Summary> + Send + 'static,
+    ) -> Result<Judged, JudgeError> {
+        let (plan, directory) = (self.plan.clone(), self.directory.clone());
+        let (recovery, findings) = (self.recovery.clone(), self.findings.clone());
+        let (done, is_done) = oneshot::channel::<()>();
+        let thread = thread::spawn(move || {
+            let _done = done;
+            conclude(&plan, &directory, summary(), (recovery, findings), &scope)
+        });
+        let _ = is_done.await;
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+}

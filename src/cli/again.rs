@@ -1,0 +1,84 @@
+//! `rashomon again`: repeats a run from its directory.
+
+use std::error::Error;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use rashomon_harness::comparison::standing::Round;
+use rashomon_harness::plan::PlanFile;
+use rashomon_harness::run::run_dir::RunDir;
+
+use super::complain;
+use super::live::{Output, carry_out};
+use super::system::Chosen;
+use crate::exit::Exit;
+
+/// The file from which a simulated run is repeated.
+const SCENARIO: &str = "scenario.toml";
+/// The file that marks the directory of a comparison.
+const COMPARISON: &str = "comparison.json";
+
+/// Repeat a run with every choice that it was made with
+#[derive(Debug, Args)]
+pub(super) struct AgainArguments {
+    /// The run's directory, such as runs/latest, or its plan.toml
+    #[arg(value_name = "RUN")]
+    run: PathBuf,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub(super) fn run(arguments: &AgainArguments) -> Exit {
+    let run = &arguments.run;
+    if let Some(error) = comparison(run) {
+        complain(&*error, None);
+        return Exit::Usage;
+    }
+    let (directory, file) = match run.is_dir() {
+        true => (RunDir::open(run), RunDir::open(run).plan()),
+        false => (RunDir::open(run.with_file_name(".")), run.clone()),
+    };
+    let is_compared = directory.path().join("..").join(COMPARISON).is_file();
+    let scenario = run.join(SCENARIO);
+    if scenario.is_file() {
+        return super::sim::again(&scenario, arguments.output.json, is_compared);
+    }
+    let (store, stored, warnings) = match read_plan(&file) {
+        Ok(read) => read,
+        Err(error) => {
+            complain(&*error, Some("name the directory of a run, such as runs/latest"));
+            return Exit::Usage;
+        }
+    };
+    let plan = &stored.plan;
+    // In a sandbox the command begins again, so nothing is printed before.
+    store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
+        warnings.iter().for_each(|warning| tell!("warning: {warning}"));
+        let mut output = arguments.output.clone();
+        output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
+        let profile = store.0.profile(plan.nodes).ok().filter(|_| is_compared);
+        let waiver = profile.and_then(|profile| Round::waiver(plan, &profile));
+        carry_out(&*store.0, plan, &output, |runner| runner.waive(waiver))
+    })
+}
+
+/// Says why the directory of a comparison cannot be repeated, if it is one.
+fn comparison(directory: &Path) -> Option<Box<dyn Error>> {
+    directory.join(COMPARISON).is_file().then_some(())?;
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let is_run = |run: &PathBuf| run.join(SCENARIO).is_file() || RunDir::open(run).plan().is_file();
+    let first = entries.map(|entry| entry.path()).filter(is_run).min();
+    let one = first.map_or(String::new(), |run| format!(", such as {}", run.display()));
+    Some(format!("{} is a comparison; repeat one of its runs{one}", directory.display()).into())
+}
+
+/// Reads and validates a plan. Returns its system, the plan, and warnings.
+pub(super) fn read_plan(file: &Path) -> Result<(Chosen, PlanFile, Vec<String>), Box<dyn Error>> {
+    let stored = PlanFile::read(file)?;
+    let ignored = |key| format!("{}: the unknown key `{key}` is ignored", file.display());
+    let warnings: Vec<String> = stored.unknown_keys().map(ignored).collect();
+    let store: Chosen = stored.plan.store.parse()?;
+    stored.plan.validate(&*store.0).map_err(|error| format!("{}: {error}", file.display()))?;
+    Ok((store, stored, warnings))
+}

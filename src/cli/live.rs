@@ -1,0 +1,134 @@
+//! What the commands that run real processes share: their flags, progress, saving the report, and the exit code.
+
+use std::error::Error;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::live::Tally;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::run::{Finished, Runner, RunnerError};
+use rashomon_harness::system::System;
+use rashomon_report::save;
+use rashomon_report::terminal::{self, Look};
+
+use super::progress::Progress;
+use super::signals::Signals;
+use super::{complain, duration, heal, look, print, print_json, tell_text};
+use crate::exit::Exit;
+
+/// Where a run goes, and when it ends.
+#[derive(Clone, Debug, Args)]
+pub(super) struct Output {
+    /// Directory for runs
+    #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
+    out: PathBuf,
+    /// Print the results as JSON on standard output
+    #[arg(long, help_heading = "Output")]
+    pub(super) json: bool,
+    /// End the run at the first violation
+    #[arg(long)]
+    until_violation: bool,
+    #[command(flatten)]
+    pub(super) recovery: RecoveryTimeout,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct RecoveryTimeout {
+    /// How long the store may take to recover after all faults are healed, such as 10s; by default the run
+    /// gives up after about 30s without a change of state
+    #[arg(long = "recovery-timeout", value_name = "TIME", value_parser = recovery_timeout)]
+    pub(super) timeout: Option<Duration>,
+}
+
+fn recovery_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = duration::parse(text).map_err(|error| error.to_string())?;
+    let is_long_enough = timeout >= Duration::from_secs(1);
+    is_long_enough.then_some(timeout).ok_or_else(|| "it must be at least a second".to_owned())
+}
+
+/// Runs a plan in a fresh directory, prints its results, and returns the exit code. `adjust` sets options of the
+/// runner that are not flags.
+pub(super) fn carry_out(
+    system: &dyn System,
+    plan: &Plan,
+    output: &Output,
+    adjust: impl FnOnce(Runner<'_>) -> Runner<'_>,
+) -> Exit {
+    heal::before_a_run(&output.out);
+    let prepared = RunDir::create_for(plan, &output.out).map_err(|error| {
+        let out = output.out.display();
+        format!("cannot make a run's directory in {out}: {error}; choose another with --out").into()
+    });
+    let runtime = || tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let prepared: Result<_, Box<dyn Error>> = prepared.and_then(|it| Ok((it, runtime()?)));
+    let (directory, runtime) = match prepared {
+        Ok(prepared) => prepared,
+        Err(error) => {
+            complain(&*error, None);
+            return Exit::Infrastructure;
+        }
+    };
+    let exit = runtime.block_on(async {
+        let (signals, stop) = Signals::listen();
+        let runner =
+            Runner::new(system, plan).stop_on(stop).until_violation(output.until_violation);
+        let runner = adjust(runner.recovery_timeout(output.recovery.timeout));
+        let (finished, exit) = run_and_save(runner, plan, &directory, &signals).await;
+        if let Some(Finished { judged, .. }) = finished {
+            if output.json {
+                let plain = Look { detail: look().detail, ..Look::default() };
+                tell_text(&terminal::render(&judged.results, &plain));
+                print_json(&judged.results);
+            } else {
+                print(&terminal::render(&judged.results, &look()));
+            }
+        }
+        signals.exit().map_or(exit, |signal| signal.worst(exit))
+    });
+    // A command of the store that hangs must not delay the exit.
+    runtime.shutdown_timeout(Duration::from_millis(500));
+    exit
+}
+
+/// Runs with progress on standard error, and saves the report. Reports every error there too, and returns the
+/// results, if there are any, with the exit code.
+pub(super) async fn run_and_save(
+    runner: Runner<'_>,
+    plan: &Plan,
+    directory: &RunDir,
+    signals: &Signals,
+) -> (Option<Finished>, Exit) {
+    let tally = Arc::new(Tally::default());
+    let progress = Progress::begin(plan, directory, tally.clone());
+    let outcome = runner.watch(&progress, tally).run(directory).await;
+    progress.end();
+    let mut finished = match outcome {
+        Ok(finished) => finished,
+        Err(RunnerError::Stopped) => return (None, signals.exit().unwrap_or(Exit::Interrupted)),
+        Err(error) => {
+            complain(
+                &error,
+                Some(&format!("the run's files are in {}", directory.path().display())),
+            );
+            let is_bug = matches!(error, RunnerError::Check(_));
+            return (None, if is_bug { Exit::Bug } else { Exit::Infrastructure });
+        }
+    };
+    let results = &mut finished.judged.results;
+    results.stopped_by = signals.received().map(str::to_owned).or(results.stopped_by.take());
+    let mut exit = Exit::from(results.verdict);
+    if let Some(failure) = &finished.failure {
+        complain(failure, None);
+        exit = exit.worst(Exit::Infrastructure);
+    }
+    if let Err(error) = save(&finished.judged, directory) {
+        complain(&error, None);
+        // There is no report to point to.
+        finished.judged.results.run.clear();
+        exit = exit.worst(Exit::Infrastructure);
+    }
+    (Some(finished), exit)
+}
