@@ -41,5 +41,6 @@ mod support;
 mod tokens;
 mod trace;
 mod usage;
+mod verdict;
 mod zoo;
 mod zookeeper;

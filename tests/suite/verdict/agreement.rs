@@ -1,0 +1,258 @@
+//! The same evidence gives the same verdict in the library, `test`, `compare`, `campaign`, `check`,
+//! `check --follow`, and `check --shard` with `merge`.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::Duration;
+
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rashomon::zoo;
+use rashomon_checker::history::Share;
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::{Report, Spec, VerdictWord};
+use rashomon_harness::plan::Claims;
+use rashomon_harness::run::chronicle;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_simulator::RecordOptions;
+use rashomon_simulator::verdict::{run_seed, write_history};
+use rashomon_stores::catalogue::Store;
+use serde_json::{Value, json};
+
+use super::mock::{Behaviour, Faults, Mock};
+use super::{kinds, only_run, results, words};
+use crate::support::Bench;
+
+/// Checks a run's history in the library: as a whole, as a stream, and in shares if its keys allow that.
+fn library_reports(history: &Path, shares: u32) -> Vec<Report> {
+    let spec = Claims::beside(history).unwrap().expect("a plan").apply(Spec::new());
+    let mut stream = spec.follow_file(history).unwrap();
+    while stream.poll().unwrap().is_some() {}
+    let share = |index| spec.clone().share(Share { index, count: shares }).check_file(history);
+    let merged = (0..shares).map(share).collect::<Result<Vec<_>, _>>().ok().map(|mut parts| {
+        let mut merged = parts.pop().unwrap();
+        // Shards exchange their reports as JSON.
+        parts
+            .iter()
+            .for_each(|part| _ = merged.merge(serde_json::from_value(json!(part)).unwrap()));
+        merged
+    });
+    [spec.check_file(history).unwrap(), stream.finish().unwrap()]
+        .into_iter()
+        .chain(merged)
+        .collect()
+}
+
+/// Requires `verdict`, and the finding that decides it, from every way to check a run's history.
+fn assert_checks_agree(bench: &Bench, run: &Path, (verdict, kind): (&str, &str), shards: u32) {
+    let history = run.join("history.jsonl");
+    let (path, out) = (history.display(), run.join("shards"));
+    let json = |output: &str| serde_json::from_str::<Value>(output).expect(output);
+    let mut reports: Vec<Value> =
+        library_reports(&history, shards).iter().map(|it| json!(it)).collect();
+    assert_eq!(reports.len(), 3);
+    for index in 1..=shards {
+        bench.rashomon(&words(&format!(
+            "check {path} --shard {index}/{shards} --out {}",
+            out.display()
+        )));
+    }
+    // On a pipe there is no plan, so the history must speak for itself.
+    let piped = File::open(&history).unwrap();
+    for finished in [
+        bench.rashomon(&words(&format!("check --json {path}"))),
+        bench.rashomon(&words(&format!("merge --json {}", out.display()))),
+        bench.start_with(&words("check --json --follow -"), piped).finish(),
+    ] {
+        let code = ["valid", "violation", "", "unknown"].iter().position(|it| *it == verdict);
+        assert_eq!(finished.code(), code.map(|it| it as i32), "{}", finished.everything());
+        let output = json(&finished.stdout);
+        reports.push(output.get("histories").map_or(output.clone(), |all| all[0].clone()));
+    }
+    for report in reports {
+        let decisive = kinds(&report).first().copied().unwrap_or_default();
+        assert_eq!(
+            (report["verdict"].as_str(), decisive),
+            (Some(verdict), kind),
+            "{path}: {report}"
+        );
+    }
+}
+
+/// The exit code of a live run, its verdict, and the finding that decides it.
+fn expected(behaviour: Behaviour, faults: Faults) -> (i32, &'static str, &'static str) {
+    match (behaviour, faults) {
+        (Behaviour::Forgets, _) => (1, "violation", "guarantee"),
+        (_, Faults::FailedRestart) => (4, "unknown", "run-failed"),
+        (Behaviour::BreaksOnReads, _) => (1, "violation", "not-recovered"),
+        (Behaviour::RejectsWrites | Behaviour::BreaksOnWrites, _) => (3, "unknown", "no-writes"),
+        (Behaviour::RejectsCas, _) => (3, "unknown", "always-failed"),
+        (Behaviour::Correct, Faults::Ineffective) => (3, "unknown", "no-effective-fault"),
+        (Behaviour::Correct, Faults::None) => (0, "valid", ""),
+    }
+}
+
+fn assert_commands_agree(behaviour: Behaviour, faults: Faults, rng: &mut ChaCha8Rng) {
+    let (bench, mock) = (Bench::new(), Mock::start(behaviour));
+    Mock::describe(&[&mock], &bench, faults);
+    let (code, verdict, kind) = expected(behaviour, faults);
+    let (seed, clients) = (rng.random_range(1..1_000), rng.random_range(3..8));
+    let common = format!(
+        "--nemesis {} --concurrency {clients} --rate 200 --time-limit 3s --recovery-timeout 2s",
+        faults.nemesis()
+    );
+    for (out, command) in [
+        ("test", format!("test --store store.toml --seed {seed}")),
+        ("compare", format!("compare store.toml --seed {seed}")),
+        (
+            "campaign",
+            format!("campaign --store store.toml --seeds {seed}..{seed} --retries 0 --keep-valid"),
+        ),
+    ] {
+        let finished = bench.rashomon(&words(&format!("{command} {common} --out {out}")));
+        let case =
+            format!("{behaviour:?}, {faults:?}: {command} {common}\n{}", finished.everything());
+        assert_eq!(finished.code(), Some(code), "{case}");
+        let run = only_run(&bench.path().join(out));
+        let results = results(&run);
+        assert_eq!(results["verdict"], verdict, "{case}");
+        assert_eq!(kinds(&results).first().copied().unwrap_or_default(), kind, "{case}");
+        assert!(run.join("report.html").is_file(), "{case}");
+        if matches!(kind, "no-writes" | "always-failed") {
+            let status = if behaviour == Behaviour::BreaksOnWrites { "500" } else { "409" };
+            let (_, error) =
+                results["why"].as_str().unwrap().split_once("most common error").expect(&case);
+            assert!(error.contains(status), "{case}");
+        }
+        assert_checks_agree(&bench, &run, (verdict, kind), rng.random_range(1..4));
+    }
+}
+
+#[test]
+fn commands_agree_on_valid_runs_and_violations() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    assert_commands_agree(Behaviour::Correct, Faults::None, rng);
+    for behaviour in [Behaviour::Forgets, Behaviour::BreaksOnReads] {
+        let faults = *[Faults::None, Faults::Ineffective].choose(rng).unwrap();
+        assert_commands_agree(behaviour, faults, rng);
+    }
+}
+
+#[test]
+fn commands_agree_on_runs_that_tested_nothing() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(2);
+    assert_commands_agree(Behaviour::Correct, Faults::Ineffective, rng);
+    for behaviour in [Behaviour::RejectsWrites, Behaviour::BreaksOnWrites, Behaviour::RejectsCas] {
+        let faults = *[Faults::None, Faults::Ineffective].choose(rng).unwrap();
+        assert_commands_agree(behaviour, faults, rng);
+    }
+}
+
+#[test]
+fn commands_agree_on_runs_that_fail_midway() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(3);
+    for behaviour in [Behaviour::Correct, Behaviour::Forgets] {
+        assert_commands_agree(behaviour, Faults::FailedRestart, rng);
+    }
+}
+
+/// Simulated runs cover every workload and guarantee, broken invariants, and stores that never recover.
+#[test]
+fn the_history_of_a_simulated_run_has_its_verdict() {
+    let folder = tempfile::tempdir().unwrap();
+    let (directory, mut seen) = (RunDir::open(folder.path()), BTreeSet::new());
+    let rng = &mut ChaCha8Rng::seed_from_u64(4);
+    for (store, mutant) in
+        Store::ALL.iter().flat_map(|store| store.mutants().map(|it| (*store, it)))
+    {
+        let settings = zoo::settings(store, mutant, Duration::from_secs(1));
+        let mut run =
+            run_seed(&settings, rng.random_range(1..1_000), RecordOptions::NOTHING).unwrap();
+        run.write_into(&directory).unwrap();
+        let results = &run.judged.results;
+        for report in library_reports(&directory.history(), rng.random_range(2..5)) {
+            assert_eq!(
+                report.verdict(),
+                results.verdict,
+                "{}: {}",
+                results.reproduce,
+                report.why()
+            );
+        }
+        seen.insert(results.findings().decisive().map(|finding| finding.kind));
+    }
+    for kind in [None, Some(FindingKind::Guarantee), Some(FindingKind::Invariant)] {
+        assert!(seen.contains(&kind), "{seen:?}");
+    }
+}
+
+/// Replicas of a correct eventual store differ for a while, so the beginning of its history must prove nothing.
+#[test]
+fn a_run_that_is_cut_short_anywhere_gives_no_false_alarm() {
+    let bench = Bench::new();
+    let rng = &mut ChaCha8Rng::seed_from_u64(5);
+    for workload in ["register", "set", "counter", "delete"] {
+        let command =
+            format!("sim --store eventual --workload {workload} --nemesis partition --seed 1");
+        let run =
+            bench.rashomon(&words(&format!("{command} --time-limit 2s --rate 60 --out runs")));
+        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        let history = bench.latest().join("history.jsonl");
+        let events = rashomon_checker::history::read_file(&history).unwrap().events;
+        for _ in 0..10 {
+            // The final reads begin while the replicas still differ.
+            let mut cut = events[..rng.random_range(20..events.len())].to_vec();
+            let marker = rng.random_range(10..cut.len());
+            cut.retain(|event| &*event.f != "final-reads");
+            cut.insert(marker, chronicle::final_reads().event(0, cut[marker].time.unwrap()));
+            let kind = *[FindingKind::RunFailed, FindingKind::Interrupted].choose(rng).unwrap();
+            let end = cut.last().unwrap().time.unwrap();
+            cut.push(chronicle::finding(&Finding::new(kind, "cut short")).event(0, end));
+            (0..).zip(&mut cut).for_each(|(index, event)| event.index = index);
+            let mut text = Vec::new();
+            write_history(&cut, &mut text).unwrap();
+            fs::write(&history, text).unwrap();
+            for report in library_reports(&history, 2) {
+                assert_eq!((report.verdict(), report.why()), (VerdictWord::Unknown, "cut short"));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_missing_shard_is_a_finding() {
+    let bench = Bench::new();
+    bench.rashomon(&words(
+        "sim --workload register --nemesis none --seed 1 --time-limit 2s --out runs",
+    ));
+    bench.rashomon(&words("check runs/latest/history.jsonl --shard 1/2 --out shards"));
+    let merged = bench.rashomon(&words("merge --json shards"));
+    assert_eq!(merged.code(), Some(3), "{}", merged.everything());
+    let output: Value = serde_json::from_str(&merged.stdout).unwrap();
+    assert_eq!(kinds(&output["histories"][0]), ["missing-shards"]);
+}
+
+#[test]
+fn a_comparison_waives_only_faults_that_a_store_cannot_have() {
+    let bench = Bench::new();
+    for (out, mode) in [("live", "--live"), ("sim", "--sim")] {
+        let command =
+            format!("compare single {mode} --nemesis partition --time-limit 2s --out {out}");
+        let finished = bench.rashomon(&words(&command));
+        assert_eq!(finished.code(), Some(0), "{}", finished.everything());
+        let run = only_run(&bench.path().join(out));
+        let findings = &results(&run)["findings"];
+        assert_eq!(
+            (&findings[0]["kind"], &findings[0]["waived"]),
+            (&json!("no-effective-fault"), &json!(true))
+        );
+        for command in
+            [format!("check {}/history.jsonl", run.display()), format!("again {}", run.display())]
+        {
+            let finished = bench.rashomon(&words(&command));
+            assert_eq!(finished.code(), Some(0), "{}", finished.everything());
+        }
+    }
+}

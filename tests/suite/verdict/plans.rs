@@ -1,0 +1,76 @@
+//! The plan beside a history decides how it is checked, so it is never ignored.
+
+use std::fs;
+
+use super::words;
+use crate::support::Bench;
+
+/// A valid run of the eventual store that is not linearizable, and the text of its plan.
+fn eventual_run() -> (Bench, String) {
+    let bench = Bench::new();
+    let sim =
+        "sim --store eventual --workload register --nemesis partition --seed 1 --time-limit 3s";
+    assert_eq!(bench.rashomon(&words(&format!("{sim} --out runs"))).code(), Some(0));
+    let strict =
+        bench.rashomon(&words("check runs/latest/history.jsonl --guarantees linearizable"));
+    assert_eq!(strict.code(), Some(1), "{}", strict.everything());
+    let plan = fs::read_to_string(bench.latest().join("plan.toml")).unwrap();
+    (bench, plan)
+}
+
+const COMMANDS: [&str; 4] = [
+    "check runs/latest/history.jsonl",
+    "check runs/latest",
+    "check runs/latest/history.jsonl --shard 1/1 --out shards",
+    "report runs/latest/history.jsonl -o page.html",
+];
+
+#[test]
+fn an_unreadable_plan_is_an_error_with_its_line() {
+    let (bench, plan) = eventual_run();
+    for (right, wrong) in
+        [("convergence", "convergance"), ("\"register\"", "\"regster\""), ("store = ", "store ")]
+    {
+        let line = plan.lines().position(|line| line.contains(right)).unwrap() + 1;
+        bench.write("runs/latest/plan.toml", plan.replacen(right, wrong, 1));
+        for command in COMMANDS.into_iter().chain(["check --follow runs/latest/history.jsonl"]) {
+            let run = bench.rashomon(&words(command));
+            assert_eq!(run.code(), Some(2), "{command}: {}", run.everything());
+            let is_named =
+                run.stderr.contains("plan.toml") && run.stderr.contains(&format!("line {line},"));
+            assert!(is_named, "{command}: {}", run.everything());
+        }
+    }
+}
+
+#[test]
+fn a_plan_with_keys_of_a_newer_release_still_applies() {
+    let (bench, plan) = eventual_run();
+    bench.write("runs/latest/plan.toml", format!("comment = \"nightly\"\n{plan}"));
+    for command in COMMANDS {
+        let run = bench.rashomon(&words(command));
+        assert_eq!(run.code(), Some(0), "{command}: {}", run.everything());
+    }
+}
+
+#[test]
+fn again_names_unknown_keys_and_rejects_impossible_numbers() {
+    let bench = Bench::new();
+    bench
+        .rashomon(&words("test --store single --nemesis none --time-limit 1s --rate 100 --seed 1"));
+    let plan = fs::read_to_string(bench.latest().join("plan.toml")).unwrap();
+    bench.write("plan.toml", format!("comment = \"nightly\"\n{plan}"));
+    let run = bench.rashomon(&words("again plan.toml"));
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    assert!(run.stderr.contains("the unknown key `comment` is ignored"), "{}", run.everything());
+    for (right, wrong) in [
+        ("rate = 100.0", "rate = 0.0"),
+        ("time_limit_s = 1.0", "time_limit_s = -1.0"),
+        ("concurrency = 10", "concurrency = 0"),
+    ] {
+        assert!(plan.contains(right), "{plan}");
+        bench.write("plan.toml", plan.replace(right, wrong));
+        let run = bench.rashomon(&words("again plan.toml"));
+        assert_eq!(run.code(), Some(2), "{wrong}: {}", run.everything());
+    }
+}
