@@ -123,6 +123,7 @@ pub mod recorder;
 mod threads;
 pub mod transactions;
 pub mod verdict;
+mod vocabulary;
 
 pub use explain::{Cause, Explanation};
 pub use history::History;

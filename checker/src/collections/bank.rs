@@ -13,8 +13,6 @@
 use super::{CollectionError, Property, Tally, happened, told, wrong};
 use crate::history::{History, OpId, Operation, Value};
 
-pub(super) const FUNCTIONS: &[&str] = &["read", "transfer"];
-
 pub(super) fn judge(
     history: &History,
     total: Option<i64>,

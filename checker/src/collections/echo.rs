@@ -10,8 +10,6 @@
 use super::{Property, Tally, happened, told};
 use crate::history::History;
 
-pub(super) const FUNCTIONS: &[&str] = &["echo"];
-
 pub(super) fn judge(history: &History) -> Vec<Property> {
     let mut same = Tally::new("same-echo", true);
     for operation in history.operations().filter(happened) {

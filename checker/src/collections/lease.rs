@@ -14,8 +14,6 @@
 use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
 use crate::history::{History, Operation, Outcome, Value};
 
-pub(super) const FUNCTIONS: &[&str] = &["grant", "renew", "revoke", "alive"];
-
 const MILLISECOND: u64 = 1_000_000;
 
 /// What was done with one lease.

@@ -33,19 +33,6 @@ use crate::history::{History, OpId, Operation, Value};
 use filing::{Consumer, Log, Read, Sent, Start, Whole};
 use losses::{Passage, missing};
 
-pub(super) const FUNCTIONS: &[&str] = &[
-    "send",
-    "publish",
-    "produce",
-    "poll",
-    "fetch",
-    "consume",
-    "txn",
-    "assign",
-    "subscribe",
-    "commit",
-    "read",
-];
 pub(super) const SENDS: &[&str] = &["send", "publish", "produce"];
 pub(super) const POLLS: &[&str] = &["poll", "fetch", "consume"];
 

@@ -26,6 +26,7 @@ use rustc_hash::FxBuildHasher;
 use crate::consistency::{Finding, Guarantee, Violation};
 use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
 use crate::model::Uses;
+use crate::vocabulary;
 
 /// A check of a whole collection, with its options.
 ///
@@ -80,18 +81,7 @@ pub struct Property {
 impl Property {
     /// The guarantee for single objects that says the same, if there is one: who loses no writes loses no messages.
     pub fn guarantee(&self) -> Option<Guarantee> {
-        guarantee(self.name)
-    }
-}
-
-/// The same by the name of the property.
-pub(crate) fn guarantee(property: &str) -> Option<Guarantee> {
-    match property {
-        "no-lost-elements" | "no-lost-messages" => Some(Guarantee::NoLostWrites),
-        "no-elements-from-nowhere" | "no-messages-from-nowhere" => {
-            Some(Guarantee::NoValuesFromNowhere)
-        }
-        _ => None,
+        Guarantee::of_property(self.name)
     }
 }
 
@@ -125,17 +115,7 @@ pub enum ParseCollectionError {
 
 impl Collection {
     /// The names of all collections.
-    pub const NAMES: [&'static str; 9] = [
-        "bank",
-        "set-full",
-        "total-queue",
-        "unique-ids",
-        "echo",
-        "monotonic",
-        "log",
-        "watch",
-        "lease-ttl",
-    ];
+    pub const NAMES: [&'static str; 9] = vocabulary::COLLECTIONS;
 
     /// The name without options.
     pub fn name(&self) -> &'static str {
@@ -154,18 +134,7 @@ impl Collection {
 
     /// The operations of the collection of this name; none if there is no such collection.
     pub fn operations(name: &str) -> &'static [&'static str] {
-        match name {
-            "bank" => bank::FUNCTIONS,
-            "set-full" => set::FUNCTIONS,
-            "total-queue" => queue::FUNCTIONS,
-            "unique-ids" => unique_ids::FUNCTIONS,
-            "echo" => echo::FUNCTIONS,
-            "monotonic" => monotonic::FUNCTIONS,
-            "log" => log::FUNCTIONS,
-            "watch" => watch::FUNCTIONS,
-            "lease-ttl" => lease::FUNCTIONS,
-            _ => &[],
-        }
+        vocabulary::collection_operations(name)
     }
 
     /// The collection that only the operations of such a one can be of. Where a model understands them

@@ -15,8 +15,6 @@ use rustc_hash::FxHashMap;
 use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
 use crate::history::{History, Operation, Value, ValueId};
 
-pub(super) const FUNCTIONS: &[&str] = &["read", "increment", "next"];
-
 pub(super) fn judge(history: &History, session: bool) -> Result<Vec<Property>, CollectionError> {
     let mut everywhere = Tally::new("monotonic", !session);
     let mut own = Tally::new("monotonic-per-process", true);

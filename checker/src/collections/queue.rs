@@ -20,8 +20,6 @@ use rustc_hash::FxBuildHasher;
 use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
 use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 
-pub(super) const FUNCTIONS: &[&str] = &["enqueue", "dequeue", "drain"];
-
 /// What became of the messages with one value.
 #[derive(Debug, Default)]
 struct Messages {

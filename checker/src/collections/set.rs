@@ -17,8 +17,6 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
 use crate::history::{History, Operation, Outcome, ValueId};
 
-pub(super) const FUNCTIONS: &[&str] = &["add", "read"];
-
 /// What is known of an element.
 #[derive(Clone, Copy, Debug)]
 struct Element<'h> {

@@ -12,8 +12,6 @@ use rustc_hash::FxHashMap;
 use super::{Property, Tally, happened, told};
 use crate::history::{History, OpId, ValueId};
 
-pub(super) const FUNCTIONS: &[&str] = &["generate"];
-
 pub(super) fn judge(history: &History) -> Vec<Property> {
     let mut unique = Tally::new("unique", true);
     let mut owners: FxHashMap<ValueId, OpId> = FxHashMap::default();

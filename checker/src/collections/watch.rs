@@ -21,8 +21,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{CollectionError, Property, Tally, happened, told, wrong};
 use crate::history::{History, Operation, Outcome, Value};
 
-pub(super) const FUNCTIONS: &[&str] = &["watch", "put"];
-
 /// When something changed, and what.
 type Change = (i64, String);
 

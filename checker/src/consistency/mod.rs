@@ -39,7 +39,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::collections;
 use crate::history::{History, OpId, Value, ValueId};
 use crate::model::{Model, NilRead};
 use ladder::{Ladder, Rung, regular};
@@ -147,6 +146,17 @@ impl Guarantee {
         )
     }
 
+    /// Returns the guarantee that is equivalent to the collection property called `name`, if any.
+    pub(crate) fn of_property(name: &str) -> Option<Guarantee> {
+        match name {
+            "no-lost-elements" | "no-lost-messages" => Some(Guarantee::NoLostWrites),
+            "no-elements-from-nowhere" | "no-messages-from-nowhere" => {
+                Some(Guarantee::NoValuesFromNowhere)
+            }
+            _ => None,
+        }
+    }
+
     /// The name in reports, data and options: `convergence`, `no-lost-writes`, …
     pub fn as_str(self) -> &'static str {
         match self {
@@ -188,7 +198,7 @@ impl FromStr for Guarantee {
     /// Reads its name, or the one that it has for messages or elements.
     fn from_str(name: &str) -> Result<Self, UnknownPromise> {
         let found = Guarantee::ALL.into_iter().find(|promise| promise.as_str() == name);
-        let found = found.or_else(|| collections::guarantee(name));
+        let found = found.or_else(|| Guarantee::of_property(name));
         found.ok_or_else(|| UnknownPromise(name.to_owned()))
     }
 }

@@ -36,10 +36,10 @@ use std::hash::Hash;
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use crate::collections::Collection;
 use crate::explain::{Case, Finding, OperationRecord};
 use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem};
+use crate::vocabulary::{COLLECTIONS, collection_operations};
 
 pub(crate) use cas_register::Decoder as RegisterDecoder;
 pub use cas_register::{CasRegister, RegisterOperation};
@@ -388,15 +388,15 @@ fn unknown(operation: Operation<'_>, model: &'static str) -> ModelError {
 /// All functions that some model or collection has.
 pub fn known_functions() -> BTreeSet<&'static str> {
     let models = Model::NAMES.into_iter().flat_map(evidence::known);
-    let collections = Collection::NAMES.into_iter().flat_map(Collection::operations);
+    let collections = COLLECTIONS.into_iter().flat_map(collection_operations);
     models.chain(collections).copied().collect()
 }
 
 /// Which models and collections have an operation, for an error about a model that has not.
 fn others(f: &str) -> String {
     let models = Model::NAMES.into_iter().filter(|model| evidence::known(model).contains(&f));
-    let collections = Collection::NAMES.into_iter();
-    let collections = collections.filter(|name| Collection::operations(name).contains(&f));
+    let collections = COLLECTIONS.into_iter();
+    let collections = collections.filter(|name| collection_operations(name).contains(&f));
     let models: Vec<&str> = models.chain(collections).collect();
     match models.as_slice() {
         [] => "no model has it".to_owned(),
