@@ -7,19 +7,17 @@ use crate::history::{OpId, Outcome};
 /// What happened, why it is impossible, and what would have been legal.
 pub(super) fn sentence(explanation: &Explanation) -> String {
     let teller = Teller { explanation };
-    let key = explanation.key.as_ref().map_or(String::new(), |key| format!("key {key}: "));
-    let unplaced = teller.clause(explanation.operation);
-    let why = teller.why();
-    format!("{key}{unplaced}, {why}.{}", teller.instead())
+    format!("{}, {}.{}", teller.subject(), teller.why(), teller.instead())
 }
 
 /// The same without what else would have been possible.
 pub(super) fn brief(explanation: &Explanation) -> String {
-    let whole = explanation.sentence();
-    let instead = Teller { explanation }.instead();
-    let brief = whole.strip_suffix(&*instead).unwrap_or(whole).trim_end_matches('.');
-    let brief = brief.split(", and nothing since can have").next().unwrap_or(brief);
-    brief.replacen("stale: before it began, ", "stale: ", 1)
+    let teller = Teller { explanation };
+    let why = match explanation.cause {
+        Cause::StaleRead => format!("but that was stale: {}", teller.newer()),
+        _ => teller.why(),
+    };
+    format!("{}, {why}", teller.subject())
 }
 
 struct Teller<'a> {
@@ -27,6 +25,13 @@ struct Teller<'a> {
 }
 
 impl Teller<'_> {
+    /// The key, if there is one, and the operation that cannot be placed.
+    fn subject(&self) -> String {
+        let Explanation { key, operation, .. } = self.explanation;
+        let key = key.as_ref().map_or(String::new(), |key| format!("key {key}: "));
+        format!("{key}{}", self.clause(*operation))
+    }
+
     /// Why the unplaced operation is impossible, to follow its clause.
     fn why(&self) -> String {
         let made = self.clauses(Role::Made);
@@ -92,11 +97,16 @@ impl Teller<'_> {
         }
     }
 
-    fn stale(&self) -> String {
-        let newer = match self.has(Role::Missed) {
+    /// The operations that a stale read should have seen.
+    fn newer(&self) -> String {
+        match self.has(Role::Missed) {
             true => self.clauses(Role::Missed),
             false => self.clauses(Role::Newer),
-        };
+        }
+    }
+
+    fn stale(&self) -> String {
+        let newer = self.newer();
         let before = [Role::Made, Role::Saw].map(|role| self.clauses(role));
         let before: Vec<String> = before.into_iter().filter(|clause| !clause.is_empty()).collect();
         let last = match before.is_empty() {
