@@ -44,6 +44,7 @@ pub mod scenario;
 pub mod shrink;
 mod story;
 mod strikes;
+mod suspects;
 pub mod system;
 #[cfg(test)]
 mod tests;

@@ -23,6 +23,37 @@ impl Breach {
     pub fn new(invariant: &'static str, what: impl Into<String>) -> Self {
         Breach { invariant, what: what.into() }
     }
+
+    /// Records when the violation was detected, as a tag at the end of [`what`](Self::what).
+    #[must_use]
+    pub fn at(mut self, occasion: Occasion) -> Self {
+        self.what += occasion.tag();
+        self
+    }
+
+    /// Returns the occasion recorded by [`at`](Self::at), if any. It does not depend on the message's wording.
+    pub fn occasion(&self) -> Option<Occasion> {
+        [Occasion::Restart, Occasion::Vote].into_iter().find(|it| self.what.ends_with(it.tag()))
+    }
+}
+
+/// When a violation was detected, for invariants that are checked at several points.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Occasion {
+    /// A node restarted from its disk.
+    Restart,
+    /// A node sent a vote.
+    Vote,
+}
+
+impl Occasion {
+    fn tag(self) -> &'static str {
+        match self {
+            Occasion::Restart => " [restart]",
+            Occasion::Vote => " [vote]",
+        }
+    }
 }
 
 impl fmt::Display for Breach {

@@ -13,7 +13,7 @@ use crate::raft::log::{HARD, HardState, Index, Log, Place, Record, SNAPSHOT, Ter
 use crate::raft::message::{Body, Message, Outcome};
 use crate::replica::{NodeId, NodeMap};
 
-use crate::witness::{Breach, Promise, Records};
+use crate::witness::{Breach, Occasion, Promise, Records};
 
 const NAME: &str = "durable promises";
 
@@ -91,19 +91,19 @@ impl DurablePromises {
         if term < known.term {
             let before = known.term;
             let what = format!("{node} comes back in term {term} and was in term {before} before");
-            return Err(Breach::new(NAME, what));
+            return Err(Breach::new(NAME, what).at(Occasion::Restart));
         }
         let voted = known.vote.filter(|(voted, _)| *voted == term);
         if let Some((_, candidate)) = voted.filter(|(_, candidate)| vote != Some(*candidate)) {
             let what = format!("{node} comes back without its vote for {candidate} in term {term}");
-            return Err(Breach::new(NAME, what));
+            return Err(Breach::new(NAME, what).at(Occasion::Restart));
         }
         if !has(core.log(), known.last) {
             let Place { index, term } = known.last;
             let what = format!(
                 "{node} comes back without entry {index} of term {term}, which it had confirmed"
             );
-            return Err(Breach::new(NAME, what));
+            return Err(Breach::new(NAME, what).at(Occasion::Restart));
         }
         Ok((true, voted.is_some()))
     }
@@ -127,7 +127,7 @@ impl Promised {
             let what = format!(
                 "the vote of {node} for {candidate} in term {term} leaves it before its disk has it"
             );
-            return Err(Breach::new(NAME, what));
+            return Err(Breach::new(NAME, what).at(Occasion::Vote));
         }
         if let Some((_, other)) =
             self.vote.filter(|(voted, other)| (*voted == term) && *other != candidate)

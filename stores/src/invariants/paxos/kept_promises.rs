@@ -16,7 +16,7 @@ use crate::paxos::acceptor::{CONFIGURATION, RESERVED, Record, promise_slot, stat
 use crate::paxos::message::{Ballot, Body, Epoch, Message};
 use crate::replica::NodeId;
 
-use crate::witness::{Breach, Records};
+use crate::witness::{Breach, Occasion, Records};
 
 const NAME: &str = "kept promises";
 
@@ -133,7 +133,7 @@ impl KeptPromises {
                     "{node} had promised {} and accepted {} of {key}, and comes back with {} and {}",
                     known.promised, known.accepted, cell.promised, cell.accepted
                 );
-                return Err(Breach::new(NAME, what));
+                return Err(Breach::new(NAME, what).at(Occasion::Restart));
             }
             kept += 1;
         }
