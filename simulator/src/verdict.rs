@@ -14,8 +14,8 @@ use rashomon_harness::plan::{Plan, PlanFile};
 use rashomon_harness::results::{MessageLine, VerdictWord};
 use rashomon_harness::run::chronicle;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_stores::witness::Breach;
 
+use super::suspects::suspected;
 use super::system::{SimError, Simulated, Stores};
 use super::{RecordOptions, Recorded, Scenario, Settings, Stretch};
 
@@ -134,28 +134,6 @@ fn check(
         results.add_finding(Finding::new(FindingKind::Invariant, message).named(breach.invariant));
     }
     Ok(Seed { seed, scenario, recorded, judged })
-}
-
-/// What a broken invariant of a built-in store speaks for, by the names of
-/// [`suspects`](rashomon_harness::cause::suspects).
-fn suspected(breach: &Breach) -> &'static [&'static str] {
-    match breach.invariant {
-        "durable promises" | "kept promises" if breach.what.contains("comes back") => {
-            &["amnesia", "unsynced"]
-        }
-        "durable promises" if breach.what.starts_with("the vote of") => &["election", "unsynced"],
-        "commit quorum" => &["early-confirmation", "election"],
-        "election safety" | "leader completeness" => &["election"],
-        "state machine safety" | "log matching" | "commit monotonic" => &["log-repair"],
-        "durable promises" | "told from the disk" => &["unsynced", "amnesia"],
-        "snapshot safety" => &["snapshot"],
-        "membership safety" | "one configuration" | "nothing left behind" => &["membership"],
-        "kept promises" => &["proposal", "amnesia"],
-        "chosen quorum" | "chosen stays" | "one proposal" | "quorums" => &["proposal"],
-        "only tombstones go" => &["tombstones"],
-        "dots name changes" => &["amnesia", "merge"],
-        _ => &[],
-    }
 }
 
 /// Writes a history as a recorder would have.
