@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use rashomon_nemesis::{Action, NodeFault};
 
-use super::nodes::{Concern, mishap};
-use crate::run::chronicle::FaultSpan;
+use crate::run::chronicle::{FaultSpan, Impact, Injected};
 
 /// An instant in nanoseconds since the run began, and by how many nanoseconds a clock was ahead then; less than
 /// none if it was behind.
@@ -23,7 +22,7 @@ struct Change {
 
 impl Change {
     fn of(fault: &FaultSpan, node: &str, end: u64) -> Option<Self> {
-        let Ok(Action::Node(kind, nodes)) = fault.done.parse() else { return None };
+        let Injected::Action(Action::Node(kind, nodes)) = fault.injected() else { return None };
         let (leap, rate) = match kind {
             NodeFault::Leap(by) => (u64::try_from(by.as_nanos()).unwrap_or(u64::MAX), None),
             NodeFault::Drift(rate) => (0, Some(rate.get())),
@@ -50,9 +49,9 @@ impl Change {
 /// two readings it changed evenly, and after the last not at all. Nothing if no fault concerned it, or one that
 /// does not tell by how much.
 pub fn offsets(faults: &[FaultSpan], node: &str, end: u64) -> Vec<Reading> {
-    let is_vague = |fault: &FaultSpan| {
-        let concern = mishap(fault, node).map(|(concern, _)| concern);
-        fault.done.parse::<Action>().is_err() && concern == Some(Concern::Clock)
+    let is_vague = |fault: &FaultSpan| match fault.injected() {
+        Injected::Unscheduled { impact: Impact::Clock, nodes } => nodes.iter().any(|it| it == node),
+        _ => false,
     };
     if faults.iter().any(is_vague) {
         return Vec::new();

@@ -33,7 +33,7 @@ use crate::guarantees::{self, LINEARIZABLE, Row};
 use crate::operation::{TRANSACTION, is_read};
 use crate::results::{Coverage, Finding, OperationLine};
 use crate::run::FINAL_READERS;
-use nodes::{Concern, Nodes, Stretch};
+use nodes::{Concern, Nodes, Stretch, Trouble};
 use scene::{Fate, Scene, Symptom};
 use suspects::Circumstances;
 use words::{listed, moment};
@@ -151,6 +151,12 @@ impl Statement {
     }
 }
 
+/// Returns whether a store's name has the setting `reads=lease`, as in `raft:reads=lease`.
+fn reads_by_lease(system: &str) -> bool {
+    let settings = system.split_once(':').map_or("", |(_, settings)| settings);
+    settings.split(',').any(|setting| setting == "reads=lease")
+}
+
 /// So many suspects are named.
 const MOST_SUSPECTS: usize = 2;
 
@@ -175,7 +181,7 @@ impl<'a> Teller<'a> {
             is_ours: !case.system.is_empty(),
             has_leader: !case.coverage.leaders.is_empty(),
             agrees,
-            leases: case.system.contains("lease"),
+            leases: reads_by_lease(case.system),
             transactions: observer.f() == TRANSACTION,
             ..Circumstances::default()
         };
@@ -261,9 +267,9 @@ impl<'a> Teller<'a> {
     /// What was wrong with a node, the links first, and each fault once.
     fn troubles(&mut self, node: &str, during: Stretch) -> Vec<String> {
         let mut troubles = self.nodes.troubles(node, during);
-        self.so.clocks |= troubles.iter().any(|trouble| trouble.concern == Concern::Clock);
+        self.so.clocks |= troubles.iter().any(|trouble| trouble.concern() == Concern::Clock);
         troubles.retain(|trouble| !self.told.contains(&trouble.fault));
-        troubles.sort_by_key(|trouble| trouble.concern as u8);
+        troubles.sort_by_key(Trouble::concern);
         troubles.truncate(MOST_TROUBLES);
         self.told.extend(troubles.iter().map(|trouble| trouble.fault));
         troubles.into_iter().map(|trouble| trouble.words).collect()

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::words::{listed, moment};
 use crate::results::Coverage;
-use crate::run::chronicle::{FaultSpan, LeaderChange};
+use crate::run::chronicle::{FaultSpan, Impact, Injected, LeaderChange};
 
 /// A stretch of time, in nanoseconds since the run began.
 #[derive(Clone, Copy, Debug)]
@@ -37,16 +37,11 @@ pub fn concerned<'n>(
     fault: &FaultSpan,
     nodes: &'n [String],
 ) -> Vec<(&'n String, Condition, String)> {
-    let action: Option<Action> = fault.done.parse().ok();
+    let injected = fault.injected();
     let of_node = |name: &'n String| {
-        let (concern, words) = match &action {
-            Some(action) => trouble(action, name)?,
-            None => mishap(fault, name)?,
-        };
-        let condition = match (&action, concern) {
-            (Some(Action::Shutdown(..)), _) => Condition::Down,
-            (Some(Action::Node(NodeFault::Pause, _)), _) => Condition::Paused,
-            (Some(Action::Link(LinkFault::Cut | LinkFault::Hold, grudge)), _) => {
+        let Effect { kind, words, .. } = effect(fault, &injected, name)?;
+        let condition = match (&injected, kind) {
+            (Injected::Action(Action::Link(LinkFault::Cut | LinkFault::Hold, grudge)), _) => {
                 let is_lost = |peer: &&String| {
                     grudge.links().any(|(from, to)| {
                         let ends = [from.to_string(), to.to_string()];
@@ -60,9 +55,9 @@ pub fn concerned<'n>(
                     false => Condition::Cut,
                 }
             }
-            (None, Concern::Links) => Condition::Cut,
-            (None, Concern::Process) if fault.kind == "pause" => Condition::Paused,
-            (None, Concern::Process) => Condition::Down,
+            (_, Kind::Unscheduled(Impact::Links)) => Condition::Cut,
+            (_, Kind::Paused | Kind::Unscheduled(Impact::Paused)) => Condition::Paused,
+            (_, Kind::Down | Kind::Unscheduled(Impact::Down)) => Condition::Down,
             _ => Condition::Impaired,
         };
         Some((name, condition, words))
@@ -70,15 +65,50 @@ pub fn concerned<'n>(
     nodes.iter().filter_map(of_node).collect()
 }
 
-/// What a trouble concerns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The affected part of a node, in the order in which troubles are reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Concern {
-    /// Its links to other nodes.
     Links,
-    /// Its process.
     Process,
     Clock,
     Disk,
+}
+
+/// The kinds of trouble that a cause distinguishes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    CutOff,
+    CannotSend,
+    CannotReceive,
+    PartlyCutOff,
+    SlowLinks,
+    LossyLinks,
+    BrokenConnections,
+    Down,
+    Paused,
+    Throttled,
+    OutOfMemory,
+    WrongClock,
+    BadDisk,
+    FullDisk,
+    Unscheduled(Impact),
+}
+
+/// The effect of one fault on one node.
+struct Effect {
+    kind: Kind,
+    /// How many other nodes are involved.
+    peers: usize,
+    /// In the past tense, to follow the node's name: `was cut off from n1 and n3`.
+    words: String,
+}
+
+/// How a fault overlaps an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Overlap {
+    Throughout,
+    EndsDuring,
+    BeginsDuring,
 }
 
 /// Something that was wrong with a node.
@@ -86,33 +116,56 @@ pub(super) enum Concern {
 pub(super) struct Trouble {
     /// The number of the fault.
     pub(super) fault: u64,
-    pub(super) concern: Concern,
+    kind: Kind,
+    /// How many other nodes are involved.
+    peers: usize,
+    overlap: Overlap,
     /// In the past tense, to follow `it`: `was cut off from n1 and n3 since 1.75 s`.
     pub(super) words: String,
 }
 
 impl Trouble {
-    /// Whether both say the same, perhaps of other nodes or times.
+    /// Returns the part of the node that was affected.
+    pub(super) fn concern(&self) -> Concern {
+        match self.kind {
+            Kind::CutOff
+            | Kind::CannotSend
+            | Kind::CannotReceive
+            | Kind::PartlyCutOff
+            | Kind::SlowLinks
+            | Kind::LossyLinks
+            | Kind::BrokenConnections
+            | Kind::Unscheduled(Impact::Links) => Concern::Links,
+            Kind::Down
+            | Kind::Paused
+            | Kind::Throttled
+            | Kind::OutOfMemory
+            | Kind::Unscheduled(Impact::Down | Impact::Paused | Impact::Slow) => Concern::Process,
+            Kind::WrongClock | Kind::Unscheduled(Impact::Clock) => Concern::Clock,
+            Kind::BadDisk | Kind::FullDisk | Kind::Unscheduled(Impact::Disk) => Concern::Disk,
+        }
+    }
+
+    /// Returns whether one of the two is enough to report. A node that came back and then stopped again
+    /// during one operation is reported twice.
     fn is_like(&self, other: &Trouble) -> bool {
-        let begins = |trouble: &Trouble| -> Vec<String> {
-            trouble.words.split(' ').take(3).map(str::to_owned).collect()
-        };
-        self.concern == other.concern && begins(self) == begins(other)
+        let stops = matches!(self.kind, Kind::Down | Kind::Paused);
+        self.kind == other.kind && (!stops || self.overlap == other.overlap)
     }
 }
 
 /// All that is recorded of the nodes of a run.
 #[derive(Debug)]
 pub(super) struct Nodes<'a> {
-    faults: Vec<(&'a FaultSpan, Option<Action>)>,
+    faults: Vec<(&'a FaultSpan, Injected)>,
     leaders: &'a [LeaderChange],
 }
 
 impl<'a> Nodes<'a> {
     pub(super) fn new(coverage: &'a Coverage) -> Self {
-        let action = |fault: &'a FaultSpan| (fault, fault.done.parse().ok());
+        let injected = |fault: &'a FaultSpan| (fault, fault.injected());
         let struck = coverage.faults.iter().filter(|fault| fault.took_effect);
-        Nodes { faults: struck.map(action).collect(), leaders: &coverage.leaders }
+        Nodes { faults: struck.map(injected).collect(), leaders: &coverage.leaders }
     }
 
     /// Whether anything is known of them.
@@ -139,27 +192,26 @@ impl<'a> Nodes<'a> {
     /// What was wrong with a node while it worked on something.
     pub(super) fn troubles(&self, node: &str, during: Stretch) -> Vec<Trouble> {
         let mut troubles: Vec<Trouble> = Vec::new();
-        for (fault, action) in &self.faults {
+        for (fault, injected) in &self.faults {
             let end = fault.to_ns.unwrap_or(u64::MAX);
             // A clock that has jumped stays ahead.
-            let lasts = matches!(action, Some(Action::Node(NodeFault::Leap(_), _)));
+            let lasts = matches!(injected, Injected::Action(Action::Node(NodeFault::Leap(_), _)));
             if fault.from_ns > during.to || (end < during.from && !lasts) {
                 continue;
             }
-            let trouble = match action {
-                Some(action) => trouble(action, node),
-                None => mishap(fault, node),
+            let Some(Effect { kind, peers, words }) = effect(fault, injected, node) else {
+                continue;
             };
-            let Some((concern, words)) = trouble else { continue };
-            let when = match (fault.from_ns <= during.from, end >= during.to || lasts) {
-                (true, true) => format!("since {}", moment(fault.from_ns)),
-                (true, false) => format!("until {}", moment(end)),
-                (false, _) => format!("from {} on", moment(fault.from_ns)),
+            let (overlap, when) = match (fault.from_ns <= during.from, end >= during.to || lasts) {
+                (true, true) => (Overlap::Throughout, format!("since {}", moment(fault.from_ns))),
+                (true, false) => (Overlap::EndsDuring, format!("until {}", moment(end))),
+                (false, _) => (Overlap::BeginsDuring, format!("from {} on", moment(fault.from_ns))),
             };
-            let trouble = Trouble { fault: fault.id, concern, words: format!("{words} {when}") };
+            let words = format!("{words} {when}");
+            let trouble = Trouble { fault: fault.id, kind, peers, overlap, words };
             // Of the same trouble several times the one with most nodes tells most.
             match troubles.iter_mut().find(|known| known.is_like(&trouble)) {
-                Some(known) if known.words.len() < trouble.words.len() => *known = trouble,
+                Some(known) if known.peers < trouble.peers => *known = trouble,
                 Some(_) => {}
                 None => troubles.push(trouble),
             }
@@ -170,25 +222,25 @@ impl<'a> Nodes<'a> {
     /// The last node by then whose clock was wrong, and how.
     pub(super) fn wrong_clock(&self, by: u64) -> Option<(String, Trouble)> {
         let struck = self.faults.iter().rev().filter(|(fault, _)| fault.from_ns <= by);
-        let of_fault = |(fault, action): &(&FaultSpan, Option<Action>)| {
-            let named = match action {
-                Some(Action::Node(_, nodes)) => nodes.iter().next().map(ToString::to_string),
-                Some(_) => None,
-                None => fault.done.split(' ').next_back().map(str::to_owned),
-            }?;
+        let of_fault = |(fault, injected): &(&FaultSpan, Injected)| {
+            let named = match injected {
+                Injected::Action(Action::Node(_, nodes)) => nodes.first()?.to_string(),
+                Injected::Unscheduled { nodes, .. } if nodes.len() == 1 => nodes[0].clone(),
+                _ => return None,
+            };
             let at = Stretch { from: fault.from_ns, to: fault.from_ns };
             let mut troubles = self.troubles(&named, at).into_iter();
-            troubles.find(|it| it.concern == Concern::Clock).map(|trouble| (named, trouble))
+            troubles.find(|it| it.concern() == Concern::Clock).map(|trouble| (named, trouble))
         };
         struck.into_iter().find_map(of_fault)
     }
 
     /// The nodes that came back in a stretch of time after they had been down, and what had stopped them.
     pub(super) fn restarted(&self, within: Stretch) -> Vec<(BTreeSet<String>, Shutdown, u64)> {
-        let restart = |(fault, action): &(&FaultSpan, Option<Action>)| {
+        let restart = |(fault, injected): &(&FaultSpan, Injected)| {
             let back = fault.to_ns.filter(|back| within.from <= *back && *back <= within.to)?;
-            match action {
-                Some(Action::Shutdown(how, nodes)) => Some((names(nodes), *how, back)),
+            match injected {
+                Injected::Action(Action::Shutdown(how, nodes)) => Some((names(nodes), *how, back)),
                 _ => None,
             }
         };
@@ -207,7 +259,10 @@ impl<'a> Nodes<'a> {
         let stood = move |fault: &FaultSpan| {
             fault.from_ns <= within.to && within.from <= fault.to_ns.unwrap_or(u64::MAX)
         };
-        self.faults.iter().filter(move |(fault, _)| stood(fault)).filter_map(|(_, it)| it.as_ref())
+        self.faults.iter().filter_map(move |(fault, injected)| match injected {
+            Injected::Action(action) if stood(fault) => Some(action),
+            _ => None,
+        })
     }
 }
 
@@ -215,83 +270,78 @@ fn names(nodes: &BTreeSet<Node>) -> BTreeSet<String> {
     nodes.iter().map(ToString::to_string).collect()
 }
 
-/// What an action means for a node, if it does.
-fn trouble(action: &Action, name: &str) -> Option<(Concern, String)> {
-    match action {
-        Action::Link(fault, grudge) => {
+/// Returns the effect of `fault` on the node called `name`, if it has one.
+fn effect(fault: &FaultSpan, injected: &Injected, name: &str) -> Option<Effect> {
+    let (kind, words) = match injected {
+        Injected::Action(Action::Link(fault, grudge)) => {
             let peers = |side: fn(&(Node, Node)) -> (Node, Node)| -> BTreeSet<Node> {
                 let own = |link| Some(side(&link)).filter(|(own, _)| own.to_string() == name);
                 grudge.links().filter_map(own).map(|(_, peer)| peer).collect()
             };
             let to = peers(|&(from, to)| (from, to));
             let from = peers(|&(from, to)| (to, from));
-            links(*fault, &to, &from).map(|words| (Concern::Links, words))
+            return links(*fault, &to, &from);
         }
-        Action::Shutdown(_, nodes) if names(nodes).contains(name) => {
-            Some((Concern::Process, "was down".to_owned()))
+        Injected::Action(Action::Shutdown(_, nodes)) if names(nodes).contains(name) => {
+            (Kind::Down, "was down".to_owned())
         }
-        Action::Node(fault, nodes) if names(nodes).contains(name) => Some(of_node(*fault)),
-        _ => None,
-    }
+        Injected::Action(Action::Node(fault, nodes)) if names(nodes).contains(name) => {
+            of_node(*fault)
+        }
+        Injected::Unscheduled { impact, nodes } if nodes.iter().any(|node| node == name) => {
+            (Kind::Unscheduled(*impact), format!("had trouble ({})", fault.kind.replace('-', " ")))
+        }
+        _ => return None,
+    };
+    Some(Effect { kind, peers: 0, words })
 }
 
-fn links(fault: LinkFault, to: &BTreeSet<Node>, from: &BTreeSet<Node>) -> Option<String> {
-    let both: Vec<String> = to.union(from).map(ToString::to_string).collect();
-    let both = listed(&both);
-    if to.is_empty() && from.is_empty() {
+fn links(fault: LinkFault, to: &BTreeSet<Node>, from: &BTreeSet<Node>) -> Option<Effect> {
+    let peers: Vec<String> = to.union(from).map(ToString::to_string).collect();
+    if peers.is_empty() {
         return None;
     }
-    Some(match fault {
-        LinkFault::Cut | LinkFault::Hold if to == from => format!("was cut off from {both}"),
-        LinkFault::Cut | LinkFault::Hold if from.is_empty() => format!("could not reach {both}"),
-        LinkFault::Cut | LinkFault::Hold if to.is_empty() => format!("heard nothing from {both}"),
-        LinkFault::Cut | LinkFault::Hold => format!("lost messages to or from {both}"),
-        LinkFault::Slow(_) | LinkFault::Limit(_) => format!("had slow links with {both}"),
-        LinkFault::Lose(_) => format!("lost messages on its links with {both}"),
-        LinkFault::Reset | LinkFault::Strand => format!("had broken connections with {both}"),
-    })
+    let (kind, words) = match fault {
+        LinkFault::Cut | LinkFault::Hold if to == from => (Kind::CutOff, "was cut off from"),
+        LinkFault::Cut | LinkFault::Hold if from.is_empty() => {
+            (Kind::CannotSend, "could not reach")
+        }
+        LinkFault::Cut | LinkFault::Hold if to.is_empty() => {
+            (Kind::CannotReceive, "heard nothing from")
+        }
+        LinkFault::Cut | LinkFault::Hold => (Kind::PartlyCutOff, "lost messages to or from"),
+        LinkFault::Slow(_) | LinkFault::Limit(_) => (Kind::SlowLinks, "had slow links with"),
+        LinkFault::Lose(_) => (Kind::LossyLinks, "lost messages on its links with"),
+        LinkFault::Reset | LinkFault::Strand => {
+            (Kind::BrokenConnections, "had broken connections with")
+        }
+    };
+    Some(Effect { kind, peers: peers.len(), words: format!("{words} {}", listed(&peers)) })
 }
 
-fn of_node(fault: NodeFault) -> (Concern, String) {
+fn of_node(fault: NodeFault) -> (Kind, String) {
     match fault {
-        NodeFault::Pause => (Concern::Process, "was paused".to_owned()),
+        NodeFault::Pause => (Kind::Paused, "was paused".to_owned()),
         NodeFault::Throttle(share) => {
-            (Concern::Process, format!("had {share} of a processor's time"))
+            (Kind::Throttled, format!("had {share} of a processor's time"))
         }
-        NodeFault::Squeeze => (Concern::Process, "could not allocate memory".to_owned()),
+        NodeFault::Squeeze => (Kind::OutOfMemory, "could not allocate memory".to_owned()),
         NodeFault::Leap(by) => {
-            (Concern::Clock, format!("had a clock that was {:.1} s ahead", by.as_secs_f64()))
+            (Kind::WrongClock, format!("had a clock that was {:.1} s ahead", by.as_secs_f64()))
         }
-        NodeFault::Drift(rate) => (Concern::Clock, format!("had a clock that ran at {rate} speed")),
+        NodeFault::Drift(rate) => {
+            (Kind::WrongClock, format!("had a clock that ran at {rate} speed"))
+        }
         NodeFault::Strobe(_) => {
-            (Concern::Clock, "had a clock that ran too fast and too slow in turns".to_owned())
+            (Kind::WrongClock, "had a clock that ran too fast and too slow in turns".to_owned())
         }
         NodeFault::Stall(by) => {
             let by = by.as_secs_f64() * 1e3;
-            (Concern::Disk, format!("had a disk that took {by:.0} ms longer to sync"))
+            (Kind::BadDisk, format!("had a disk that took {by:.0} ms longer to sync"))
         }
-        NodeFault::Fill => (Concern::Disk, "had a full disk".to_owned()),
-        NodeFault::Balk => (Concern::Disk, "had a disk that failed to sync".to_owned()),
+        NodeFault::Fill => (Kind::FullDisk, "had a full disk".to_owned()),
+        NodeFault::Balk => (Kind::BadDisk, "had a disk that failed to sync".to_owned()),
     }
-}
-
-/// Trouble that a node had by itself, or that a history of others tells of: its own words say what it was.
-pub(super) fn mishap(fault: &FaultSpan, name: &str) -> Option<(Concern, String)> {
-    let is_word = |word: &str| word.trim_matches(|c: char| !c.is_alphanumeric()) == name;
-    if !fault.done.split_whitespace().any(is_word) {
-        return None;
-    }
-    let concern = match &fault.kind {
-        kind if kind.contains("clock") => Concern::Clock,
-        kind if kind.contains("disk") || kind.contains("sync") || kind.contains("rot") => {
-            Concern::Disk
-        }
-        kind if ["partition", "isolate", "drop"].iter().any(|it| kind.contains(it)) => {
-            Concern::Links
-        }
-        _ => Concern::Process,
-    };
-    Some((concern, format!("had trouble ({})", fault.kind.replace('-', " "))))
 }
 
 #[cfg(test)]
@@ -324,6 +374,7 @@ mod tests {
         assert_eq!(told("cut", "cut n1, n2 | n3, n4, n5"), two);
         assert_eq!(told("kill", "kill n2"), one("n2", Condition::Down));
         assert_eq!(told("pause", "pause n2"), one("n2", Condition::Paused));
+        assert_eq!(told("slow-cpu", "slow-cpu n2"), one("n2", Condition::Impaired));
         assert_eq!(told("bit-rot", "bit-rot n4"), one("n4", Condition::Impaired));
         assert_eq!(told("start-partition", "told by the nemesis: n1"), one("n1", Condition::Cut));
     }

@@ -208,9 +208,12 @@ fn symptom(guarantee: &str) -> Symptom {
         "read-your-writes" | "monotonic-reads" | "monotonic-writes" | "writes-follow-reads" => {
             Symptom::Forgotten
         }
-        name if name.contains("lost") => Symptom::Lost,
-        name if name.contains("from-nowhere") => Symptom::Nowhere,
-        name if name.contains("duplicate") || name.contains("unique") => Symptom::Twice,
+        "no-lost-writes" | "no-lost-elements" | "no-lost-messages" => Symptom::Lost,
+        "no-values-from-nowhere"
+        | "no-elements-from-nowhere"
+        | "no-messages-from-nowhere"
+        | "no-events-from-nowhere" => Symptom::Nowhere,
+        "no-duplicates" | "unique" => Symptom::Twice,
         _ => Symptom::Stale,
     }
 }

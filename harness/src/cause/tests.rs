@@ -263,3 +263,10 @@ fn what_can_be_suspected_has_a_name_of_its_own() {
         assert_eq!(same.count(), 1, "{}", suspect.name);
     }
 }
+
+#[test]
+fn only_the_setting_says_that_a_store_reads_by_lease() {
+    assert!(super::reads_by_lease("raft:reads=lease"));
+    assert!(super::reads_by_lease("raft:election=2000ms..2200ms,reads=lease"));
+    assert!(!super::reads_by_lease("target/release/store.toml"));
+}

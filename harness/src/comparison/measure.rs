@@ -8,7 +8,7 @@ use rashomon_checker::consistency::{Atomicity, MISMATCH, Options, atomicity, sta
 use rashomon_checker::history::{History, Operation, Outcome};
 use rashomon_nemesis::{Action, Grudge, Node};
 
-use crate::run::chronicle::FaultSpan;
+use crate::run::chronicle::{FaultSpan, Injected};
 use crate::run::{FINAL_READERS, Recovery};
 use crate::script::{Planned, Script};
 
@@ -231,7 +231,10 @@ struct Fault<'a> {
 
 impl<'a> Fault<'a> {
     fn new(span: &'a FaultSpan, nodes: u16) -> Self {
-        let action = span.done.parse().ok();
+        let action = match span.injected() {
+            Injected::Action(action) => Some(action),
+            Injected::Unscheduled { .. } => None,
+        };
         let struck = match &action {
             Some(Action::Link(trouble, grudge)) if trouble.closes() => minority(grudge, nodes),
             Some(Action::Shutdown(_, nodes) | Action::Node(_, nodes)) => nodes.clone(),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, Process, Value};
 use rashomon_checker::verdict::Finding;
-use rashomon_nemesis::Resolved;
+use rashomon_nemesis::{Action, Resolved};
 use serde::{Deserialize, Serialize};
 
 use super::recorder::Entry;
@@ -40,6 +40,72 @@ pub struct FaultSpan {
     pub took_effect_ns: Option<u64>,
     /// What was observed, such as `stopped 118 messages`.
     pub observed: String,
+}
+
+/// What a fault did, as data. Returned by [`FaultSpan::injected`].
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Injected {
+    /// An action of the schedule language. The simulator's random pauses are recorded as such too.
+    Action(Action),
+    /// One of the simulator's random node faults, or a fault in another tool's history.
+    Unscheduled {
+        /// How it affected the nodes.
+        impact: Impact,
+        /// The affected nodes. Other tools record free-form values, so for their faults this holds every
+        /// word of the value: look up known node names in it.
+        nodes: Vec<String>,
+    },
+}
+
+/// How an [unscheduled](Injected::Unscheduled) fault affected a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Impact {
+    /// The node was partitioned from others.
+    Links,
+    /// Its process was down. Also assumed for faults of other tools that fit nothing else.
+    Down,
+    /// Its process was paused.
+    Paused,
+    /// Its process ran slowly.
+    Slow,
+    /// Its clock was wrong.
+    Clock,
+    /// Its disk was full, failing or damaged.
+    Disk,
+}
+
+impl FaultSpan {
+    /// Returns what the fault did. Use this instead of parsing [`done`](Self::done);
+    /// [`sentence`](Self::sentence) and [`observed`](Self::observed) are only for display.
+    pub fn injected(&self) -> Injected {
+        if let Ok(action) = self.done.parse() {
+            return Injected::Action(action);
+        }
+        // A random fault is recorded as its kind followed by the node.
+        let words = self.done.split_whitespace().filter(|word| *word != self.kind);
+        let names = words.map(|word| word.trim_matches(|c: char| !c.is_alphanumeric()));
+        let nodes = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
+        Injected::Unscheduled { impact: Impact::of(&self.kind), nodes }
+    }
+}
+
+impl Impact {
+    fn of(kind: &str) -> Self {
+        let mentions = |parts: &[&str]| parts.iter().any(|part| kind.contains(part));
+        match kind {
+            "pause" => Impact::Paused,
+            "slow-cpu" => Impact::Slow,
+            "clock-jump" | "clock-strobe" => Impact::Clock,
+            "fsync-failure" | "full-disk" | "bit-rot" => Impact::Disk,
+            // Every Jepsen test names its own faults, such as `bump-clock` or `start-partition`.
+            _ if mentions(&["clock"]) => Impact::Clock,
+            _ if mentions(&["disk", "sync", "rot"]) => Impact::Disk,
+            _ if mentions(&["partition", "isolate", "drop"]) => Impact::Links,
+            _ => Impact::Down,
+        }
+    }
 }
 
 /// Somebody became leader.
@@ -253,6 +319,26 @@ mod tests {
             action: action.parse().unwrap(),
             leader: None,
             stand_in: None,
+        }
+    }
+
+    #[test]
+    fn faults_are_read_back_as_data() {
+        let injected = |entry| faults(&[event(0, entry)])[0].injected();
+        let action = |text: &str| Injected::Action(text.parse().unwrap());
+        let cut = struck(1, &resolved("cut leader | rest", "cut n2 | n1, n3"));
+        assert_eq!(injected(cut), action("cut n2 | n1, n3"));
+        assert_eq!(injected(mishap(1, "pause", "n2", "")), action("pause n2"));
+        for (kind, impact) in [
+            ("clock-jump", Impact::Clock),
+            ("clock-strobe", Impact::Clock),
+            ("slow-cpu", Impact::Slow),
+            ("fsync-failure", Impact::Disk),
+            ("full-disk", Impact::Disk),
+            ("bit-rot", Impact::Disk),
+        ] {
+            let expected = Injected::Unscheduled { impact, nodes: vec!["n2".into()] };
+            assert_eq!(injected(mishap(1, kind, "n2", "")), expected, "{kind}");
         }
     }
 
