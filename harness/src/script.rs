@@ -5,7 +5,9 @@
 //! at 0.742s client 0 read x0
 //! ```
 //!
-//! An operation whose client is still busy when it is due is left out.
+//! An operation whose client is still busy when it is due is left out, unless the script has a line such as
+//! `pool 250`. The run then has that many clients, and hands the operation to an idle one with the same home
+//! node. It is left out only if all of those are busy.
 
 use std::fmt;
 use std::str::FromStr;
@@ -34,7 +36,10 @@ pub struct Planned {
 
 /// Operations in order of time. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Script(Arc<[Planned]>);
+pub struct Script {
+    operations: Arc<[Planned]>,
+    pool: Option<u16>,
+}
 
 /// A text that is no script.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,30 +56,46 @@ enum Wrong {
     Form(String),
     #[error("{0:?} is no time; write it as `1.5s` or `350ms`")]
     Time(String, ParseError),
+    #[error("{0:?} is not a pool size; write it as `pool 250`, with 1 to {CLIENTS_MAX} clients")]
+    Pool(String),
     #[error(transparent)]
     Operation(OperationError),
 }
+
+/// The burst length and speed-up of a steady load.
+const STEADY: (usize, u64) = (1, 1);
 
 impl Script {
     /// A script of these operations, put in order of time; those at one time keep their order.
     pub fn new(mut operations: Vec<Planned>) -> Self {
         operations.sort_by_key(|planned| planned.at);
-        Script(operations.into())
+        Script { operations: operations.into(), pool: None }
+    }
+
+    /// Returns the same operations with a pool of `clients` clients, at most [`CLIENTS_MAX`]. An operation
+    /// whose client is busy goes to an idle client with the same home node.
+    pub fn with_pool(self, clients: u16) -> Self {
+        Script { pool: Some(clients.clamp(1, CLIENTS_MAX)), ..self }
+    }
+
+    /// Returns the size of the client pool, if the script has one.
+    pub fn pool(&self) -> Option<u16> {
+        self.pool
     }
 
     /// The operations, in order of time.
     pub fn operations(&self) -> &[Planned] {
-        &self.0
+        &self.operations
     }
 
     /// The operations of one client, in order of time.
     pub fn of(&self, client: u16) -> impl Iterator<Item = &Planned> {
-        self.0.iter().filter(move |planned| planned.client == client)
+        self.operations.iter().filter(move |planned| planned.client == client)
     }
 
-    /// One more than the greatest number of a client.
+    /// Returns how many clients the script needs, including its pool.
     pub fn clients(&self) -> u16 {
-        self.0.iter().map(|planned| planned.client + 1).max().unwrap_or(0)
+        self.operations.iter().map(|planned| planned.client + 1).chain(self.pool).max().unwrap_or(0)
     }
 
     /// The operations of a workload, drawn at a rate, for all clients in turn.
@@ -92,9 +113,31 @@ impl Script {
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
+        let bursts = [STEADY, STEADY, (10, 10), (40, 10)][rng.random_range(0..4)];
+        Self::draw_in_bursts(workload, (clients, rate), bursts, time_limit, rng)
+    }
+
+    /// Like [`draw`](Self::draw), but never in bursts. A burst overloads the store for a moment, which helps
+    /// to find bugs but distorts latencies.
+    pub(crate) fn draw_steady(
+        workload: WorkloadName,
+        (clients, rate): (u16, f64),
+        time_limit: Duration,
+        rng: &mut ChaCha8Rng,
+    ) -> Self {
+        Self::draw_in_bursts(workload, (clients, rate), STEADY, time_limit, rng)
+    }
+
+    /// Generates bursts of `burst` operations, each at `haste` times the mean rate.
+    fn draw_in_bursts(
+        workload: WorkloadName,
+        (clients, rate): (u16, f64),
+        (burst, haste): (usize, u64),
+        time_limit: Duration,
+        rng: &mut ChaCha8Rng,
+    ) -> Self {
         let mut generator = (workload.generator)();
         let gap_us = (1e6 / rate) as u64;
-        let (burst, haste) = [(1, 1), (1, 1), (10, 10), (40, 10)][rng.random_range(0..4)];
         let readers = rng.random_bool(0.5);
         let quiet = rng.random_range(0..3) == 0;
         let (mut at, mut operations) = (Duration::ZERO, Vec::new());
@@ -126,7 +169,10 @@ impl fmt::Display for Planned {
 
 impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|planned| writeln!(f, "{planned}"))
+        if let Some(clients) = self.pool {
+            writeln!(f, "pool {clients}")?;
+        }
+        self.operations.iter().try_for_each(|planned| writeln!(f, "{planned}"))
     }
 }
 
@@ -135,15 +181,23 @@ impl FromStr for Script {
 
     /// Reads one operation a line; `#` begins a comment.
     fn from_str(text: &str) -> Result<Self, ScriptError> {
-        let mut operations = Vec::new();
+        let (mut operations, mut pool) = (Vec::new(), None);
         for (line, text) in (1..).zip(text.lines()) {
             let text = text.split('#').next().unwrap_or_default().trim();
-            if !text.is_empty() {
-                operations.push(planned(text).map_err(|wrong| ScriptError { line, wrong })?);
+            let error = |wrong| ScriptError { line, wrong };
+            if let Some(size) = text.strip_prefix("pool ") {
+                pool = Some(pool_size(size.trim()).map_err(error)?);
+            } else if !text.is_empty() {
+                operations.push(planned(text).map_err(error)?);
             }
         }
-        Ok(Script::new(operations))
+        Ok(Script { pool, ..Script::new(operations) })
     }
+}
+
+fn pool_size(text: &str) -> Result<u16, Wrong> {
+    let size = text.parse().ok().filter(|size| (1..=CLIENTS_MAX).contains(size));
+    size.ok_or_else(|| Wrong::Pool(text.to_owned()))
 }
 
 fn planned(text: &str) -> Result<Planned, Wrong> {
@@ -190,9 +244,21 @@ mod tests {
     }
 
     #[test]
+    fn a_pool_is_written_and_read() {
+        let plain: Script = TEXT.parse().expect("it is well-formed");
+        assert_eq!(plain.pool(), None);
+        let pooled = plain.with_pool(20);
+        assert_eq!(pooled.to_string(), format!("pool 20\n{TEXT}"));
+        assert_eq!(pooled.clients(), 20);
+        assert_eq!(pooled.to_string().parse(), Ok(pooled));
+    }
+
+    #[test]
     fn mistakes_are_pointed_at() {
         for (text, words) in [
             ("at 1s client 0 read x0\nat 2s client read x0", "operation 2: "),
+            ("pool 0", "`pool 250`"),
+            ("pool 10001", "`pool 250`"),
             ("at 1 client 0 read x0", "`1.5s`"),
             ("at 1s client 0 drop x0", "`write KEY INT`"),
             ("at 1s client 99999 read x0", "`at 1.5s client 0 read x0`"),

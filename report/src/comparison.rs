@@ -25,12 +25,13 @@ pub fn print(comparison: &Comparison) -> String {
     // Writing to a string cannot fail.
     let _ = writeln!(
         out,
-        "{} of {}, {}, faults: {}, {} clients, {}/s for {} s, {} {runs} each from seed {}",
+        "{} of {}, {}, faults: {}, {} clients (pool of {}), {}/s for {} s, {} {runs} each from seed {}",
         comparison.manner.as_str(),
         many_stores(comparison.standings.len()),
         plan.workload,
         plan.nemesis,
         plan.concurrency,
+        plan.pool(),
         plan.rate,
         plan.time_limit_s,
         plan.runs,

@@ -98,7 +98,8 @@ fn setting(scenario: &Scenario) -> impl PartialEq + use<> {
         operations: Script::default(),
         ..scenario.clone()
     };
-    (rest, scenario.operations.clients(), churn::changes_members(&scenario.schedule))
+    let clients = (scenario.operations.clients(), scenario.operations.pool());
+    (rest, clients, churn::changes_members(&scenario.schedule))
 }
 
 /// With how many items two lists begin alike.

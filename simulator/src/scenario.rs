@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rand::RngExt;
+use rashomon_harness::comparison::plan::WARM_UP;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::script::Script;
@@ -123,7 +124,7 @@ pub enum Nonsense {
 const FIRST_MAX: u16 = 63;
 /// The greatest number of a node, those included that the schedule adds: more than it adds in an hour.
 pub(super) const NODES_MAX: u16 = 10_000;
-/// The longest simulated run.
+/// The longest simulated run, not counting the warm-up of a comparison.
 const LONGEST: Duration = Duration::from_secs(3_600);
 /// How long a client waits for one operation: as in a live run, or in other seeds about as long as
 /// an election takes. Clients that soon give up and ask for something else keep those leaders at
@@ -253,7 +254,7 @@ impl Scenario {
         if self.schedule.last_added(self.nodes) > NODES_MAX {
             return Err(Nonsense::Added);
         }
-        if self.time_limit.is_zero() || self.time_limit > LONGEST {
+        if self.time_limit.is_zero() || self.time_limit > LONGEST + WARM_UP {
             return Err(Nonsense::TimeLimit);
         }
         let timeout = self.operation_timeout;
@@ -282,8 +283,9 @@ impl Scenario {
     pub fn resolved(&self, recorded: &Recorded) -> Self {
         let operations = self.operations.operations();
         let begun = recorded.begun.iter().map(|place| operations[*place].clone()).collect();
+        let pool = self.operations.pool();
         Scenario {
-            operations: Script::new(begun),
+            operations: pool.into_iter().fold(Script::new(begun), Script::with_pool),
             schedule: Schedule::new(0, recorded.struck.clone()),
             ..self.clone()
         }

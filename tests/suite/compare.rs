@@ -39,6 +39,53 @@ fn held(data: &Value, store: &str, name: &str) -> u64 {
     rung(data, store, name)["held"].as_u64().expect("a count")
 }
 
+/// The share of requests that a store answered in a phase or on a side.
+fn availability(data: &Value, store: &str, part: &str) -> f64 {
+    let share = &of(data, store)["cost"][part];
+    share["availability"].as_f64().unwrap_or_else(|| panic!("{store}, {part}: {share}"))
+}
+
+#[test]
+fn healthy_stores_answer_every_request_before_the_first_fault() {
+    let stores = ["raft", "paxos", "eventual", "single"];
+    let run = compare(&Bench::new(), &stores, &["--runs", "4", "--schedule", "at 7.9s heal"]);
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let data = data(&run);
+    for store in stores {
+        let before = &of(&data, store)["cost"]["before"];
+        assert!(before["due"].as_u64() > Some(5_000), "{store}: {before}");
+        assert_eq!(before["left_out"], 0, "{store}: {before}");
+        assert!(availability(&data, store, "before") >= 0.99, "{store}: {before}");
+    }
+}
+
+#[test]
+fn the_majority_side_of_raft_loses_only_the_election_gap() {
+    let schedule = "at 1s cut leader | rest; at 7s heal";
+    let run = compare(&Bench::new(), &["raft"], &["--runs", "4", "--schedule", schedule]);
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let data = data(&run);
+    let cost = &of(&data, "raft")["cost"];
+    // An election takes up to 0.6 s of the 6 s that the partition lasts.
+    assert!((0.88..1.0).contains(&availability(&data, "raft", "majority")), "{cost}");
+    assert_eq!(cost["majority"]["left_out"], 0, "{cost}");
+    assert!(availability(&data, "raft", "minority") < 0.02, "{cost}");
+}
+
+#[test]
+fn again_repeats_a_simulated_run_of_a_comparison() {
+    let bench = Bench::new();
+    let run = compare(&bench, &["raft"], &[]);
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let first = bench.latest().join("raft").canonicalize().expect("the run is kept");
+    let again = bench.rashomon(&["again", first.to_str().expect("a plain path"), "--json"]);
+    assert_eq!(again.code(), Some(0), "{}", again.everything());
+    let text = fs::read_to_string(first.join("results.json")).expect("it is kept");
+    let before: Value = serde_json::from_str(&text).expect("it is JSON");
+    assert!(before["functions"].is_object() || before["functions"].is_array(), "{before}");
+    assert_eq!(data(&again)["functions"], before["functions"]);
+}
+
 #[test]
 fn strong_and_eventual_stores_differ_in_what_they_keep_and_cost() {
     let bench = Bench::new();
@@ -57,9 +104,10 @@ fn strong_and_eventual_stores_differ_in_what_they_keep_and_cost() {
         assert_eq!(held(&data, "eventual", kept), 4, "{kept}");
     }
     assert!(of(&data, "eventual")["age"]["stale"].as_u64() > Some(0));
-    let answered = |store: &str, side: &str| {
-        of(&data, store)["cost"][side]["availability"].as_f64().expect("a share")
-    };
+    let answered = |store: &str, part: &str| availability(&data, store, part);
+    for store in ["raft", "paxos", "eventual", "single"] {
+        assert!(answered(store, "before") >= 0.99, "{store}");
+    }
     for strong in ["raft", "paxos"] {
         assert!(answered(strong, "minority") < 0.3, "{strong} must not serve a minority");
         assert_eq!(of(&data, strong)["reading"]["partition"], "consistency", "{strong}");
@@ -85,7 +133,7 @@ fn strong_and_eventual_stores_differ_in_what_they_keep_and_cost() {
 
 #[test]
 fn sessions_hold_for_clients_that_go_from_node_to_node() {
-    let stores = ["eventual", "eventual:sessions", "eventual:r=2,w=2"];
+    let stores = ["eventual", "eventual:sessions"];
     let run = compare(&Bench::new(), &stores, &["--runs", "4", "--roam"]);
     assert_eq!(run.code(), Some(0), "{}", run.everything());
     let data = data(&run);
@@ -93,7 +141,15 @@ fn sessions_hold_for_clients_that_go_from_node_to_node() {
         assert!(broken(&data, "eventual", guarantee) >= 1, "{guarantee}");
         assert_eq!(held(&data, "eventual:sessions", guarantee), 4, "{guarantee}");
     }
-    assert!(broken(&data, "eventual:r=2,w=2", "linearizable") >= 1, "quorums stop short of it");
+}
+
+#[test]
+fn overlapping_quorums_are_not_linearizable() {
+    // Slow links leave a write at some of its replicas for long enough to be read.
+    let more = ["--runs", "2", "--roam", "--nemesis", "link"];
+    let run = compare(&Bench::new(), &["eventual:r=2,w=2"], &more);
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    assert!(broken(&data(&run), "eventual:r=2,w=2", "linearizable") >= 1);
 }
 
 #[test]
@@ -169,6 +225,8 @@ fn real_processes_are_compared_too() {
         // By their plan, which is the same for both, requests were due; by sides, there were two.
         let cost = &of(&data, store)["cost"];
         assert!(cost["minority"]["due"].as_u64() > Some(20), "{store}: {cost}");
+        // Lenient, because a busy machine can stall a node. The simulated tests require 99 %.
+        assert!(availability(&data, store, "before") >= 0.8, "{store}: {cost}");
     }
     let operations = |store: &str| {
         let plan = fs::read_to_string(latest.join(store).join("plan.toml")).expect("it is kept");

@@ -2,7 +2,7 @@
 //!
 //! All of it is derived from the history: from what clients did, and from what was recorded of faults.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_checker::consistency::{Atomicity, MISMATCH, Options, atomicity, staleness};
 use rashomon_checker::history::{History, Operation, Outcome};
@@ -17,8 +17,8 @@ use crate::script::{Planned, Script};
 pub struct Load {
     /// Requests that were due.
     pub due: u64,
-    /// Those of them that were never made: their client still waited for the answer to another. To leave
-    /// them out of account would be to measure a store only while it serves.
+    /// Those of them that were never sent, because no client was idle. Ignoring them would measure a store
+    /// only while it responds.
     pub left_out: u64,
     /// Requests that were answered; that a compare-and-set found another value is an answer too.
     pub answered: u64,
@@ -110,10 +110,10 @@ impl Measures {
                 measures.count_made(operation, (site, client_links), &faults);
             }
         }
-        for planned in left_out(history, script) {
+        for planned in left_out(history, script, nodes) {
             let at = planned.at.as_nanos() as u64;
             let site = site(planned.client.into(), nodes);
-            for load in measures.loads(at, client_links.then_some(site), &faults) {
+            for load in measures.loads((at, at), false, client_links.then_some(site), &faults) {
                 load.due += 1;
                 load.left_out += 1;
             }
@@ -145,7 +145,7 @@ impl Measures {
         let answered = is_answered(operation);
         let end = operation.return_time();
         let latency = end.map(|end| end.saturating_sub(at));
-        self.loads(at, has_side.then_some(site), faults)
+        self.loads((at, end.unwrap_or(at)), answered, has_side.then_some(site), faults)
             .for_each(|load| load.count(answered, latency));
         self.beats.push((at, answered));
         let over = faults.iter().filter(|fault| fault.is_over_and_bit());
@@ -159,20 +159,24 @@ impl Measures {
         }
     }
 
-    /// Where a request of this time by a client beside this node counts: in a phase, and on a side
-    /// where clients have one.
+    /// Returns the phase in which a request from `at` to `end` counts, and its side if its client has one.
     fn loads(
         &mut self,
-        at: u64,
+        (at, end): (u64, u64),
+        answered: bool,
         site: Option<Node>,
         faults: &[Fault<'_>],
     ) -> impl Iterator<Item = &mut Load> {
+        // A request that is in flight when a fault is injected is exposed to that fault.
         let phase = match () {
-            () if faults.iter().any(|fault| fault.stands(at)) => 1,
+            () if faults.iter().any(|fault| fault.overlaps(at, end)) => 1,
             () if faults.iter().all(|fault| at < fault.span.from_ns) => 0,
             () => 2,
         };
-        let mut closed = faults.iter().filter(|it| it.closes_links() && it.stands(at)).peekable();
+        // An answer that arrives after the partition has healed says nothing about either side.
+        let partitions =
+            |it: &&Fault<'_>| it.closes_links() && it.stands(at) && (!answered || it.stands(end));
+        let mut closed = faults.iter().filter(partitions).peekable();
         let parted = closed.peek().is_some();
         let side = site
             .filter(|_| parted)
@@ -187,27 +191,26 @@ fn site(client: u64, nodes: u16) -> Node {
     Node((client % u64::from(nodes.max(1))) as u16 + 1)
 }
 
-/// The operations that their clients never began. Process numbers of a client differ by how many
-/// clients there are, and what it begins is what was due last.
-fn left_out<'a>(history: &History, script: &'a Script) -> Vec<&'a Planned> {
-    let clients = script.clients();
-    let mut begun: Vec<BTreeSet<u64>> = vec![BTreeSet::new(); usize::from(clients)];
+/// Returns the planned operations that no client began.
+///
+/// Each invocation is matched with the latest unmatched operation that was due by then, among those that its
+/// client could have been given. The count is therefore exact even if a live run invokes operations late.
+fn left_out<'a>(history: &History, script: &'a Script, nodes: u16) -> Vec<&'a Planned> {
+    // The process numbers of one client differ by multiples of the number of clients.
+    let clients = u64::from(script.clients().max(1));
+    // In a pool, all clients of a home node share their operations.
+    let groups = if script.pool().is_some() { u64::from(nodes.max(1)) } else { clients };
+    let mut calls: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     for operation in history.operations().filter(|it| it.process() < FINAL_READERS) {
-        let client = (operation.process() % u64::from(clients.max(1))) as usize;
-        begun[client].extend(operation.call_time());
+        let group = operation.process() % clients % groups;
+        calls.entry(group).or_default().extend(operation.call_time());
     }
-    let mut left_out = Vec::new();
-    for client in 0..clients {
-        let mut planned = script.of(client).peekable();
-        while let Some(this) = planned.next() {
-            let at = |planned: &Planned| planned.at.as_nanos() as u64;
-            let until = planned.peek().map_or(u64::MAX, |next| at(next));
-            if begun[usize::from(client)].range(at(this)..until).next().is_none() {
-                left_out.push(this);
-            }
-        }
-    }
-    left_out
+    calls.values_mut().for_each(|times| times.sort_unstable());
+    let is_left_out = |planned: &&Planned| {
+        let times = calls.entry(u64::from(planned.client) % groups).or_default();
+        times.pop_if(|call| *call >= planned.at.as_nanos() as u64).is_none()
+    };
+    script.operations().iter().rev().filter(is_left_out).collect()
 }
 
 /// Whether the store said what became of it.
@@ -244,7 +247,12 @@ impl<'a> Fault<'a> {
     }
 
     fn stands(&self, at: u64) -> bool {
-        self.span.from_ns <= at && self.span.to_ns.is_none_or(|to| at < to)
+        self.overlaps(at, at)
+    }
+
+    /// Returns whether the fault was active at some time from `from` to `until`.
+    fn overlaps(&self, from: u64, until: u64) -> bool {
+        self.span.from_ns <= until && self.span.to_ns.is_none_or(|to| from < to)
     }
 
     fn closes_links(&self) -> bool {
@@ -319,6 +327,40 @@ mod tests {
              \"key\":\"x\",\"value\":{value},\"node\":\"n{node}\"{error}}}\n",
             ms * 1_000_000
         )
+    }
+
+    #[test]
+    fn late_requests_and_those_of_a_pool_are_not_left_out() {
+        // Three requests are due at n1. Two are sent late, one of them by another client of n1.
+        let script: Script = "pool 6\nat 1ms client 0 read x\nat 2ms client 0 read x\n\
+             at 3ms client 1 read x\nat 9ms client 0 read x"
+            .parse()
+            .expect("it is a script");
+        let text = [(0, 4, 1), (3, 5, 1), (1, 6, 2)].iter().zip(0..).map(
+            |(&(process, ms, node), index)| {
+                line(index, process, "invoke", "read", "null", ms, node)
+            },
+        );
+        let text: String = text.collect();
+        let recording = read_bytes(text.as_bytes(), "a test", None).expect("it is a history");
+        let history = History::from_events(&recording.events).expect("it makes sense");
+        assert_eq!(left_out(&history, &script, 3), [&script.operations()[3]]);
+    }
+
+    #[test]
+    fn requests_that_cross_the_start_or_end_of_a_partition_are_attributed() {
+        let span = span("cut n1 | n2, n3", 10, 20);
+        let faults = [Fault::new(&span, 3)];
+        let counted = |during, answered| {
+            let mut measures = Measures::default();
+            measures.loads(during, answered, Some(Node(1)), &faults).for_each(|load| load.due += 1);
+            (measures.phases.map(|load| load.due), measures.sides.map(|load| load.due))
+        };
+        assert_eq!(counted((5, 9), true), ([1, 0, 0], [0, 0]));
+        assert_eq!(counted((9, 15), false), ([0, 1, 0], [0, 0]), "in flight at the cut");
+        assert_eq!(counted((12, 15), true), ([0, 1, 0], [0, 1]));
+        assert_eq!(counted((18, 22), true), ([0, 1, 0], [0, 0]), "answered after the heal");
+        assert_eq!(counted((18, 22), false), ([0, 1, 0], [0, 1]), "but a timeout counts");
     }
 
     #[test]

@@ -8,9 +8,20 @@ use sha2::{Digest, Sha256};
 
 use super::standing::Candidate;
 use crate::plan::Plan;
-use crate::script::Script;
+use crate::script::{Planned, Script};
 use crate::streams::{Stream, stream};
 use crate::workload::WorkloadName;
+
+/// How long a cluster is left alone before the first operation or fault. A simulated cluster elects its
+/// first leader in that time.
+pub const WARM_UP: Duration = Duration::from_secs(1);
+
+/// The largest client pool, unless `concurrency` is larger. The databases that Rashomon starts accept 500
+/// connections.
+const POOL_MAX: u16 = 400;
+
+/// Extra room in the pool, because the gaps between operations are random.
+const POOL_HEADROOM: f64 = 1.25;
 
 /// Live or simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +57,8 @@ pub struct Common {
     pub roam: bool,
     /// Number of nodes, of stores that have several.
     pub nodes: u16,
-    /// Number of clients.
+    /// Number of clients that operations are planned for. The rest of the [pool](Self::pool) stands in for
+    /// those that are busy.
     pub concurrency: u16,
     /// Operations per second, all clients together.
     pub rate: f64,
@@ -67,18 +79,38 @@ impl Common {
         (0..self.runs).map(move |number| first.wrapping_add(number))
     }
 
-    /// The operations and the faults of a seed.
+    /// Returns the length of a run up to its final reads: the [`WARM_UP`] and the time limit.
+    pub fn run_length(&self) -> Duration {
+        WARM_UP + Duration::from_secs_f64(self.time_limit_s)
+    }
+
+    /// Returns the size of the client pool. Up to a limit of 400, each node has enough clients to keep up the
+    /// rate even if every operation times out.
+    pub fn pool(&self) -> u16 {
+        let (nodes, concurrency) = (self.nodes.max(1), self.concurrency.max(1));
+        // Operations go to the planned clients in turn, so the node with most of them gets this share.
+        let share = f64::from(concurrency.div_ceil(nodes)) / f64::from(concurrency);
+        let in_flight = self.rate * share * self.operation_timeout_ms as f64 / 1e3;
+        let per_node = (in_flight * POOL_HEADROOM).ceil() as u16;
+        (per_node.min(POOL_MAX / nodes) * nodes).max(concurrency)
+    }
+
+    /// Returns the operations and the faults of a seed. Both start after the [`WARM_UP`].
     pub fn drawn(&self, seed: u64) -> (Script, Schedule) {
         let time_limit = Duration::from_secs_f64(self.time_limit_s);
         let clients = (self.concurrency, self.rate);
         let rng = &mut stream(seed, Stream::Operations);
-        let operations = Script::draw(self.workload, clients, time_limit, rng);
+        let script = Script::draw_steady(self.workload, clients, time_limit, rng);
+        let delayed = |planned: &Planned| Planned { at: WARM_UP + planned.at, ..planned.clone() };
+        let operations = script.operations().iter().map(delayed).collect();
+        let operations = Script::new(operations).with_pool(self.pool());
         let drawn = || Schedule::generate(&self.nemesis, seed, time_limit, self.nodes);
         let schedule = self.schedule.clone().unwrap_or_else(drawn);
         // What a schedule leaves open is decided by its own seed, if it has one.
         let open = if schedule.seed() == 0 { seed } else { schedule.seed() };
         let in_time = schedule.steps().iter().filter(|step| step.at <= time_limit);
-        (operations, Schedule::new(open, in_time.cloned().collect()))
+        let steps = in_time.map(|step| Step { at: WARM_UP + step.at, ..step.clone() });
+        (operations, Schedule::new(open, steps.collect()))
     }
 
     /// The run of a seed for one of the systems. Links between clients and nodes break with those between
@@ -100,7 +132,7 @@ impl Common {
             workload: self.workload,
             concurrency: self.concurrency,
             rate: self.rate,
-            time_limit_s: self.time_limit_s,
+            time_limit_s: self.run_length().as_secs_f64(),
             operation_timeout_ms: self.operation_timeout_ms,
             roam: self.roam,
             client_links: !self.roam,
@@ -155,6 +187,26 @@ pub(super) mod tests {
             common.plan_of(&candidate, 7).faults.steps().count()
         };
         assert_eq!((steps(5), steps(1)), (3, 2));
+    }
+
+    #[test]
+    fn the_pool_covers_one_timeout_and_is_bounded() {
+        assert_eq!(common().pool(), 125);
+        assert_eq!(Common { concurrency: 1, rate: 40.0, ..common() }.pool(), 250, "all at n1");
+        assert_eq!(Common { rate: 1e6, ..common() }.pool(), 400);
+        assert_eq!(Common { rate: 1e6, nodes: 3, ..common() }.pool(), 399);
+        assert_eq!(Common { concurrency: 1_000, ..common() }.pool(), 1_000);
+    }
+
+    #[test]
+    fn operations_and_faults_start_after_the_warm_up() {
+        let schedule = Some("at 0s kill n1; at 20s restart".parse().expect("a schedule"));
+        let plan = Common { schedule, ..common() }.plan_of(&candidate(), 7);
+        let faults: Vec<Duration> = plan.faults.steps().map(|(_, step)| step.at).collect();
+        assert_eq!(faults, [WARM_UP, plan.time_limit()]);
+        let script = plan.operations.expect("a comparison has a script");
+        assert!(script.operations()[0].at >= WARM_UP);
+        assert_eq!(script.pool(), Some(125));
     }
 
     pub(in super::super) fn candidate() -> Candidate {

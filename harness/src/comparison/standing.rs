@@ -56,7 +56,7 @@ pub struct RunLine {
 pub struct Share {
     /// Requests that were due.
     pub due: u64,
-    /// Those of them that were never made: their client still waited for another answer.
+    /// Those of them that were never sent, because no client was idle.
     pub left_out: u64,
     /// Answers.
     pub answered: u64,

@@ -23,6 +23,8 @@ use crate::workload::{Generator, WorkloadName};
 pub(super) struct Clients {
     source: Source,
     workload: WorkloadName,
+    /// Number of nodes. Clients whose numbers are equal modulo this have the same home node.
+    nodes: usize,
     /// What every client is doing, if anything.
     current: Vec<Option<Operation>>,
     busy: usize,
@@ -67,6 +69,7 @@ impl Clients {
         Clients {
             source,
             workload: plan.workload,
+            nodes: usize::from(plan.nodes.max(1)),
             current: vec![None; usize::from(count)],
             busy: 0,
             ended: 0,
@@ -129,12 +132,16 @@ impl Clients {
         let (client, operation) = match &mut self.source {
             Source::Script { script, due, begun } => {
                 let planned = &script.operations()[*due];
-                let client = usize::from(planned.client);
+                let own = usize::from(planned.client);
                 *due += 1;
-                if self.current[client].is_some() {
+                // The lowest numbers first: few clients do most of the work, so their sessions are long.
+                let pool =
+                    (own % self.nodes..script.pool().map_or(0, usize::from)).step_by(self.nodes);
+                let mut candidates = std::iter::once(own).chain(pool);
+                let Some(client) = candidates.find(|client| self.current[*client].is_none()) else {
                     out.detail(|| format!("left out, the client is busy: {planned}"));
                     return self.plan_next(out);
-                }
+                };
                 begun.push(*due - 1);
                 (client, planned.operation.clone())
             }

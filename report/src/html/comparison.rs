@@ -61,11 +61,12 @@ fn head(page: &mut String, comparison: &Comparison) {
     let _ = write!(
         page,
         "<header><h1><svg class=\"sign\" viewBox=\"0 0 24 24\" aria-hidden=\"true\">{sign}</svg>{}</h1>\
-         <p class=\"run\">{words}<br><span>{} · {} · {} clients · {}/s · {} s · {} each from seed {}</span></p></header>",
+         <p class=\"run\">{words}<br><span>{} · {} · {} clients (pool of {}) · {}/s · {} s · {} each from seed {}</span></p></header>",
         text(headline(&comparison.standings)),
         comparison.manner.as_str(),
         plan.workload,
         plan.concurrency,
+        plan.pool(),
         plan.rate,
         plan.time_limit_s,
         rashomon_harness::figures::many(plan.runs as usize, "run"),
@@ -172,15 +173,14 @@ fn cost(page: &mut String, standings: &[Standing]) {
         }
         *page += "</tr>";
     };
-    for (name, of) in SHARES {
-        row(name, &|standing| answered(of(&standing.cost)));
+    for (when, of) in SHARES {
+        row(&format!("Answered {when}"), &|standing| answered(of(&standing.cost)));
     }
-    for (name, of) in SHARES {
-        let name = name.replace("Answered", "Latency");
-        row(&name, &|standing| quantiles(of(&standing.cost).latency));
+    for (when, of) in SHARES {
+        row(&format!("Latency {when}"), &|standing| quantiles(of(&standing.cost).latency));
     }
     row("Answers a second", &|it| format!("{:.0}", it.cost.answers_per_s));
-    row("Never made, the client still waiting", &|it| {
+    row("Never sent, no client idle", &|it| {
         let Cost { before, during, after, .. } = &it.cost;
         count((before.left_out + during.left_out + after.left_out) as usize)
     });
@@ -203,19 +203,19 @@ fn cost(page: &mut String, standings: &[Standing]) {
     row("Under partition it chose", &|it| choice(it.reading.partition).to_owned());
     row("Else it chose", &|it| choice(it.reading.calm).to_owned());
     *page += "</tbody></table></div><p class=\"note\">Latencies are p50 / p99 / slowest. A client stands beside its \
-              home node: when links are cut, it reaches the nodes that this one reaches. What was due while its \
-              client still waited for an answer counts as not answered. What a store chose is \
+              home node: when links are cut, it reaches the nodes that this one reaches. A request that was due while \
+              all clients of its node were busy counts as not answered. What a store chose is \
               read from these figures, not from its name.</p></section>";
 }
 
 type OfCost = fn(&Cost) -> &Share;
 
 const SHARES: [(&str, OfCost); 5] = [
-    ("Answered before faults", |cost| &cost.before),
-    ("Answered while they stood", |cost| &cost.during),
-    ("Answered after", |cost| &cost.after),
-    ("Answered beside a majority", |cost| &cost.majority),
-    ("Answered beside a minority", |cost| &cost.minority),
+    ("before faults", |cost| &cost.before),
+    ("while they stood", |cost| &cost.during),
+    ("after", |cost| &cost.after),
+    ("beside a majority", |cost| &cost.majority),
+    ("beside a minority", |cost| &cost.minority),
 ];
 
 fn answered(share: &Share) -> String {

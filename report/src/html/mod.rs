@@ -43,6 +43,7 @@ use rashomon_harness::cause::Cause;
 use rashomon_harness::figures;
 use rashomon_harness::guarantees::{self, LINEARIZABLE, Row};
 use rashomon_harness::results::{Coverage, Finding, FunctionSummary, Results, VerdictWord};
+use rashomon_harness::script::Script;
 
 /// What a page is about: a run, or a history that somebody else recorded.
 #[derive(Clone, Debug)]
@@ -99,7 +100,10 @@ impl<'a> Page<'a> {
             guarantees: &results.guarantees,
             coverage: &results.coverage,
             functions: &results.functions,
-            stride: plan.concurrency.max(1),
+            stride: plan
+                .concurrency
+                .max(plan.operations.as_ref().map_or(1, Script::clients))
+                .max(1),
             run: Some(results),
         }
     }

@@ -116,3 +116,21 @@ fn clients_of_a_script_have_processes_of_their_own() {
     let run = drive(&plan, &profile(), &mut Mixed::default());
     History::from_events(&run.events).expect("none is used twice");
 }
+
+#[test]
+fn a_pool_replaces_a_busy_client_with_an_idle_one_of_the_same_node() {
+    let base = plan("");
+    let nodes = u64::from(base.nodes);
+    let invoked = |pool: &str| -> Vec<u64> {
+        let reads = "at 10ms client 1 read x\n".repeat(4) + "at 900ms client 1 read x";
+        let script = format!("{pool}\n{reads}").parse().expect("it is a script");
+        let plan = Plan { operations: Some(script), ..base.clone() };
+        let events = drive(&plan, &profile(), &mut Deaf).events;
+        let invocations = events.iter().filter(|event| event.kind == EventType::Invoke);
+        let processes = invocations.filter_map(|event| Some(client(event)?.0));
+        processes.filter(|process| *process < crate::run::FINAL_READERS).collect()
+    };
+    assert_eq!(invoked(""), [1, 1], "without a pool, three reads are left out");
+    let three_per_node = format!("pool {}", 3 * nodes);
+    assert_eq!(invoked(&three_per_node), [1, 1 + nodes, 1 + 2 * nodes, 1]);
+}

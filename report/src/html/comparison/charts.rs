@@ -118,7 +118,7 @@ pub(super) fn pace(page: &mut String, comparison: &Comparison) {
     let lanes = standings.len() as f64;
     let bottom = 18.0 + lanes * (LANE + GAP);
     let height = bottom + 28.0;
-    let seconds = comparison.plan.time_limit_s;
+    let seconds = comparison.plan.run_length().as_secs_f64();
     let axis = Axis { low: 0.0, high: seconds };
     let mut svg = format!(
         r#"<svg class="plot" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Requests over time, a lane for each store">"#
