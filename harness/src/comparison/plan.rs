@@ -85,7 +85,7 @@ impl Common {
     }
 
     /// Returns the size of the client pool. Up to a limit of 400, each node has enough clients to keep up the
-    /// rate even if every operation times out.
+    /// rate even if every operation times out. A store file gets only `concurrency` clients instead.
     pub fn pool(&self) -> u16 {
         let (nodes, concurrency) = (self.nodes.max(1), self.concurrency.max(1));
         // Operations go to the planned clients in turn, so the node with most of them gets this share.
@@ -117,7 +117,11 @@ impl Common {
     /// nodes: else no client would be on the side of a minority. Clients that go from node to node are on
     /// no side.
     pub fn plan_of(&self, candidate: &Candidate, seed: u64) -> Plan {
-        let (operations, schedule) = self.drawn(seed);
+        let (mut operations, schedule) = self.drawn(seed);
+        // Each client of a store file may be a process. Hundreds of them would starve the store.
+        if is_store_file(&candidate.profile.name) {
+            operations = operations.with_pool(self.concurrency);
+        }
         let nodes = candidate.nodes;
         // What names nodes that a store of one node does not have cannot strike it.
         let can_strike = |step: &Step| Schedule::new(0, vec![step.clone()]).check(nodes).is_ok();
@@ -153,6 +157,11 @@ impl Common {
         }
         hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect()
     }
+}
+
+/// Returns whether `name` is the path of a store file, with or without settings.
+fn is_store_file(name: &str) -> bool {
+    name.split_once(':').map_or(name, |(path, _)| path).ends_with(".toml")
 }
 
 #[cfg(test)]
@@ -196,6 +205,16 @@ pub(super) mod tests {
         assert_eq!(Common { rate: 1e6, ..common() }.pool(), 400);
         assert_eq!(Common { rate: 1e6, nodes: 3, ..common() }.pool(), 399);
         assert_eq!(Common { concurrency: 1_000, ..common() }.pool(), 1_000);
+    }
+
+    #[test]
+    fn a_store_file_gets_no_more_clients_than_requested() {
+        for (name, clients) in [("raft", 125), ("my/store.toml", 10), ("store.toml:client=x", 10)] {
+            let mut candidate = candidate();
+            candidate.profile.name = name.into();
+            let script = common().plan_of(&candidate, 7).operations.expect("there is a script");
+            assert_eq!((script.clients(), script.pool()), (clients, Some(clients)), "{name}");
+        }
     }
 
     #[test]
