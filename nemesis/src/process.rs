@@ -7,8 +7,10 @@
 use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::io;
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Rlimit, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -92,6 +94,10 @@ pub struct NodeProcess {
     throttle: JoinSet<()>,
     /// The limit of the process's memory before it was squeezed.
     squeezed: Option<Rlimit>,
+    /// The exit status, once the process has been reaped.
+    status: Option<ExitStatus>,
+    /// Whether the exit of the process was requested, or has been reported already.
+    is_exit_known: AtomicBool,
 }
 
 impl NodeProcess {
@@ -117,8 +123,18 @@ impl NodeProcess {
         let journal = journal.clone();
         // Taken, because waiting for a child closes the standard input that it still has.
         let life_line = child.stdin.take();
-        let (throttle, squeezed) = (JoinSet::new(), None);
-        Ok(NodeProcess { node, launch, journal, child, entry, life_line, throttle, squeezed })
+        Ok(NodeProcess {
+            node,
+            launch,
+            journal,
+            child,
+            entry,
+            life_line,
+            throttle: JoinSet::new(),
+            squeezed: None,
+            status: None,
+            is_exit_known: AtomicBool::new(false),
+        })
     }
 
     /// How the process is started.
@@ -146,7 +162,19 @@ impl NodeProcess {
             // From now on another process may have the same id.
             self.throttle.abort_all();
         }
+        self.status = exited;
         Ok(exited)
+    }
+
+    /// Returns the exit status, once, if the process has exited although nobody asked it to.
+    pub(crate) fn take_unrequested_exit(&self) -> Option<ExitStatus> {
+        let status = self.status.or_else(|| peek_exit(self.pid()?))?;
+        (!self.is_exit_known.swap(true, Ordering::Relaxed)).then_some(status)
+    }
+
+    /// Records whether the caller has caused the exit of the current process.
+    pub(crate) fn set_exit_requested(&mut self, is_requested: bool) {
+        *self.is_exit_known.get_mut() = is_requested;
     }
 
     /// Pauses the process by SIGSTOP and waits until it has stopped: on a busy machine that takes a
@@ -267,7 +295,9 @@ impl NodeProcess {
     /// When the system does not tell how it ended.
     pub async fn wait(&mut self) -> Result<ExitStatus, ProcessError> {
         self.throttle.shutdown().await;
-        self.child.wait().await.map_err(|source| self.failed(source))
+        let status = self.child.wait().await.map_err(|source| self.failed(source))?;
+        self.status = Some(status);
+        Ok(status)
     }
 
     /// Sends SIGKILL and does not wait. Does nothing if the process has ended.
@@ -278,6 +308,7 @@ impl NodeProcess {
         if self.exited()?.is_some() {
             return Ok(());
         }
+        self.set_exit_requested(true);
         self.child.start_kill().map_err(|source| self.failed(source))
     }
 
@@ -330,6 +361,8 @@ impl NodeProcess {
         self.kill().await?;
         self.squeezed = None;
         (self.child, self.entry) = spawn(self.node, &self.launch, &self.journal)?;
+        self.status = None;
+        self.set_exit_requested(false);
         self.life_line = self.child.stdin.take();
         Ok(())
     }
@@ -337,6 +370,16 @@ impl NodeProcess {
     fn failed(&self, source: io::Error) -> ProcessError {
         ProcessError::End { node: self.node, source }
     }
+}
+
+/// Returns the exit status of a child that has exited, without reaping it.
+fn peek_exit(child: u32) -> Option<ExitStatus> {
+    let child = Pid::from_raw(i32::try_from(child).ok()?)?;
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    let status = waitid(WaitId::Pid(child), options).ok()??;
+    // The encoding of wait(2): the exit code in the second byte, or the signal in the first.
+    let raw = status.exit_status().map(|code| code << 8).or(status.terminating_signal())?;
+    Some(ExitStatus::from_raw(raw))
 }
 
 /// Whether every thread of a child has stopped. The child's status is kept for the caller that

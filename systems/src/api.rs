@@ -256,7 +256,7 @@ pub(crate) fn last_line(log: &Path) -> Option<String> {
 
 /// The end of a log, without empty lines.
 pub(crate) fn last_lines(log: &Path, count: usize) -> Vec<String> {
-    let bytes = std::fs::read(log).unwrap_or_default();
+    let bytes = crate::monitor::log::tail(log, 0);
     let text = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(4_096)..]).into_owned();
     let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     lines[lines.len().saturating_sub(count)..].iter().map(|line| (*line).to_owned()).collect()

@@ -8,15 +8,18 @@
 //! | `partition`, `link` | by the proxies; a link is the connections that one node opens to another |
 //! | `pause` | the node's runtime stands still; threads that the store has started go on |
 //! | `kill` | the runtime is dropped, so all tasks end where they wait; destructors do run |
+//!
+//! A panic in [`Embedded::perform`] is reported as a crash. Panics in tasks that the store spawns are not seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
+use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
@@ -133,6 +136,9 @@ struct Process<E> {
     pause: Option<mpsc::Sender<()>>,
     node: Arc<E>,
     runtime: OwnRuntime,
+    /// The first panic of an operation. A kill discards it, so panics that the kill causes are not reported.
+    panic: Arc<OnceLock<String>>,
+    is_panic_reported: bool,
 }
 
 /// A runtime that may be dropped inside another one.
@@ -160,7 +166,7 @@ impl<E: Embedded> Process<E> {
         let runtime =
             OwnRuntime(Some(Builder::new_multi_thread().worker_threads(1).enable_all().build()?));
         let node = Arc::new(runtime.spawn(E::start(setup)).await??);
-        Ok(Process { pause: None, node, runtime })
+        Ok(Process { pause: None, node, runtime, panic: Arc::default(), is_panic_reported: false })
     }
 
     fn pause(&mut self) {
@@ -171,7 +177,7 @@ impl<E: Embedded> Process<E> {
 
     /// Returns when its tasks are gone, and with them its ports and files.
     async fn kill(self) {
-        let Process { pause, node, mut runtime } = self;
+        let Process { pause, node, mut runtime, .. } = self;
         let ended = tokio::task::spawn_blocking(move || drop((pause, runtime.0.take(), node)));
         // A destructor that panics is one more way to crash.
         let _ = ended.await;
@@ -220,17 +226,23 @@ impl<E: Embedded> Connection for Nodes<E> {
     ) -> BoxFuture<'a, Attempt> {
         let task = self.up().get(&place.node).map(|process| {
             let (node, operation) = (process.node.clone(), operation.clone());
-            process.runtime.spawn(async move { node.perform(&operation).await })
+            let task = process.runtime.spawn(async move { node.perform(&operation).await });
+            (task, process.panic.clone())
         });
         Box::pin(async move {
-            let Some(mut task) = task else {
+            let Some((mut task, panic)) = task else {
                 return Attempt::Elsewhere { leader: None, why: "the node is down".into() };
             };
             let ended = tokio::time::timeout(within, &mut task).await;
             task.abort();
             match ended {
                 Ok(Ok(attempt)) => attempt,
-                Ok(Err(crash)) => Attempt::Unsure(crash.to_string()),
+                Ok(Err(crash)) => {
+                    if crash.is_panic() {
+                        panic.get_or_init(|| crash.to_string());
+                    }
+                    Attempt::Unsure(crash.to_string())
+                }
                 Err(_) => Attempt::Unsure(TIMEOUT.into()),
             }
         })
@@ -335,6 +347,18 @@ impl<E: Embedded> Cluster for Running<E> {
         let bites = self.links.bites();
         faults.retain(|fault| self.standing.get(fault).is_some_and(|it| ran_into(&it.0, &bites)));
         Box::pin(async { faults })
+    }
+
+    fn take_findings(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (node, process) in self.contact.api.up().iter_mut() {
+            if let Some(panic) = process.panic.get().filter(|_| !process.is_panic_reported) {
+                process.is_panic_reported = true;
+                let message = format!("{node} panicked in an operation\n{panic}");
+                findings.push(Finding::new(FindingKind::Crash, message));
+            }
+        }
+        findings
     }
 
     /// Whether the nodes agree is left to the final reads.

@@ -3,26 +3,50 @@
 
 use std::collections::BTreeMap;
 
+use rashomon_checker::verdict::Finding;
 use rashomon_harness::system::{Applied, Ended, SystemError};
 use rashomon_nemesis::{Action, Bite, InjectError, Injector, Network, Outcome, Part};
+
+use crate::monitor::Monitor;
 
 /// The processes of a cluster and what joins them.
 #[derive(Debug)]
 pub(crate) struct Faults<W> {
     pub(crate) injector: Injector<W>,
+    pub(crate) monitor: Monitor,
     /// The faults that stand, by their numbers.
     standing: BTreeMap<u64, (Action, Outcome)>,
 }
 
 impl<W: Network> Faults<W> {
-    pub(crate) fn new(injector: Injector<W>) -> Self {
-        Faults { injector, standing: BTreeMap::new() }
+    pub(crate) fn new(injector: Injector<W>, monitor: Monitor) -> Self {
+        Faults { injector, monitor, standing: BTreeMap::new() }
+    }
+
+    /// Returns the crashes and log matches since the last call.
+    pub(crate) fn take_findings(&self) -> Vec<Finding> {
+        self.poll();
+        self.monitor.take_findings()
+    }
+
+    /// Lets the monitor examine the nodes.
+    pub(crate) fn poll(&self) {
+        self.monitor.poll(&self.injector.take_exits());
+    }
+
+    /// Carries out an action. The nodes are examined first, so that the action cannot hide a crash.
+    async fn inject(&mut self, action: &Action) -> Result<Outcome, InjectError> {
+        self.poll();
+        self.monitor.before(action);
+        let outcome = self.injector.apply(action).await?;
+        self.monitor.after(&outcome);
+        Ok(outcome)
     }
 
     /// Carries out an action; see [`Cluster::apply`](rashomon_harness::system::Cluster::apply). What the
     /// nodes made of a restart is for the caller to find out and to put into the outcome.
     pub(crate) async fn apply(&mut self, action: &Action) -> Result<Outcome, SystemError> {
-        Ok(self.injector.apply(action).await?)
+        Ok(self.inject(action).await?)
     }
 
     /// The same for programs that others built: what cannot be done to them is skipped, with a word.
@@ -31,9 +55,10 @@ impl<W: Network> Faults<W> {
         action: &Action,
         (fault, ends): (Option<u64>, &[u64]),
     ) -> Result<Applied, SystemError> {
-        match self.injector.apply(action).await {
+        match self.inject(action).await {
             Ok(outcome) => Ok(self.concluded(action, outcome, (fault, ends))),
             Err(error @ (InjectError::Deaf(_) | InjectError::Unheard(_))) => {
+                self.monitor.after(&Outcome::default());
                 let mut applied = self.concluded(action, Outcome::default(), (fault, ends));
                 applied.observed = format!("skipped: {error}");
                 Ok(applied)

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::consistency::Clocks;
+use rashomon_checker::verdict::Finding;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Remarks;
@@ -27,14 +28,15 @@ use rashomon_nemesis::{
 
 use crate::api::{Api, Contact, Place, Places, last_lines};
 use crate::faults::Faults;
+use crate::monitor::{Monitor, Rules};
 
 /// How long a node may take to serve. Generous: a loaded machine is no fault of the database.
 const START_LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(50);
 /// The size of a node's own disk.
 const DISK_BYTES: u64 = 4 << 30;
-/// How long a node may take to end when asked to.
-const GRACE: Duration = Duration::from_secs(3);
+/// How long a node may take to exit at the end of a run. Its data is discarded anyway.
+const GRACE: Duration = Duration::from_secs(1);
 
 /// All that clients do: what a database has no request for can be read first, and written if nothing has changed.
 pub(crate) const FUNCTIONS: &[&str] =
@@ -102,6 +104,11 @@ pub(crate) trait Database: Api {
     /// What must be done once the nodes run, before they serve. It ends by itself.
     fn set_up(&self, _places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// Returns the log lines that are bugs, and the exits that the database makes by design.
+    fn rules(&self) -> Rules {
+        Rules::default()
     }
 
     /// What its documentation says may go wrong with these settings, and how to avoid it, with the page.
@@ -223,15 +230,17 @@ impl<D: Database> Hosted<D> {
         let place = |node| place(&hosts, &database, node);
         let places: Places = Node::first(plan.nodes).map(place).collect();
         let (mut processes, mut data) = (Vec::new(), Vec::new());
-        for node in Node::first(plan.nodes) {
+        let monitor = Monitor::new(database.rules());
+        for Place { node, address } in places.iter().copied() {
             let launch = prepare(directory, node, || database.launch(node, &places, directory))?;
+            monitor.watch(node, launch.log.clone(), Some(address));
             data.push(launch.data.clone());
             processes.push(run(&hosts, node, launch)?);
         }
         let set_up = database.set_up(&places);
         let mut cluster = Hosted {
             contact: Contact::new(database, places, plan),
-            faults: Faults::new(Injector::new(hosts, processes).seeded(plan.seed)),
+            faults: Faults::new(Injector::new(hosts, processes).seeded(plan.seed), monitor),
             directory: directory.clone(),
             has_disks,
             data,
@@ -282,11 +291,14 @@ impl<D: Database> Hosted<D> {
             equip(hosts, &self.directory, node)?;
         }
         let (hosts, database) = (self.faults.injector.hosts(), &self.contact.api);
-        self.contact.members.invite(place(hosts, database, node));
+        let place = place(hosts, database, node);
+        self.contact.members.invite(place);
         let places = self.contact.members.now();
         let launch =
             prepare(&self.directory, node, || database.join(node, &places, &self.directory))?;
         self.data.push(launch.data.clone());
+        self.faults.monitor.watch(node, launch.log.clone(), Some(place.address));
+        self.faults.monitor.set_member(node, false);
         let process = run(hosts, node, launch)?;
         self.faults.injector.join(process);
         Ok(())
@@ -340,6 +352,10 @@ impl<D: Database> Cluster for Hosted<D> {
         self.faults.injector.pids()
     }
 
+    fn take_findings(&self) -> Vec<Finding> {
+        self.faults.take_findings()
+    }
+
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         Box::pin(async { self.contact.settled(nodes, &self.mute()).await })
     }
@@ -371,11 +387,19 @@ impl<D: Database> Cluster for Hosted<D> {
         let (at, whom) = (place(node), place(whom));
         let order = Order { at, task, whom, members: self.contact.members.now() };
         let carried_out = self.contact.api.order(order, &self.directory);
-        let members = self.contact.members.clone();
+        let (members, monitor) = (self.contact.members.clone(), self.faults.monitor.clone());
+        if matches!(task, Task::Remove(_) | Task::Retire(_)) {
+            // The node may exit before the reply arrives, and even if no reply ever does.
+            self.faults.poll();
+            monitor.set_member(whom.node, false);
+        }
         Box::pin(async move {
             let ordered = carried_out.await;
             match (task, ordered) {
-                (Task::Add(_), Ordered::Reply(Reply::Done)) => members.join(whom.node),
+                (Task::Add(_), Ordered::Reply(Reply::Done)) => {
+                    members.join(whom.node);
+                    monitor.set_member(whom.node, true);
+                }
                 (_, Ordered::Gone) => members.leave(whom.node),
                 _ => {}
             }
@@ -397,6 +421,7 @@ impl<D: Database> Cluster for Hosted<D> {
         }
         if matches!(change, Membership::Retired(_)) {
             injector.retire(node);
+            self.faults.monitor.forget(node);
         }
     }
 

@@ -20,6 +20,7 @@ mod galera;
 #[cfg(target_os = "linux")]
 mod hosted;
 pub mod maelstrom;
+mod monitor;
 #[cfg(target_os = "linux")]
 mod nats;
 #[cfg(target_os = "linux")]

@@ -8,11 +8,13 @@ mod outcome;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rustix::process::Signal;
 
 use crate::action::Action;
 #[cfg(target_os = "linux")]
@@ -278,6 +280,14 @@ impl<W: Network> Injector<W> {
         Ok(crashed)
     }
 
+    /// Returns the exits since the last call that no `kill`, `stop` or `unplug` caused. Does not block.
+    ///
+    /// Call this before every action, because a restart discards the status of the previous process.
+    pub fn take_exits(&self) -> Vec<(Node, ExitStatus)> {
+        let exit = |process: &NodeProcess| Some((process.node(), process.take_unrequested_exit()?));
+        self.processes.values().filter_map(exit).collect()
+    }
+
     /// Asks every process to end, kills the others after `grace`, and closes every port. Returns
     /// when all are gone, with the errors of those that had to be killed.
     pub async fn stop(self, grace: Duration) -> Vec<InjectError> {
@@ -315,6 +325,7 @@ impl<W: Network> Injector<W> {
                         process.free().await?;
                     }
                 }
+                process.set_exit_requested(true);
                 self.conditions.entry(*node).or_default().paused = None;
                 self.down.insert(*node);
                 ended.push(*node);
@@ -322,7 +333,11 @@ impl<W: Network> Injector<W> {
         }
         for node in &ended {
             if let Some(process) = self.processes.get_mut(node) {
-                process.wait_or_kill(GRACE).await?;
+                let status = process.wait_or_kill(GRACE).await?;
+                if shutdown == Shutdown::Kill && status.signal() != Some(Signal::KILL.as_raw()) {
+                    // The process was already exiting when the signal arrived.
+                    process.set_exit_requested(false);
+                }
             }
         }
         Ok(ended)

@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use rashomon_checker::verdict::Finding;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::orders::{Member, Reply, Task};
@@ -33,14 +34,16 @@ use serde_json::{Value as Json, json};
 use super::agree::{agree, member};
 use super::http::{Addresses, HttpClient};
 use crate::faults::Faults;
+use crate::monitor::{Circumstance, ExpectedExit, Monitor, Rules};
 
 /// How long a node may take to come up. Generous: a loaded machine is no fault of the store.
 const START_LIMIT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
 /// How long a node may take to tell its status; one that takes longer does not count as leading.
 const STATUS_LIMIT: Duration = Duration::from_millis(500);
-/// How long a node may take to end when asked to.
-const GRACE: Duration = Duration::from_secs(3);
+/// How long a node may take to exit at the end of a run, and how long if it has a trace to flush.
+const GRACE: Duration = Duration::from_millis(1_500);
+const TRACE_GRACE: Duration = Duration::from_secs(3);
 
 /// How long an order may take: a little longer than a node lets anybody wait.
 const ORDER_LIMIT: Duration = Duration::from_millis(2_500);
@@ -121,9 +124,10 @@ impl LocalCluster {
     ) -> Result<Self, SystemError> {
         let leases = CleanupJournal::begin(&directory.leases())?;
         let links = Links::open(Node::first(plan.nodes)).await?;
-        let mut processes = Vec::new();
+        let (mut processes, monitor) = (Vec::new(), Monitor::new(rules()));
         for node in Node::first(plan.nodes) {
             let launch = prepare(&core, plan, directory, program, node, &links)?;
+            monitor.watch(node, launch.log.clone(), None);
             let process =
                 NodeProcess::start_under(node, launch, &leases).map_err(InjectError::from)?;
             processes.push(process);
@@ -131,7 +135,7 @@ impl LocalCluster {
         let nowhere = vec![([127, 0, 0, 1], 0).into(); usize::from(plan.nodes)];
         let addresses = Addresses::new(&cluster_name(directory), nowhere);
         let mut cluster = LocalCluster {
-            faults: Faults::new(Injector::new(links, processes).seeded(plan.seed)),
+            faults: Faults::new(Injector::new(links, processes).seeded(plan.seed), monitor),
             directory: directory.clone(),
             sides: if plan.client_links {
                 Some(Sides::open(plan.nodes, &cluster_name(directory)).await?)
@@ -181,6 +185,7 @@ impl LocalCluster {
                     continue;
                 }
             };
+            self.faults.monitor.forget(node);
             return Err(SystemError::NotUp { node, reason, log: place.join("log") });
         }
     }
@@ -219,6 +224,7 @@ impl LocalCluster {
             )?;
             self.faults.injector.introduce(other, node, proxy).await?;
         }
+        self.faults.monitor.watch(node, launch.log.clone(), None);
         self.faults.injector.join(NodeProcess::start(node, launch).map_err(InjectError::from)?);
         self.find(node).await?;
         Ok(())
@@ -286,8 +292,8 @@ impl LocalCluster {
     async fn carry_out(&mut self, action: &Action) -> Result<Outcome, SystemError> {
         let starting: Vec<Node> = match action {
             Action::Restart(nodes) => nodes.iter().copied().collect(),
-            // Those that have stopped for want of room start again.
-            Action::Cure(Part::Disk) => {
+            // Those that have stopped for want of room or memory start again.
+            Action::Cure(Part::Disk | Part::Process) => {
                 self.faults.injector.crashed()?.into_iter().map(|(node, _)| node).collect()
             }
             _ => Vec::new(),
@@ -353,6 +359,10 @@ impl Cluster for LocalCluster {
         self.faults.injector.pids()
     }
 
+    fn take_findings(&self) -> Vec<Finding> {
+        self.faults.take_findings()
+    }
+
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         Box::pin(async {
             let mut statuses = self.statuses().await;
@@ -402,6 +412,8 @@ impl Cluster for LocalCluster {
             Membership::Stays(node) => self.let_leave(node, false),
             Membership::Retired(node) => {
                 self.let_leave(node, true);
+                self.faults.poll();
+                self.faults.monitor.forget(node);
                 self.faults.injector.is_to_leave(node, true);
                 self.faults.injector.retire(node);
                 // In a long run many come and go: the links to them would pile up.
@@ -411,11 +423,28 @@ impl Cluster for LocalCluster {
     }
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
-        Box::pin(async {
+        let grace = if self.plan.trace_nodes { TRACE_GRACE } else { GRACE };
+        Box::pin(async move {
             // What could not be ended in order was killed.
-            let _ = self.faults.injector.stop(GRACE).await;
+            let _ = self.faults.injector.stop(grace).await;
         })
     }
+}
+
+/// A panic is always a bug. A node stops by design after a storage error, whether injected or real.
+fn rules() -> Rules {
+    let storage_error = |status| ExpectedExit {
+        during: Some(Circumstance::FullDisk),
+        status: Some(status),
+        ..ExpectedExit::default()
+    };
+    Rules::with_patterns(&["^thread '.*panicked at "])
+        // The status of `rashomon node`, and that of a `main` that returns the error of `node::serve`.
+        .expecting(storage_error(4))
+        .expecting(storage_error(1))
+        .expecting(ExpectedExit::after_logging(
+            "No space left on device|Disk quota exceeded|File too large",
+        ))
 }
 
 fn http_client() -> Result<Http, SystemError> {

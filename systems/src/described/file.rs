@@ -16,6 +16,7 @@ use super::answer::{Condition, Pointer};
 use super::faults::Commands;
 use super::settings;
 use super::template::{Lists, OfMember, OfNode, OfOperation, Scope, Template};
+use crate::monitor::{ExpectedExit, Pattern, Rules};
 
 /// What a file says of a store.
 #[derive(Clone, Debug, Deserialize)]
@@ -66,6 +67,12 @@ pub(super) struct File {
     /// Answers by which it did not happen at this node, and another one is to be asked.
     #[serde(default)]
     pub(super) elsewhere: Vec<Condition>,
+    /// Log lines that are findings.
+    #[serde(default)]
+    log_patterns: Vec<Pattern>,
+    /// Exits that are not findings.
+    #[serde(default)]
+    expected_exits: Vec<ExpectedExit>,
     /// How a node is asked whether it leads.
     pub(super) leader: Option<Leader>,
     read: Option<Request>,
@@ -269,6 +276,16 @@ impl File {
             _ if self.members.add.is_empty() != self.members.remove.is_empty() => {
                 "`[members]` needs both `add` and `remove`, or neither"
             }
+            _ if !self.expected_exits.iter().all(ExpectedExit::is_meaningful) => {
+                "each of `expected_exits` needs `status`, `signal`, `during` or `log`, and cannot have \
+                 both `status` and `signal`"
+            }
+            (None, _) if !self.log_patterns.is_empty() => {
+                "`log_patterns` is for nodes that are started by `start`"
+            }
+            (None, _) if self.expected_exits.iter().any(ExpectedExit::needs_process) => {
+                "for nodes that run already, `expected_exits` can only have `during`"
+            }
             _ if self.lacks_version() => {
                 "`{version}` is what a read returns: say in `[read]` where it stands, as in \
                  `version = \"/version\"`"
@@ -302,6 +319,15 @@ impl File {
     fn writes(&self) -> impl Iterator<Item = &Request> {
         let Self { write, delete, cas, append, add, increment, txn, .. } = self;
         [write, delete, cas, append, add, increment, txn].into_iter().flatten()
+    }
+
+    /// Returns the rules by which the nodes are monitored.
+    pub(super) fn rules(&self) -> Rules {
+        Rules {
+            log_patterns: self.log_patterns.clone(),
+            expected_exits: self.expected_exits.clone(),
+            may_detach: true,
+        }
     }
 
     pub(super) fn lists(&self) -> Lists {
@@ -427,6 +453,12 @@ request = "PUT /{key}"
             ("start = \"./store\"\nfail = [\"never\"]", Some(2), "write a status as in `409`"),
             ("guarantees = \"speed\"", Some(1), "there are linearizable"),
             ("port = ", Some(1), ""),
+            ("log_patterns = ['(']", Some(1), "is not a regular expression: unclosed group"),
+            ("log_patterns = ['panic|']", Some(1), "matches an empty line"),
+            ("expected_exits = [{ signal = 'ABORT' }]", Some(1), "SIGABRT"),
+            ("expected_exits = [{ during = 'rain' }]", Some(1), "`full-disk`"),
+            (&format!("start = 'x'\nexpected_exits = [{{}}]\n{read}"), None, "needs `status`"),
+            (&format!("nodes = ['[::1]:1']\nlog_patterns = ['x']\n{read}"), None, "started by"),
             ("start = \"./store\"", None, "say how clients read"),
             (
                 &format!("nodes = [\"[::1]:1\"]\n{read}[faults]\nkill = \"x\""),

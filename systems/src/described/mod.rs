@@ -319,6 +319,10 @@ impl crate::hosted::Database for Store {
         self.file.port
     }
 
+    fn rules(&self) -> crate::monitor::Rules {
+        self.file.rules()
+    }
+
     fn launch(
         &self,
         node: Node,

@@ -37,6 +37,7 @@ use tokio::sync::Mutex;
 use crate::Listed;
 use crate::api::{Api, Connection, Place, Places, Said, TIMEOUT};
 use crate::hosted::{self, Database, Hosted, Ordered};
+use crate::monitor::{GO_PANICS, Rules};
 use crate::optimistic::Work;
 use crate::program::{self, Choice, Program, SETTINGS};
 
@@ -210,6 +211,10 @@ struct Gateway {
 }
 
 impl Database for Gateway {
+    fn rules(&self) -> Rules {
+        Rules::with_patterns(GO_PANICS)
+    }
+
     fn port(&self) -> u16 {
         CLIENTS
     }

@@ -27,6 +27,7 @@ use rashomon_nemesis::{Launch, Node};
 use crate::Listed;
 use crate::api::{Api, Connection, Place, Places, Said};
 use crate::hosted::{self, Database, Hosted};
+use crate::monitor::{ExpectedExit, Rules};
 use crate::program::{self, Choice, Program, SETTINGS};
 use crate::sql::{Link, Session as _};
 use session::Session;
@@ -211,6 +212,14 @@ impl Galera {
 }
 
 impl Database for Galera {
+    /// A server aborts by design if it finds no primary component, or if its state transfer is interrupted.
+    fn rules(&self) -> Rules {
+        Rules::default().expecting(ExpectedExit::after_logging(
+            "failed to reach primary view|failed to open gcomm backend|Will never receive state|\
+             State transfer request failed|SST failed|Failed to prepare for .* SST|restart required",
+        ))
+    }
+
     fn port(&self) -> u16 {
         3306
     }

@@ -31,6 +31,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rashomon_checker::verdict::Finding;
 use rashomon_harness::operation::{Operation, Outcome};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Remarks;
@@ -49,6 +50,7 @@ pub use topology::Topology;
 
 use crate::Listed;
 use crate::faults::Faults;
+use crate::monitor::Monitor;
 use client::{Caller, NodeClient, Silence};
 use dialogue::Speaker;
 use network::{Post, name};
@@ -146,7 +148,10 @@ impl Running {
             workload: plan.workload,
             nodes: plan.nodes,
             timeout: setup.timeout(),
-            faults: Faults::new(Injector::new(post.clone(), []).seeded(plan.seed)),
+            faults: Faults::new(
+                Injector::new(post.clone(), []).seeded(plan.seed),
+                Monitor::default(),
+            ),
             post,
             processes,
             _services: services,
@@ -206,7 +211,7 @@ impl Running {
     /// What one of the nodes does not know yet.
     async fn missing(&self, nodes: &BTreeSet<Node>) -> Option<String> {
         // What broke the protocol is a violation by itself.
-        if self.offences.first().is_some() || !self.protocol.is_eventual() {
+        if !self.offences.is_empty() || !self.protocol.is_eventual() {
             return None;
         }
         let keys = self.seen.lock().expect("nobody panics with it").keys();
@@ -257,7 +262,7 @@ impl Running {
             let (done, all) = (seen.done, seen.operations);
             format!("only {done} of {all} operations succeeded, and {} % are to", asked * 100.0)
         });
-        Remarks { warnings: Vec::new(), figures, broken: self.offences.first().or(unavailable) }
+        Remarks { warnings: Vec::new(), figures, broken: self.offences.violation().or(unavailable) }
     }
 }
 
@@ -301,6 +306,10 @@ impl Cluster for Running {
 
     fn processes(&self) -> Vec<(Node, u32)> {
         self.faults.injector.pids()
+    }
+
+    fn take_findings(&self) -> Vec<Finding> {
+        self.offences.take_exits()
     }
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {

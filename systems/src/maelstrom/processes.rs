@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fs::{File, create_dir_all};
-use std::path::PathBuf;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rashomon_checker::verdict::Finding;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::{CleanupJournal, Holding, Identity, Node};
@@ -18,28 +19,49 @@ use tokio::task::JoinSet;
 use super::network::{Message, Post, Undeliverable, name};
 use super::setup::Setup;
 use crate::api::last_line;
+use crate::monitor::exit_finding;
+use crate::monitor::log::tail;
 
 /// How long nodes may take to end when their input has.
 const GRACE: Duration = Duration::from_secs(1);
 
 const POLL: Duration = Duration::from_millis(20);
 
-/// What nodes did that no node may do: the first of each.
+/// The protocol violations and exits of nodes: the first of each kind for each node.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Offences(Arc<Mutex<BTreeMap<String, String>>>);
+pub(super) struct Offences(Arc<Mutex<Record>>);
+
+#[derive(Debug, Default)]
+struct Record {
+    violations: BTreeMap<String, String>,
+    exits: BTreeMap<String, String>,
+    /// The findings for exits that the run has not taken yet.
+    unreported: Vec<Finding>,
+}
 
 impl Offences {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
+    fn all(&self) -> MutexGuard<'_, Record> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Records a protocol violation.
     pub(super) fn note(&self, node: &str, what: String) {
-        self.all().entry(node.to_owned()).or_insert(what);
+        self.all().violations.entry(node.to_owned()).or_insert(what);
+    }
+
+    fn note_exit(&self, node: &str, status: ExitStatus, log: &Path) {
+        let said = last_line(log).map_or(String::new(), |line| format!(": {line}"));
+        let finding = exit_finding(node, status, &tail(log, 0));
+        let mut record = self.all();
+        record.exits.insert(node.to_owned(), format!("ended with {status}{said}"));
+        record.unreported.push(finding);
     }
 
     /// What this node did.
     pub(super) fn of(&self, node: &str) -> Option<String> {
-        self.all().get(node).map(|what| format!("{node} {what}"))
+        let record = self.all();
+        let what = record.violations.get(node).or(record.exits.get(node))?;
+        Some(format!("{node} {what}"))
     }
 
     /// Waits until this node has done something.
@@ -49,9 +71,20 @@ impl Offences {
         }
     }
 
-    /// What any of them did.
-    pub(super) fn first(&self) -> Option<String> {
-        self.all().iter().next().map(|(node, what)| format!("{node} {what}"))
+    /// Whether no node has violated the protocol or exited.
+    pub(super) fn is_empty(&self) -> bool {
+        let record = self.all();
+        record.violations.is_empty() && record.exits.is_empty()
+    }
+
+    /// Returns a protocol violation, if there is one.
+    pub(super) fn violation(&self) -> Option<String> {
+        self.all().violations.iter().next().map(|(node, what)| format!("{node} {what}"))
+    }
+
+    /// Returns the findings for the exits since the last call.
+    pub(super) fn take_exits(&self) -> Vec<Finding> {
+        std::mem::take(&mut self.all().unreported)
     }
 }
 
@@ -158,8 +191,7 @@ impl Speaker {
             listening.await;
         }
         if let (Ok(status), false) = (child.wait().await, is_to_end) {
-            let said = last_line(&self.log).map_or(String::new(), |line| format!(": {line}"));
-            self.offences.note(&self.name, format!("ended with {status}{said}"));
+            self.offences.note_exit(&self.name, status, &self.log);
         }
     }
 

@@ -28,6 +28,7 @@ use serde_json::Value as Json;
 use crate::Listed;
 use crate::api::{Api, Connection, Place, Places, Said};
 use crate::hosted::{self, Database, Hosted};
+use crate::monitor::{GO_PANICS, Rules};
 use crate::program::{self, Choice, Program, SETTINGS};
 use client::Link;
 
@@ -209,6 +210,10 @@ struct Seen {
 }
 
 impl Database for Servers {
+    fn rules(&self) -> Rules {
+        Rules::with_patterns(GO_PANICS)
+    }
+
     fn port(&self) -> u16 {
         CLIENTS
     }

@@ -25,6 +25,7 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::api::{Place, Places};
 use crate::hosted::{self, Database, Hosted};
+use crate::monitor::Rules;
 use crate::program::{self, Choice, Program, SETTINGS};
 use crate::{Listed, etcd, postgres};
 
@@ -188,6 +189,10 @@ exec "$patroni" "$config"
 "#;
 
 impl Database for Servers {
+    fn rules(&self) -> Rules {
+        Rules::with_patterns(postgres::BUGS)
+    }
+
     fn port(&self) -> u16 {
         SERVER
     }

@@ -25,6 +25,7 @@ use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
 use crate::Listed;
 use crate::api::{Api, Connection, Place, Places, Said};
 use crate::hosted::{self, Database, Hosted};
+use crate::monitor::Rules;
 use crate::program::{self, Choice, Program, SETTINGS};
 use crate::sql::{Link, Session as _};
 use session::Session;
@@ -144,6 +145,9 @@ pub(crate) fn versions() -> Vec<PathBuf> {
     versions
 }
 
+/// A failed assertion, and a segmentation fault of a backend, which the server itself survives.
+pub(crate) const BUGS: &[&str] = &["^TRAP: ", "was terminated by signal 11"];
+
 /// Makes the data if there are none, and starts the server. PostgreSQL refuses to run as root, which is what
 /// everybody is in a sandbox. The processes of a killed server end a moment after it, and hold its data until
 /// then: the server for a single user, which makes the table, waits for that. What the user's own configuration
@@ -183,6 +187,10 @@ struct Server {
 }
 
 impl Database for Server {
+    fn rules(&self) -> Rules {
+        Rules::with_patterns(BUGS)
+    }
+
     fn port(&self) -> u16 {
         5432
     }

@@ -27,6 +27,7 @@ use rashomon_nemesis::{Launch, Node};
 use crate::Listed;
 use crate::api::{Api, Connection, Place, Places, Said};
 use crate::hosted::{self, Database, Hosted};
+use crate::monitor::{ExpectedExit, Rules};
 use crate::program::{self, Choice, Program, SETTINGS};
 use client::{Drained, Link};
 
@@ -235,6 +236,11 @@ exec "$program" +S 1 -eval "ok = file:eval(\"$folder/status.erl\")."
 "#;
 
 impl Database for Servers {
+    /// A server gives up its start by design if its peers stay unreachable.
+    fn rules(&self) -> Rules {
+        Rules::default().expecting(ExpectedExit::after_logging("timeout_waiting_for_tables"))
+    }
+
     fn port(&self) -> u16 {
         CLIENTS
     }

@@ -24,6 +24,7 @@ use super::{Redis, SERVER, START};
 use crate::Listed;
 use crate::api::{Api, Connection, Place, Places, Said};
 use crate::hosted::{Database, Hosted};
+use crate::monitor::Rules;
 
 /// Redis Cluster in the list of systems.
 pub(crate) const REDIS_CLUSTER: Listed = Listed {
@@ -88,6 +89,10 @@ impl System for Sharded {
 }
 
 impl Database for Sharded {
+    fn rules(&self) -> Rules {
+        self.0.rules()
+    }
+
     fn port(&self) -> u16 {
         SERVER
     }

@@ -26,6 +26,7 @@ pub(crate) use cluster::REDIS_CLUSTER;
 use crate::Listed;
 use crate::api::Places;
 use crate::hosted::{self, Database, Hosted};
+use crate::monitor::Rules;
 use crate::program::{self, Choice, Program, SETTINGS};
 
 /// Redis in the list of systems.
@@ -163,6 +164,10 @@ exec "$program" ${config:+"$config"} --port 6379 --bind "$own" --protected-mode 
 "#;
 
 impl Database for Redis {
+    fn rules(&self) -> Rules {
+        Rules::with_patterns(&["=== [A-Z]+ BUG REPORT START"])
+    }
+
     fn port(&self) -> u16 {
         SERVER
     }

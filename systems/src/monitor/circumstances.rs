@@ -1,0 +1,112 @@
+//! Tracks which faults affect each node, so that an exit can be attributed to one of them.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use rashomon_nemesis::{Action, FileFault, Node, NodeFault, Part, Shutdown};
+use serde::Deserialize;
+
+/// How long a healed fault still explains an exit. A node may notice a failed write or an expired lease late.
+const AFTERMATH: Duration = Duration::from_secs(10);
+
+/// A situation in which a node may exit by design.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Circumstance {
+    /// A link of the node is cut, slow or lossy.
+    Partition,
+    /// The process is paused or throttled.
+    Pause,
+    /// The clock was changed. This never ends, because the clock keeps its offset.
+    Clock,
+    /// The disk is full, or a sync fails.
+    FullDisk,
+    /// The process cannot allocate memory.
+    LowMemory,
+    /// Files were corrupted or rolled back. This never ends.
+    DamagedFiles,
+    /// The node is not a member yet, or its removal was requested.
+    Membership,
+    /// The power is cut, and the process sees I/O errors until it is killed.
+    #[serde(skip)]
+    PowerLoss,
+}
+
+/// The circumstances of all nodes. The value is the time at which one stops counting, if it was healed.
+#[derive(Debug, Default)]
+pub(crate) struct Circumstances(BTreeMap<(Node, Circumstance), Option<Instant>>);
+
+impl Circumstances {
+    /// Records an action that was carried out.
+    pub(crate) fn note(&mut self, action: &Action) {
+        use Circumstance::*;
+        let (circumstance, nodes) = match action {
+            Action::Link(_, grudge) => {
+                (Partition, grudge.links().flat_map(|(from, to)| [from, to]).collect())
+            }
+            Action::Node(NodeFault::Pause | NodeFault::Throttle(_), nodes) => {
+                (Pause, nodes.clone())
+            }
+            Action::Node(NodeFault::Squeeze, nodes) => (LowMemory, nodes.clone()),
+            Action::Node(NodeFault::Fill | NodeFault::Balk, nodes) => (FullDisk, nodes.clone()),
+            Action::Node(fault, nodes) if fault.part() == Part::Clock => (Clock, nodes.clone()),
+            Action::File(fault, nodes) if *fault != FileFault::Save => {
+                (DamagedFiles, nodes.clone())
+            }
+            Action::Shutdown(Shutdown::Unplug, nodes) => (PowerLoss, nodes.clone()),
+            Action::Restart(nodes) => {
+                return self.0.retain(|(node, it), _| *it != PowerLoss || !nodes.contains(node));
+            }
+            Action::Heal => return self.end(|_, it| it == Partition),
+            Action::Cure(Part::Process) => {
+                return self.end(|_, it| matches!(it, Pause | LowMemory));
+            }
+            Action::Cure(Part::Disk) => return self.end(|_, it| it == FullDisk),
+            _ => return,
+        };
+        for node in nodes {
+            self.begin(node, circumstance);
+        }
+    }
+
+    pub(crate) fn begin(&mut self, node: Node, circumstance: Circumstance) {
+        self.0.insert((node, circumstance), None);
+    }
+
+    /// Starts the aftermath of the selected circumstances.
+    pub(crate) fn end(&mut self, is_selected: impl Fn(Node, Circumstance) -> bool) {
+        for (_, until) in self.0.iter_mut().filter(|((node, it), _)| is_selected(*node, *it)) {
+            until.get_or_insert_with(|| Instant::now() + AFTERMATH);
+        }
+    }
+
+    /// Returns the circumstances of `node` that are active or in their aftermath at `now`.
+    pub(crate) fn of(&self, node: Node, now: Instant) -> Vec<Circumstance> {
+        let counts = |until: &Option<Instant>| until.is_none_or(|until| now < until);
+        let current = self.0.iter().filter(|((of, _), until)| *of == node && counts(until));
+        current.map(|((_, circumstance), _)| *circumstance).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Circumstance::*;
+    use super::*;
+
+    #[test]
+    fn a_fault_counts_for_its_nodes_until_shortly_after_it_is_healed() {
+        let after = |actions: &str, delay: Duration| {
+            let mut circumstances = Circumstances::default();
+            actions.split(';').for_each(|it| circumstances.note(&it.trim().parse().expect(it)));
+            circumstances.of(Node(1), Instant::now() + delay)
+        };
+        let (soon, later) = (Duration::ZERO, AFTERMATH * 2);
+        assert_eq!(after("fill n1; cut n2 -> n1", later), [Partition, FullDisk]);
+        assert_eq!(after("fill n1; clear", soon), [FullDisk]);
+        assert_eq!(after("fill n1; clear", later), []);
+        assert_eq!(after("fill n2; kill n1; save n1", soon), []);
+        assert_eq!(after("flip n1; restart n1; clear", later), [DamagedFiles]);
+        assert_eq!(after("unplug n1", later), [PowerLoss]);
+        assert_eq!(after("unplug n1; restart n1", soon), []);
+    }
+}

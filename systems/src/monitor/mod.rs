@@ -1,0 +1,277 @@
+//! Finds failures of nodes that clients cannot see: exits that no fault caused, and log lines that mean a bug.
+//!
+//! The monitor only reports. It never restarts a node or ends a run.
+
+mod circumstances;
+pub(crate) mod log;
+mod rules;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+use std::process::ExitStatus;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_nemesis::{Action, Node, Outcome, Shutdown};
+use rustix::process::Signal;
+
+pub(crate) use circumstances::{Circumstance, Circumstances};
+#[cfg(target_os = "linux")]
+pub(crate) use rules::GO_PANICS;
+pub(crate) use rules::{ExpectedExit, Pattern, Rules};
+
+/// How long a connection to a node on this machine may take. A closed port refuses it at once.
+const CONNECT_LIMIT: Duration = Duration::from_millis(20);
+
+/// Watches the nodes of one cluster. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Monitor(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    rules: Rules,
+    circumstances: Circumstances,
+    nodes: BTreeMap<Node, Watched>,
+    /// Nodes whose state is unknown, because an action on them failed or was cancelled.
+    ignored: BTreeSet<Node>,
+    findings: Vec<Finding>,
+}
+
+#[derive(Debug, Default)]
+struct Watched {
+    log: PathBuf,
+    address: Option<SocketAddr>,
+    cursor: log::Cursor,
+    /// The length of the log when the current process was started.
+    started_at: u64,
+    /// The indices of the patterns that were reported. Each is reported once per node.
+    matched: BTreeSet<usize>,
+    has_flooded: bool,
+    /// The exit of a start command whose server kept running.
+    detached: Option<ExitStatus>,
+    /// Whether such a server lost power, and has not accepted a connection since.
+    is_booting: bool,
+}
+
+impl Monitor {
+    pub(crate) fn new(rules: Rules) -> Self {
+        Monitor(Arc::new(Mutex::new(State { rules, ..State::default() })))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts watching a node. `address` is where it serves clients, if that is fixed.
+    pub(crate) fn watch(&self, node: Node, log: PathBuf, address: Option<SocketAddr>) {
+        self.state().nodes.insert(node, Watched { log, address, ..Watched::default() });
+    }
+
+    /// Stops watching a node that was retired, or whose failed start is reported as an error.
+    pub(crate) fn forget(&self, node: Node) {
+        self.state().nodes.remove(&node);
+    }
+
+    /// Records that a node is joining or leaving the cluster, or that it has become a member.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn set_member(&self, node: Node, is_member: bool) {
+        let circumstances = &mut self.state().circumstances;
+        match is_member {
+            true => circumstances.end(|of, it| (of, it) == (node, Circumstance::Membership)),
+            false => circumstances.begin(node, Circumstance::Membership),
+        }
+    }
+
+    /// Ignores the targets of an action until [`Monitor::after`] is called.
+    pub(crate) fn before(&self, action: &Action) {
+        let mut state = self.state();
+        if let Action::Shutdown(_, nodes) | Action::Node(_, nodes) | Action::Restart(nodes) = action
+        {
+            state.ignored.extend(nodes);
+        }
+        if let Action::Restart(nodes) = action {
+            for (_, watched) in state.nodes.iter_mut().filter(|(node, _)| nodes.contains(node)) {
+                watched.started_at = log::length_of(&watched.log);
+            }
+        }
+    }
+
+    /// Records what an action did.
+    pub(crate) fn after(&self, outcome: &Outcome) {
+        let mut state = self.state();
+        state.ignored.clear();
+        let done = match &outcome.action {
+            Some(Action::Node(fault, _)) => {
+                Action::Node(*fault, outcome.ailing.iter().copied().collect())
+            }
+            Some(Action::File(fault, _)) => {
+                Action::File(*fault, outcome.damaged.iter().map(|(node, _)| *node).collect())
+            }
+            Some(action) => action.clone(),
+            None => return,
+        };
+        state.circumstances.note(&done);
+        if let Action::Shutdown(Shutdown::Unplug, nodes) = &done {
+            for (_, watched) in state.nodes.iter_mut().filter(|(node, _)| nodes.contains(node)) {
+                watched.is_booting = watched.detached.is_some();
+            }
+        }
+    }
+
+    /// Examines the exits that no kill, stop or power loss caused, and the new lines of all logs.
+    pub(crate) fn poll(&self, exits: &[(Node, ExitStatus)]) {
+        let State { rules, circumstances, nodes, ignored, findings } = &mut *self.state();
+        for (node, watched) in nodes.iter_mut().filter(|(node, _)| !ignored.contains(node)) {
+            let circumstances = circumstances.of(*node, Instant::now());
+            if rules.log_patterns.is_empty() || rules.allow_any_failure(&circumstances) {
+                watched.cursor.skip(&watched.log);
+            } else {
+                findings.extend(watched.search_log(*node, &rules.log_patterns));
+            }
+            let exit = exits.iter().find(|(of, _)| of == node).map(|(_, status)| *status);
+            findings.extend(watched.check_exit(*node, exit, rules, &circumstances));
+        }
+    }
+
+    pub(crate) fn take_findings(&self) -> Vec<Finding> {
+        std::mem::take(&mut self.state().findings)
+    }
+}
+
+impl Watched {
+    fn search_log(&mut self, node: Node, patterns: &[Pattern]) -> Vec<Finding> {
+        let (text, skipped) = self.cursor.read_new(&self.log);
+        let mut findings = Vec::new();
+        if skipped > 0 && !std::mem::replace(&mut self.has_flooded, true) {
+            let message =
+                format!("{node} logs too fast: parts of its log were not searched for patterns");
+            let mut finding = Finding::new(FindingKind::Undecided, message).named("log-patterns");
+            finding.waived = true;
+            findings.push(finding);
+        }
+        for (index, pattern) in patterns.iter().enumerate() {
+            if !self.matched.contains(&index)
+                && let Some(offset) = pattern.find_line(&text)
+            {
+                self.matched.insert(index);
+                let name = pattern.as_str();
+                let message = format!("{node} logged a line that matches `{name}`");
+                let finding = Finding::new(FindingKind::LogPattern, message).named(name);
+                findings.push(finding.with_details(log::first_lines(&text[offset..])));
+            }
+        }
+        findings
+    }
+
+    fn check_exit(
+        &mut self,
+        node: Node,
+        exit: Option<ExitStatus>,
+        rules: &Rules,
+        circumstances: &[Circumstance],
+    ) -> Option<Finding> {
+        let status = exit.or(self.detached)?;
+        if let Some(address) = self.address.filter(|_| rules.may_detach) {
+            let connected = TcpStream::connect_timeout(&address, CONNECT_LIMIT);
+            let is_closed = connected.is_err_and(|it| it.kind() == ErrorKind::ConnectionRefused);
+            self.is_booting &= is_closed && status.success();
+            if !is_closed || self.is_booting {
+                self.detached = Some(status);
+                return None;
+            }
+        }
+        self.detached = None;
+        let tail = log::tail(&self.log, self.started_at);
+        if rules.expect(status, circumstances, &tail) {
+            return None;
+        }
+        let mut finding = exit_finding(&node.to_string(), status, &tail);
+        if exit.is_none() {
+            finding.message =
+                format!("{node} stopped accepting connections; earlier, {}", finding.message);
+        }
+        Some(finding)
+    }
+}
+
+/// Returns the finding for an exit that no fault caused. `log` is the end of the node's log.
+///
+/// SIGINT, SIGTERM and SIGHUP come from outside, as when a job scheduler signals every process of a job.
+/// They spoil the run, but prove nothing about the store.
+pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Finding {
+    let external = [Signal::INT, Signal::TERM, Signal::HUP].map(|signal| Some(signal.as_raw()));
+    let (kind, message) = match status.code() {
+        Some(code) => {
+            (FindingKind::Crash, format!("{node} exited unexpectedly with status {code}"))
+        }
+        None if external.contains(&status.signal()) => (
+            FindingKind::RunFailed,
+            format!("{node} was stopped from outside the test by {status}"),
+        ),
+        None => (FindingKind::Crash, format!("{node} crashed with {status}")),
+    };
+    Finding::new(kind, message.replace("signal: ", "signal ")).with_details(log::last_lines(log))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::net::TcpListener;
+
+    use super::*;
+
+    const N1: Node = Node(1);
+
+    fn messages(monitor: &Monitor, exits: &[(Node, ExitStatus)]) -> Vec<String> {
+        monitor.poll(exits);
+        monitor.take_findings().into_iter().map(|finding| finding.message).collect()
+    }
+
+    #[test]
+    fn a_pattern_is_reported_once_and_not_while_the_node_may_fail() {
+        let mut log = tempfile::NamedTempFile::new().unwrap();
+        let monitor = Monitor::new(Rules::with_patterns(&["^panic"]));
+        monitor.watch(N1, log.path().to_owned(), None);
+        monitor.after(&Outcome::of(&"unplug n1".parse().unwrap()));
+        writeln!(log, "panic: I/O error").unwrap();
+        assert_eq!(messages(&monitor, &[]), [""; 0]);
+        monitor.after(&Outcome::of(&"restart n1".parse().unwrap()));
+        writeln!(log, "do not panic").unwrap();
+        assert_eq!(messages(&monitor, &[]), [""; 0]);
+        writeln!(log, "panic: one\npanic: two").unwrap();
+        assert_eq!(messages(&monitor, &[]), ["n1 logged a line that matches `^panic`"]);
+        writeln!(log, "panic: three").unwrap();
+        assert_eq!(messages(&monitor, &[]), [""; 0]);
+    }
+
+    #[test]
+    fn a_server_that_outlives_its_start_command_has_crashed_when_its_port_closes() {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let monitor = Monitor::new(Rules { may_detach: true, ..Rules::default() });
+        monitor.watch(N1, PathBuf::new(), server.local_addr().ok());
+        assert_eq!(messages(&monitor, &[(N1, ExitStatus::from_raw(0))]), [""; 0]);
+        drop(server);
+        // A child that another test is spawning holds the socket for a moment.
+        let polls = (0..200).map(|_| {
+            std::thread::sleep(Duration::from_millis(10));
+            messages(&monitor, &[])
+        });
+        let found = polls.flatten().next().expect("a finding");
+        assert!(found.starts_with("n1 stopped accepting connections"), "{found}");
+        assert_eq!(messages(&monitor, &[]), [""; 0]);
+    }
+
+    #[test]
+    fn a_request_to_terminate_is_not_a_crash() {
+        let finding = |signal| exit_finding("n1", ExitStatus::from_raw(signal), b"");
+        assert_eq!(finding(11).message, "n1 crashed with signal 11 (SIGSEGV)");
+        assert_eq!(
+            (finding(9).kind, finding(15).kind),
+            (FindingKind::Crash, FindingKind::RunFailed)
+        );
+    }
+}

@@ -1,0 +1,212 @@
+//! What a store declares about its nodes: log lines that are bugs, and exits that are expected.
+
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+
+use regex::bytes::{Regex, RegexBuilder};
+use rustix::process::Signal;
+use serde::{Deserialize, Deserializer, de::Error as _};
+
+use super::Circumstance;
+
+/// The first line of a panic or of a fatal runtime error in a Go program.
+#[cfg(target_os = "linux")]
+pub(crate) const GO_PANICS: &[&str] = &["^panic: ", "^fatal error: "];
+
+/// Circumstances in which any exit is expected, unless a rule for the circumstance is more specific.
+const FATAL: [Circumstance; 5] = [
+    Circumstance::FullDisk,
+    Circumstance::LowMemory,
+    Circumstance::DamagedFiles,
+    Circumstance::Membership,
+    Circumstance::PowerLoss,
+];
+
+/// The declarations of one store.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Rules {
+    /// Log lines that are findings.
+    pub(crate) log_patterns: Vec<Pattern>,
+    /// Exits that are not findings.
+    pub(crate) expected_exits: Vec<ExpectedExit>,
+    /// Whether the server can outlive the process that was started, as with a wrapper script.
+    pub(crate) may_detach: bool,
+}
+
+impl Rules {
+    /// Creates rules from built-in log patterns.
+    pub(crate) fn with_patterns(patterns: &[&str]) -> Self {
+        let log_patterns = patterns.iter().map(|text| Pattern::built_in(text)).collect();
+        Rules { log_patterns, ..Rules::default() }
+    }
+
+    /// Adds an expected exit.
+    pub(crate) fn expecting(mut self, exit: ExpectedExit) -> Self {
+        self.expected_exits.push(exit);
+        self
+    }
+
+    /// Whether a node may fail in any way in these circumstances. Its log is not searched then, because many
+    /// programs stop by a panic.
+    pub(crate) fn allow_any_failure(&self, circumstances: &[Circumstance]) -> bool {
+        circumstances.iter().any(|circumstance| {
+            let mut rules =
+                self.expected_exits.iter().filter(|it| it.during == Some(*circumstance)).peekable();
+            match rules.peek() {
+                None => FATAL.contains(circumstance),
+                Some(_) => rules.any(|rule| !rule.needs_process()),
+            }
+        })
+    }
+
+    /// Whether an exit is expected. `log` is the end of the node's log.
+    pub(super) fn expect(
+        &self,
+        status: ExitStatus,
+        circumstances: &[Circumstance],
+        log: &[u8],
+    ) -> bool {
+        let matches = |rule: &ExpectedExit| {
+            rule.during.is_none_or(|during| circumstances.contains(&during))
+                && rule.status.is_none_or(|code| status.code() == Some(code.into()))
+                && rule.signal.is_none_or(|signal| status.signal() == Some(signal))
+                && rule.log.as_ref().is_none_or(|pattern| pattern.find_line(log).is_some())
+        };
+        self.allow_any_failure(circumstances) || self.expected_exits.iter().any(matches)
+    }
+}
+
+/// An exit that is not a finding. All conditions that are present must hold.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ExpectedExit {
+    pub(crate) status: Option<u8>,
+    #[serde(default, deserialize_with = "signal")]
+    pub(crate) signal: Option<i32>,
+    pub(crate) during: Option<Circumstance>,
+    /// A line near the end of the log.
+    pub(crate) log: Option<Pattern>,
+}
+
+impl ExpectedExit {
+    /// Creates a rule for exits that the log explains with a line that matches a built-in pattern.
+    pub(crate) fn after_logging(pattern: &str) -> Self {
+        ExpectedExit { log: Some(Pattern::built_in(pattern)), ..ExpectedExit::default() }
+    }
+
+    /// Whether the rule refers to the exit status or the log, which only started nodes have.
+    pub(crate) fn needs_process(&self) -> bool {
+        self.status.is_some() || self.signal.is_some() || self.log.is_some()
+    }
+
+    /// Whether the rule matches some exits, but not all.
+    pub(crate) fn is_meaningful(&self) -> bool {
+        (self.needs_process() || self.during.is_some())
+            && !(self.status.is_some() && self.signal.is_some())
+    }
+}
+
+/// Reads a signal by its name, with or without `SIG`.
+fn signal<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i32>, D::Error> {
+    const SIGNALS: [(&str, Signal); 14] = [
+        ("ABRT", Signal::ABORT),
+        ("ALRM", Signal::ALARM),
+        ("BUS", Signal::BUS),
+        ("FPE", Signal::FPE),
+        ("HUP", Signal::HUP),
+        ("ILL", Signal::ILL),
+        ("INT", Signal::INT),
+        ("KILL", Signal::KILL),
+        ("PIPE", Signal::PIPE),
+        ("QUIT", Signal::QUIT),
+        ("SEGV", Signal::SEGV),
+        ("TERM", Signal::TERM),
+        ("TRAP", Signal::TRAP),
+        ("XFSZ", Signal::XFSZ),
+    ];
+    let text = String::deserialize(deserializer)?;
+    let name = text.strip_prefix("SIG").unwrap_or(&text);
+    let Some((_, signal)) = SIGNALS.iter().find(|(known, _)| *known == name) else {
+        let known = SIGNALS.map(|(name, _)| format!("SIG{name}")).join(", ");
+        return Err(D::Error::custom(format!("unknown signal {text:?}; known signals: {known}")));
+    };
+    Ok(Some(signal.as_raw()))
+}
+
+/// A regular expression for one line of a log.
+#[derive(Clone, Debug)]
+pub(crate) struct Pattern(Regex);
+
+impl Pattern {
+    fn new(text: &str) -> Result<Self, String> {
+        let regex = RegexBuilder::new(text).multi_line(true).crlf(true).build();
+        let regex = regex.map_err(|error| {
+            // The lines before the last one repeat the pattern.
+            let reason =
+                error.to_string().lines().last().unwrap_or_default().replace("error: ", "");
+            format!("{text:?} is not a regular expression: {reason}")
+        })?;
+        if regex.is_match(b"") {
+            return Err(format!("the pattern {text:?} matches an empty line"));
+        }
+        Ok(Pattern(regex))
+    }
+
+    pub(super) fn built_in(text: &str) -> Self {
+        Pattern::new(text).expect("built-in patterns are valid")
+    }
+
+    pub(super) fn as_str(&self) -> &str {
+        self.0.as_str()
+    }
+
+    /// Returns the offset of the first line in `text` that matches.
+    pub(super) fn find_line(&self, text: &[u8]) -> Option<usize> {
+        // Searching all lines at once is faster, but such a match may span several lines.
+        self.0.find(text)?;
+        let mut offset = 0;
+        for line in text.split(|byte| *byte == b'\n') {
+            if self.0.is_match(line) {
+                return Some(offset);
+            }
+            offset += line.len() + 1;
+        }
+        None
+    }
+}
+
+impl<'de> Deserialize<'de> for Pattern {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Pattern::new(&String::deserialize(deserializer)?).map_err(D::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Circumstance::*;
+    use super::*;
+
+    #[test]
+    fn an_exit_is_expected_if_all_conditions_of_a_rule_hold() {
+        let (code, abort) = (|code: i32| ExitStatus::from_raw(code << 8), ExitStatus::from_raw(6));
+        for (rule, status, circumstances, is_expected) in [
+            ("status = 3", code(3), &[][..], true),
+            ("status = 3", code(0), &[], false),
+            ("signal = 'SIGABRT'", abort, &[], true),
+            ("signal = 'SEGV'", abort, &[], false),
+            ("during = 'partition'", abort, &[Partition], true),
+            ("during = 'partition'", abort, &[Clock], false),
+            ("log = '^lease lost$'", code(1), &[], true),
+            ("log = 'starting\\slease'", code(1), &[], false),
+            // A full disk explains any exit, unless a rule says which.
+            ("status = 3", abort, &[FullDisk], true),
+            ("during = 'full-disk'\nstatus = 28", code(28), &[FullDisk], true),
+            ("during = 'full-disk'\nstatus = 28", abort, &[FullDisk], false),
+            ("during = 'full-disk'\nstatus = 28", code(28), &[], false),
+        ] {
+            let rules = Rules::default().expecting(toml::from_str(rule).expect(rule));
+            let found = rules.expect(status, circumstances, b"starting\nlease lost\nbye\n");
+            assert_eq!(found, is_expected, "{rule}: {status} in {circumstances:?}");
+        }
+    }
+}
