@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use super::signals::Signals;
 use super::system::Chosen;
 use super::{complain, heal, print_json, print_text, tell_text};
-use crate::doctor::{Diagnosis, concerns, examine, find_program};
+use crate::doctor::{Diagnosis, concerns, examine, find_program, prevents_runs};
 use crate::exit::Exit;
 
 /// Try every fault on this machine: which work, and what the others need
@@ -81,9 +81,8 @@ fn diagnose(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> E
     let mut is_missing = false;
     if let Some(Chosen(system)) = &arguments.store {
         diagnosis.findings.retain(|finding| concerns(&**system, finding.area));
-        let program = find_program(&**system);
-        is_missing = program.as_ref().is_some_and(|program| !program.can);
-        diagnosis.findings.splice(0..0, program);
+        diagnosis.findings.splice(0..0, find_program(&**system));
+        is_missing = diagnosis.findings.iter().any(prevents_runs);
     }
     if arguments.json {
         print_json(&diagnosis);

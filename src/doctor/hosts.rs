@@ -88,11 +88,11 @@ async fn in_sandbox(program: &Path) -> Result<Command, Failure> {
     if tried.status.success() {
         return Ok(sandbox(program)?);
     }
-    wrong(format!("no sandbox: {}; {}", said(&tried), obstacle()))
+    wrong(format!("no sandbox: {}; {}", said(&tried), sandbox_obstacle()))
 }
 
 /// The setting that keeps users from making namespaces, if the system has one.
-fn obstacle() -> &'static str {
+pub(crate) fn sandbox_obstacle() -> &'static str {
     let is = |file: &str, value: &str| {
         std::fs::read_to_string(file).is_ok_and(|content| content.trim() == value)
     };

@@ -22,6 +22,8 @@ use rashomon_harness::system::System;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use folder::heal_left;
+#[cfg(target_os = "linux")]
+pub(crate) use hosts::sandbox_obstacle;
 
 /// Why a fault does not work.
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -161,6 +163,12 @@ pub fn concerns(system: &dyn System, area: Area) -> bool {
         // They are for programs in tests of one's own.
         Area::HostsAsRoot | Area::Disks => false,
     }
+}
+
+/// Whether a finding means that no node of a system can be started, as opposed to one fault being unavailable.
+pub(crate) fn prevents_runs(finding: &Finding) -> bool {
+    let is_about_all_hosts = finding.area == Area::Hosts && finding.faults == "all";
+    !finding.can && (finding.area == Area::Program || is_about_all_hosts)
 }
 
 /// Whether the program of a system is installed, and its version; `None` if it needs none.
