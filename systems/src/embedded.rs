@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
@@ -226,27 +227,39 @@ impl<E: Embedded> Connection for Nodes<E> {
     ) -> BoxFuture<'a, Attempt> {
         let task = self.up().get(&place.node).map(|process| {
             let (node, operation) = (process.node.clone(), operation.clone());
-            let task = process.runtime.spawn(async move { node.perform(&operation).await });
-            (task, process.panic.clone())
+            let panic = process.panic.clone();
+            process
+                .runtime
+                .spawn(async move { noting_panic(node.perform(&operation), &panic).await })
         });
         Box::pin(async move {
-            let Some((mut task, panic)) = task else {
+            let Some(mut task) = task else {
                 return Attempt::Elsewhere { leader: None, why: "the node is down".into() };
             };
             let ended = tokio::time::timeout(within, &mut task).await;
             task.abort();
             match ended {
                 Ok(Ok(attempt)) => attempt,
-                Ok(Err(crash)) => {
-                    if crash.is_panic() {
-                        panic.get_or_init(|| crash.to_string());
-                    }
-                    Attempt::Unsure(crash.to_string())
-                }
+                Ok(Err(crash)) => Attempt::Unsure(crash.to_string()),
                 Err(_) => Attempt::Unsure(TIMEOUT.into()),
             }
         })
     }
+}
+
+/// Runs `future`, and stores the message if it panics. The client may have timed out by then, for example while
+/// the backtrace was printed.
+async fn noting_panic<T>(future: impl Future<Output = T>, message: &OnceLock<String>) -> T {
+    let mut future = std::pin::pin!(future);
+    std::future::poll_fn(|context| {
+        catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))).unwrap_or_else(|panic| {
+            let text = panic.downcast_ref::<String>().map(String::as_str);
+            let text = text.or(panic.downcast_ref::<&str>().copied());
+            message.get_or_init(|| text.unwrap_or_default().to_owned());
+            resume_unwind(panic)
+        })
+    })
+    .await
 }
 
 struct Running<E> {

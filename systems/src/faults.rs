@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use rashomon_checker::verdict::Finding;
 use rashomon_harness::system::{Applied, Ended, SystemError};
-use rashomon_nemesis::{Action, Bite, InjectError, Injector, Network, Outcome, Part};
+use rashomon_nemesis::{Action, Bite, InjectError, Injector, Network, Node, Outcome, Part};
 
 use crate::monitor::Monitor;
 
@@ -56,7 +56,12 @@ impl<W: Network> Faults<W> {
         (fault, ends): (Option<u64>, &[u64]),
     ) -> Result<Applied, SystemError> {
         match self.inject(action).await {
-            Ok(outcome) => Ok(self.concluded(action, outcome, (fault, ends))),
+            Ok(mut outcome) => {
+                if matches!(action, Action::Heal | Action::Cure(_) | Action::Restart(_)) {
+                    outcome.restarted.extend(self.restart_after_expected_exits().await?);
+                }
+                Ok(self.concluded(action, outcome, (fault, ends)))
+            }
             Err(error @ (InjectError::Deaf(_) | InjectError::Unheard(_))) => {
                 self.monitor.after(&Outcome::default());
                 let mut applied = self.concluded(action, Outcome::default(), (fault, ends));
@@ -65,6 +70,17 @@ impl<W: Network> Faults<W> {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Restarts the nodes that exited by design, as a supervisor would, and returns them.
+    async fn restart_after_expected_exits(&mut self) -> Result<Vec<Node>, InjectError> {
+        let mut nodes = self.monitor.take_restartable();
+        let exited = self.injector.crashed()?;
+        nodes.retain(|node| exited.iter().any(|(exited, _)| exited == node));
+        if nodes.is_empty() {
+            return Ok(Vec::new());
+        }
+        Ok(self.inject(&Action::Restart(nodes)).await?.restarted)
     }
 
     /// What an outcome says of this fault and of those that it ends.

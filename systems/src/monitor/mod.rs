@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::{Action, Node, Outcome, Shutdown};
+use rashomon_nemesis::{Action, Node, Outcome};
 use rustix::process::Signal;
 
 pub(crate) use circumstances::{Circumstance, Circumstances};
@@ -53,8 +53,8 @@ struct Watched {
     has_flooded: bool,
     /// The exit of a start command whose server kept running.
     detached: Option<ExitStatus>,
-    /// Whether such a server lost power, and has not accepted a connection since.
-    is_booting: bool,
+    /// Whether the node made a declared exit, after which an operator would start it again.
+    needs_restart: bool,
 }
 
 impl Monitor {
@@ -115,11 +115,6 @@ impl Monitor {
             None => return,
         };
         state.circumstances.note(&done);
-        if let Action::Shutdown(Shutdown::Unplug, nodes) = &done {
-            for (_, watched) in state.nodes.iter_mut().filter(|(node, _)| nodes.contains(node)) {
-                watched.is_booting = watched.detached.is_some();
-            }
-        }
     }
 
     /// Examines the exits that no kill, stop or power loss caused, and the new lines of all logs.
@@ -135,6 +130,14 @@ impl Monitor {
             let exit = exits.iter().find(|(of, _)| of == node).map(|(_, status)| *status);
             findings.extend(watched.check_exit(*node, exit, rules, &circumstances));
         }
+    }
+
+    /// Returns the nodes that made a declared exit since the last call.
+    pub(crate) fn take_restartable(&self) -> BTreeSet<Node> {
+        let take = |(node, watched): (&Node, &mut Watched)| {
+            std::mem::take(&mut watched.needs_restart).then_some(*node)
+        };
+        self.state().nodes.iter_mut().filter_map(take).collect()
     }
 
     pub(crate) fn take_findings(&self) -> Vec<Finding> {
@@ -178,8 +181,7 @@ impl Watched {
         if let Some(address) = self.address.filter(|_| rules.may_detach) {
             let connected = TcpStream::connect_timeout(&address, CONNECT_LIMIT);
             let is_closed = connected.is_err_and(|it| it.kind() == ErrorKind::ConnectionRefused);
-            self.is_booting &= is_closed && status.success();
-            if !is_closed || self.is_booting {
+            if !is_closed {
                 self.detached = Some(status);
                 return None;
             }
@@ -187,6 +189,8 @@ impl Watched {
         self.detached = None;
         let tail = log::tail(&self.log, self.started_at);
         if rules.expect(status, circumstances, &tail) {
+            // After the other faults, the injector restarts the node, or it is meant to stay down.
+            self.needs_restart = !circumstances.iter().any(|it| rules::FATAL.contains(it));
             return None;
         }
         let mut finding = exit_finding(&node.to_string(), status, &tail);

@@ -14,7 +14,7 @@ use super::Circumstance;
 pub(crate) const GO_PANICS: &[&str] = &["^panic: ", "^fatal error: "];
 
 /// Circumstances in which any exit is expected, unless a rule for the circumstance is more specific.
-const FATAL: [Circumstance; 5] = [
+pub(super) const FATAL: [Circumstance; 5] = [
     Circumstance::FullDisk,
     Circumstance::LowMemory,
     Circumstance::DamagedFiles,
