@@ -20,6 +20,7 @@ use crate::guarantees::Guarantees;
 use crate::operation::{Answer, Operation};
 use crate::plan::Plan;
 use crate::run::PATIENCE;
+use crate::run::inputs::Inputs;
 use crate::run::orders::{Member, Reply, Task};
 use crate::run::run_dir::RunDir;
 use crate::workload::{self, Workload, WorkloadName};
@@ -61,6 +62,12 @@ pub trait System: Send + Sync {
     /// When it is not installed, with how to do that.
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         Ok(None)
+    }
+
+    /// Returns the files and programs that a run depends on, so that it can be [repeated](crate::run::inputs).
+    /// By default, this is its [program](Self::program).
+    fn inputs(&self) -> Inputs {
+        Inputs { programs: self.program().into_iter().flatten().collect(), ..Inputs::default() }
     }
 
     /// Starts its nodes and waits until they serve. What was started ends when the future is dropped.

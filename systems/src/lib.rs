@@ -10,6 +10,7 @@
 
 mod api;
 pub mod builtin;
+mod command_line;
 mod described;
 pub mod embedded;
 #[cfg(target_os = "linux")]

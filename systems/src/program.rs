@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::system::SystemError;
 
 /// A database's program.
@@ -79,6 +80,14 @@ impl Choice {
             path.as_ref().map(|path| format!("{name}={}", path.display()))
         };
         [setting("program", &self.program), setting("config", &self.config)].into_iter().flatten()
+    }
+
+    /// Returns the inputs of a database that runs `program`, if that is installed.
+    pub(crate) fn inputs(&self, program: Result<Option<PathBuf>, SystemError>) -> Inputs {
+        let mut inputs = Inputs::default();
+        inputs.files.extend(self.config.clone());
+        inputs.programs.extend(program.into_iter().flatten());
+        inputs
     }
 
     /// The configuration as an argument, empty if there is none.

@@ -23,6 +23,7 @@ mod clients;
 mod driver;
 mod faults;
 mod final_reads;
+pub mod inputs;
 pub mod jepsen;
 mod limits;
 pub mod live;

@@ -321,6 +321,11 @@ impl File {
         [write, delete, cas, append, add, increment, txn].into_iter().flatten()
     }
 
+    /// Returns the commands that start nodes and clients, and those of steps.
+    pub(super) fn commands(&self) -> impl Iterator<Item = &Template<OfNode>> {
+        self.start.iter().chain(&self.client).chain(self.steps().flat_map(|step| &step.run))
+    }
+
     /// Returns the rules by which the nodes are monitored.
     pub(super) fn rules(&self) -> Rules {
         Rules {

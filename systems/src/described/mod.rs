@@ -29,11 +29,13 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::inputs::{self, Inputs};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
 use crate::api::{Api, Connection, Contact, Place, Places, Said};
+use crate::command_line;
 #[cfg(target_os = "linux")]
 use crate::hosted::{Order, Ordered};
 use command::Shell;
@@ -60,7 +62,16 @@ pub(crate) struct Described {
 
 /// Whether this text names a file, and not a store in the list.
 pub(crate) fn is_file(text: &str) -> bool {
-    text.split(':').next().is_some_and(|name| name.ends_with(ENDING))
+    split(text).0.ends_with(ENDING)
+}
+
+/// Splits a name into the file and its settings. The directories of an absolute path may contain colons.
+fn split(text: &str) -> (&str, &str) {
+    let colon = match text.starts_with('/') {
+        true => text.find(".toml:").map(|at| at + ENDING.len()),
+        false => text.find(':'),
+    };
+    colon.map_or((text, ""), |at| (&text[..at], &text[at + 1..]))
 }
 
 impl Described {
@@ -69,11 +80,13 @@ impl Described {
     /// # Errors
     /// When it cannot be read, or makes no sense.
     pub(crate) fn open(text: &str) -> Result<Self, String> {
-        let (path, settings) = text.split_once(':').unwrap_or((text, ""));
+        let (path, settings) = split(text);
         let settings = settings::read(settings)?;
         let file = File::read(Path::new(path), &settings)?;
         let place = std::path::absolute(path).map_err(|error| format!("{path}: {error}"))?;
-        let directory = place.parent().unwrap_or(&place);
+        // The copy in a run directory runs its commands where the original did.
+        let original = inputs::original_directory(&place);
+        let directory = original.as_deref().or(place.parent()).unwrap_or(&place);
         // There are few systems, and each lives as long as the program.
         let functions = file.functions().leak();
         let name = path.to_owned() + &settings::written(&settings);
@@ -110,6 +123,17 @@ impl System for Described {
 
     fn needs_hosts(&self) -> bool {
         self.file.start.is_some()
+    }
+
+    fn inputs(&self) -> Inputs {
+        let programs = |command: &Template<OfNode>| {
+            command_line::programs(&command.fill(|name| format!("{{{name}}}")), &self.directory)
+        };
+        let mut inputs = Inputs::default();
+        inputs.files.push(split(&self.name).0.into());
+        inputs.programs.extend(self.file.commands().flat_map(programs));
+        inputs.project = Some(self.directory.to_path_buf());
+        inputs
     }
 
     fn start<'a>(

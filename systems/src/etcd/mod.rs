@@ -27,6 +27,7 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_harness::workload::LOCKS;
@@ -135,6 +136,10 @@ impl System for Etcd {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         PROGRAM.find(&self.choice, Vec::new()).map(Some)
+    }
+
+    fn inputs(&self) -> Inputs {
+        self.choice.inputs(self.program())
     }
 
     fn start<'a>(

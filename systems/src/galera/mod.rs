@@ -20,6 +20,7 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{Launch, Node};
@@ -134,6 +135,10 @@ impl System for Galera {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         self.found().map(|found| found.choice.program)
+    }
+
+    fn inputs(&self) -> Inputs {
+        self.choice.inputs(self.program())
     }
 
     fn start<'a>(

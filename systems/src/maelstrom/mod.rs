@@ -27,7 +27,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -35,6 +35,7 @@ use rashomon_checker::verdict::Finding;
 use rashomon_harness::operation::{Operation, Outcome};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Remarks;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Profile, System, SystemError, Unsettled, Unsuitable,
@@ -48,9 +49,9 @@ pub use protocol::Protocol;
 pub use setup::{Latency, RECOVERY_S, Setup, Spread, find, share};
 pub use topology::Topology;
 
-use crate::Listed;
 use crate::faults::Faults;
 use crate::monitor::Monitor;
+use crate::{Listed, command_line};
 use client::{Caller, NodeClient, Silence};
 use dialogue::Speaker;
 use network::{Post, name};
@@ -98,6 +99,15 @@ impl System for Nodes {
             survives_disk_loss: false,
             trusts_clocks: false,
         })
+    }
+
+    fn inputs(&self) -> Inputs {
+        let arguments: Vec<String> = self.setup.args.split_whitespace().map(Into::into).collect();
+        let mut inputs = Inputs::default();
+        inputs.programs.push(self.setup.bin.clone().into());
+        inputs.programs.extend(command_line::files(&arguments, Path::new(".")));
+        inputs.needs_working_directory = true;
+        inputs
     }
 
     fn start<'a>(

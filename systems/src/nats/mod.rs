@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 use rashomon_checker::transactions::{Isolation, Level, Order};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{Launch, Node};
@@ -140,6 +141,10 @@ impl System for Nats {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         PROGRAM.find(&self.choice, folders()).map(Some)
+    }
+
+    fn inputs(&self) -> Inputs {
+        self.choice.inputs(self.program())
     }
 
     fn start<'a>(

@@ -18,6 +18,7 @@ use std::time::Duration;
 use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
@@ -116,6 +117,10 @@ impl System for Patroni {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         self.find().map(|programs| Some(programs.patroni))
+    }
+
+    fn inputs(&self) -> Inputs {
+        self.choice.inputs(self.program())
     }
 
     fn start<'a>(

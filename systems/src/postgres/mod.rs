@@ -4,6 +4,7 @@
 //! is snapshot isolation and allows write skew, *serializable* allows nothing of that
 //! (postgresql.org, "Transaction Isolation").
 
+mod config;
 pub(crate) mod session;
 
 use std::io;
@@ -18,6 +19,7 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
@@ -119,6 +121,10 @@ impl System for Postgres {
         PROGRAM.find(&self.choice, versions()).map(Some)
     }
 
+    fn inputs(&self) -> Inputs {
+        self.choice.inputs(self.program())
+    }
+
     fn start<'a>(
         &'a self,
         plan: &'a Plan,
@@ -200,9 +206,11 @@ impl Database for Server {
         let user = ["--user", "--map-user=1000", "--map-group=1000", "sh", "-c", START];
         let settings = [data.as_os_str().to_owned(), self.programs.as_os_str().to_owned()];
         let address = places[0].address.ip().to_string();
-        let config = self.choice.config_argument().to_owned();
+        let folder = directory.node(&node.to_string());
+        let config = self.choice.config.as_deref().map(|file| config::usable(file, &folder));
+        let config = config.transpose()?.unwrap_or_default().into_os_string();
         let args = user.into_iter().map(Into::into).chain(settings).chain([address.into(), config]);
-        let log = directory.node(&node.to_string()).join("log");
+        let log = folder.join("log");
         Ok(Launch { program: "unshare".into(), args: args.collect(), data, log })
     }
 }

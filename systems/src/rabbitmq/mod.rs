@@ -20,6 +20,7 @@ use amqprs::{FieldTable, FieldValue};
 use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{Launch, Node};
@@ -130,6 +131,10 @@ impl System for RabbitMq {
         let server = self.server()?;
         let server = std::fs::canonicalize(&server).unwrap_or(server);
         Ok(server.ancestors().nth(2).map(Path::to_owned))
+    }
+
+    fn inputs(&self) -> Inputs {
+        self.choice.inputs(self.server().map(Some))
     }
 
     fn start<'a>(

@@ -14,6 +14,7 @@ use std::time::Duration;
 use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{Launch, Node};
@@ -74,6 +75,10 @@ impl System for Sharded {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         self.0.program()
+    }
+
+    fn inputs(&self) -> Inputs {
+        self.0.inputs()
     }
 
     fn start<'a>(

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{Launch, Node};
@@ -112,6 +113,10 @@ impl System for Redis {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         PROGRAM.find(&self.choice, Vec::new()).map(Some)
+    }
+
+    fn inputs(&self) -> Inputs {
+        self.choice.inputs(self.program())
     }
 
     fn start<'a>(

@@ -19,6 +19,7 @@ use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::transactions::Level;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::Plan;
+use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::{Launch, Node};
@@ -132,6 +133,10 @@ impl System for ZooKeeper {
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         java()?;
         PROGRAM.find(&self.choice, folders()).map(Some)
+    }
+
+    fn inputs(&self) -> Inputs {
+        self.choice.inputs(self.program())
     }
 
     fn start<'a>(

@@ -1,0 +1,83 @@
+//! Finds the programs and scripts that a command names, so that a run can record their checksums.
+//!
+//! This splits words roughly as a shell does. It does not expand variables or patterns.
+
+use std::path::{Path, PathBuf};
+
+/// Programs whose argument is another program.
+const WRAPPERS: [&str; 6] = ["env", "exec", "nice", "nohup", "setsid", "timeout"];
+/// The extensions of files that a command writes, and that change in every run.
+const OUTPUTS: [&str; 5] = ["log", "out", "err", "pid", "db"];
+
+/// Returns the program that `command` runs in `directory`, and the existing files among its arguments.
+pub(crate) fn programs(command: &str, directory: &Path) -> Vec<PathBuf> {
+    let words = words(command);
+    let is_program = |word: &&String| {
+        let is_wrapper_argument =
+            word.contains('=') || word.starts_with(|it: char| it == '-' || it.is_ascii_digit());
+        !is_wrapper_argument && !WRAPPERS.contains(&word.as_str())
+    };
+    // A program without a slash is looked up in `PATH` later.
+    let program = words.iter().find(is_program).filter(|word| !word.contains('/'));
+    program.map(PathBuf::from).into_iter().chain(files(&words, directory)).collect()
+}
+
+/// Returns the existing files that `words` name, except those that are written.
+pub(crate) fn files(words: &[String], directory: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for (index, word) in words.iter().enumerate() {
+        let file = directory.join(word.rsplit('=').next().unwrap_or(word));
+        let is_redirected = index > 0 && words[index - 1] == ">";
+        if is_redirected
+            || file.extension().is_some_and(|it| OUTPUTS.iter().any(|output| it == *output))
+        {
+            continue;
+        }
+        if file.is_file() {
+            files.push(file);
+        } else if word.contains(' ') {
+            // It may be a script, as in `sh -c './store --fast'`.
+            files.extend(self::files(&self::words(word), directory));
+        }
+    }
+    files
+}
+
+/// Splits a command at spaces and operators outside of quotes. Of the operators, only `>` is kept.
+fn words(command: &str) -> Vec<String> {
+    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+    for character in command.chars() {
+        match (quote, character) {
+            (Some(open), _) if open == character => quote = None,
+            (None, '\'' | '"') => quote = Some(character),
+            (None, _) if character.is_whitespace() || ";|&()<>".contains(character) => {
+                words.push(std::mem::take(&mut word));
+                words.extend((character == '>').then(|| ">".to_owned()));
+            }
+            _ => word.push(character),
+        }
+    }
+    words.into_iter().chain([word]).filter(|word| !word.is_empty()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn programs_scripts_and_configurations_are_found_and_outputs_are_not() {
+        let directory = tempfile::tempdir().unwrap();
+        for name in ["store", "a b.py", "my.yml", "output", "store.log"] {
+            std::fs::write(directory.path().join(name), "").unwrap();
+        }
+        for (command, expected) in [
+            ("./store --config=my.yml --log store.log >> output 2>&1", &["store", "my.yml"][..]),
+            ("env DEBUG=1 python3 'a b.py' missing.py", &["python3", "a b.py"]),
+            ("sh -c 'sleep 1; ./store x'", &["sh", "store"]),
+        ] {
+            let found = programs(command, directory.path());
+            let names: Vec<_> = found.iter().filter_map(|it| it.file_name()?.to_str()).collect();
+            assert_eq!(names, expected, "{command}");
+        }
+    }
+}
