@@ -30,6 +30,7 @@ mod optimistic;
 mod patroni;
 #[cfg(target_os = "linux")]
 mod postgres;
+mod process_group;
 #[cfg(target_os = "linux")]
 mod program;
 #[cfg(target_os = "linux")]

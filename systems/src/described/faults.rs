@@ -1,15 +1,17 @@
 //! Faults of nodes that run already, by commands of the file: with `ssh`, `kubectl`, or whatever reaches them.
 //!
-//! What is begun here is ended here: when the run is over, and when it fails. After `kill -9` nobody does that.
+//! What is begun here is ended here: when the run is over, when it fails, and when the cluster is dropped.
+//! After `kill -9` nobody does that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{Applied, Ended, SystemError};
+use rashomon_harness::system::SystemError;
 use rashomon_nemesis::{Action, FaultKind, FaultKinds, Grudge, Node, NodeFault, Part, Shutdown};
 use serde::Deserialize;
 use tokio::process::Command;
@@ -17,12 +19,17 @@ use tokio::task::JoinSet;
 
 use super::template::{Lists, Names, OfLink, OfNode, Scope, Template};
 use crate::api::{Place, Places};
+use crate::process_group::ProcessGroup;
 
 /// How long a command may take.
 const LIMIT: Duration = Duration::from_secs(30);
 /// How often one is tried that ends a fault, and how long it is waited before the next time.
 const TRIES: u32 = 5;
 const REST: Duration = Duration::from_secs(1);
+/// How often such a command is tried when the cluster stops, which must be quick.
+const LAST_TRIES: u32 = 2;
+/// How long a drop waits for the commands that end faults. They continue in the background after that.
+const DROP_LIMIT: Duration = Duration::from_secs(2);
 
 /// The commands, each for one node.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -39,6 +46,8 @@ pub(super) struct Commands {
     resume: Option<Template<OfNode>>,
     cut: Option<Template<OfLink>>,
     heal: Option<Template<OfNode>>,
+    /// Prints the number of packets that `cut` has dropped at the node.
+    dropped: Option<Template<OfNode>>,
     logs: Option<Template<OfNode>>,
 }
 
@@ -47,9 +56,10 @@ const CUT: &str = r#"case {from} in *:*) IP=ip6;; *) IP=ip;; esac; SSH=${SSH_CON
 PATH=$PATH:/usr/sbin:/sbin nft "add table inet rashomon
 add chain inet rashomon input { type filter hook input priority -10; }
 add rule inet rashomon input tcp dport ${SSH:-22} accept
-add rule inet rashomon input $IP saddr {from} drop""#;
+add rule inet rashomon input $IP saddr {from} counter drop""#;
 const HEAL: &str =
     "PATH=$PATH:/usr/sbin:/sbin nft 'add table inet rashomon; delete table inet rashomon'";
+const DROPPED: &str = r"PATH=$PATH:/usr/sbin:/sbin nft list table inet rashomon | sed -n 's/.*counter packets \([0-9]*\).*/\1/p'";
 
 /// Waits until the processes have ended, so that the next ones find their ports and files free.
 const ENDED: &str =
@@ -60,6 +70,7 @@ impl Commands {
     pub(super) fn complete(&mut self) {
         if self.ssh.is_some() && self.cut.is_none() && self.heal.is_none() {
             (self.cut, self.heal) = (Template::parse(CUT).ok(), Template::parse(HEAL).ok());
+            self.dropped = self.dropped.take().or(Template::parse(DROPPED).ok());
         }
         let Some(pid) = &self.pid else { return };
         // To `kill` 0 means all of its own group, and it is what systemd says of a service that is down.
@@ -116,8 +127,8 @@ pub(super) struct State {
     is_cut: bool,
     down: BTreeSet<Node>,
     paused: BTreeSet<Node>,
-    /// What was said of the faults that stand, by their numbers.
-    standing: BTreeMap<u64, String>,
+    /// Whether the cluster is stopping.
+    is_stopping: bool,
 }
 
 /// A command, ready to be run.
@@ -156,36 +167,39 @@ impl Faults {
         self.state.down.union(&self.state.paused).copied().collect()
     }
 
-    /// Carries out an action; see [`Cluster::apply`](rashomon_harness::system::Cluster::apply). A fault took effect if
-    /// its commands succeeded.
-    pub(super) async fn apply(
-        &mut self,
-        action: &Action,
-        fault: Option<u64>,
-        ends: &[u64],
-    ) -> Result<Applied, SystemError> {
-        let observed = match action {
-            Action::Heal => self.heal().await?,
-            Action::Restart(nodes) => self.start(nodes.clone()).await?,
-            Action::Cure(Part::Process) => self.resume().await?,
-            Action::Cure(_) => String::new(),
-            action => match self.strike(action).await? {
-                Some(observed) => observed,
-                None => {
-                    let observed = "skipped: `[faults]` has no command for it".to_owned();
-                    return Ok(Applied { observed, ..Applied::default() });
-                }
-            },
-        };
-        let ended = |id: &u64| {
-            let observed = self.state.standing.remove(id)?;
-            Some(Ended { fault: *id, took_effect: !observed.is_empty(), observed })
-        };
-        let ended = ends.iter().filter_map(ended).collect();
-        if let Some(fault) = fault {
-            self.state.standing.insert(fault, observed.clone());
+    /// Whether any link is cut.
+    pub(super) fn is_cut(&self) -> bool {
+        self.state.is_cut
+    }
+
+    /// Runs the commands for an action, and describes them. Returns `None` if the file has no command for it.
+    pub(super) async fn apply(&mut self, action: &Action) -> Result<Option<String>, SystemError> {
+        match action {
+            Action::Heal => self.heal().await.map(Some),
+            Action::Restart(nodes) => self.start(nodes.clone()).await.map(Some),
+            Action::Cure(Part::Process) => self.resume().await.map(Some),
+            Action::Cure(_) => Ok(Some(String::new())),
+            action => self.strike(action).await,
         }
-        Ok(Applied { took_effect: !observed.is_empty(), observed, ended, lost: Vec::new() })
+    }
+
+    /// Returns the number of packets that cuts have dropped at `nodes`. A command that fails counts as none.
+    pub(super) async fn dropped(&self, nodes: &BTreeSet<Node>) -> u64 {
+        let Some(command) = &self.commands.dropped else { return 0 };
+        let mut running = JoinSet::new();
+        for place in self.places.iter().filter(|place| nodes.contains(&place.node)) {
+            let script = self.order(String::new(), command, *place, |_| None).here();
+            let directory = self.directory.clone();
+            running.spawn(async move { output(&script, &directory).await.unwrap_or_default() });
+        }
+        let text = running.join_all().await.join(&b' ');
+        let text = String::from_utf8_lossy(&text);
+        text.split_whitespace().filter_map(|word| word.parse().ok()).fold(0, u64::saturating_add)
+    }
+
+    /// How often a command that ends a fault is tried.
+    fn tries(&self) -> u32 {
+        if self.state.is_stopping { LAST_TRIES } else { TRIES }
     }
 
     /// Begins a fault, and says what was done; nothing if there is no command for it.
@@ -227,8 +241,9 @@ impl Faults {
         let Some(command) = command else { return Ok(None) };
         let nodes: BTreeSet<Node> = nodes.difference(&self.state.down).copied().collect();
         self.state.down.extend(&nodes);
+        let done = self.at_each(&command, &nodes, done, 1).await?;
         self.state.paused.retain(|node| !nodes.contains(node));
-        self.at_each(&command, &nodes, done, 1).await.map(Some)
+        Ok(Some(done))
     }
 
     async fn pause(&mut self, nodes: &BTreeSet<Node>) -> Result<Option<String>, SystemError> {
@@ -243,7 +258,7 @@ impl Faults {
             return Ok(String::new());
         };
         let all = self.places.iter().map(|place| place.node).collect();
-        self.at_each(&heal, &all, "healed", TRIES).await?;
+        self.at_each(&heal, &all, "healed", self.tries()).await?;
         self.state.is_cut = false;
         Ok("all links open".into())
     }
@@ -251,26 +266,28 @@ impl Faults {
     async fn start(&mut self, nodes: BTreeSet<Node>) -> Result<String, SystemError> {
         let Some(start) = self.commands.start.clone() else { return Ok(String::new()) };
         let nodes: BTreeSet<Node> = nodes.intersection(&self.state.down).copied().collect();
-        let started = self.at_each(&start, &nodes, "started", TRIES).await?;
+        let started = self.at_each(&start, &nodes, "started", self.tries()).await?;
         self.state.down.retain(|node| !nodes.contains(node));
         Ok(started)
     }
 
     async fn resume(&mut self) -> Result<String, SystemError> {
         let Some(resume) = self.commands.resume.clone() else { return Ok(String::new()) };
-        let resumed = self.at_each(&resume, &self.state.paused, "resumed", TRIES).await?;
+        let resumed = self.at_each(&resume, &self.state.paused, "resumed", self.tries()).await?;
         self.state.paused.clear();
         Ok(resumed)
     }
 
     /// Undoes everything, and fetches the logs. It goes on after errors; the nodes belong to others.
     pub(super) async fn end(&mut self) {
+        self.state.is_stopping = true;
         let down = self.state.down.clone();
         for undone in [self.heal().await, self.resume().await, self.start(down).await] {
             if let Err(error) = undone {
                 eprintln!("{error}");
             }
         }
+        self.state = State::default();
         let Some(logs) = &self.commands.logs else { return };
         for place in self.places.iter() {
             let order =
@@ -352,12 +369,59 @@ impl Faults {
     }
 }
 
+/// Ends the faults that are still active if [`Faults::end`] was not called or was cancelled.
+impl Drop for Faults {
+    fn drop(&mut self) {
+        let (Commands { heal, resume, start, .. }, state) = (&self.commands, &self.state);
+        let mut children = Vec::new();
+        for place in self.places.iter() {
+            let steps = [
+                (heal, state.is_cut),
+                (resume, state.paused.contains(&place.node)),
+                (start, state.down.contains(&place.node)),
+            ];
+            let needed = steps
+                .into_iter()
+                .filter_map(|(step, is_needed)| step.as_ref().filter(|_| is_needed));
+            let scripts: Vec<String> = needed
+                .map(|step| self.order(String::new(), step, *place, |_| None).here())
+                .collect();
+            if scripts.is_empty() {
+                continue;
+            }
+            let mut command =
+                shell(r#"for script; do /bin/sh -c "$script"; done"#, &self.directory);
+            command.arg("sh").args(scripts).stdout(Stdio::null()).stderr(Stdio::null());
+            match command.spawn() {
+                Ok(child) => children.push(child),
+                Err(error) => eprintln!("cannot end the faults of {}: {error}", place.node),
+            }
+        }
+        let began = Instant::now();
+        while !children.is_empty() && began.elapsed() < DROP_LIMIT {
+            std::thread::sleep(Duration::from_millis(10));
+            children.retain_mut(|child| matches!(child.try_wait(), Ok(None)));
+        }
+    }
+}
+
+/// Returns a shell in its own process group, so that Ctrl-C reaches neither it nor a node that it starts.
+fn shell(script: &str, directory: &Path) -> std::process::Command {
+    let mut command = std::process::Command::new("/bin/sh");
+    command.args(["-c", script]).current_dir(directory).stdin(Stdio::null()).process_group(0);
+    command
+}
+
 /// What a command writes, if it succeeds.
 async fn output(script: &str, directory: &Path) -> Result<Vec<u8>, String> {
-    let mut command = Command::new("/bin/sh");
-    command.args(["-c", script]).current_dir(directory).stdin(Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(LIMIT, command.output()).await;
+    let mut command = Command::from(shell(script, directory));
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
+    let child = child.map_err(|error| error.to_string())?;
+    // A command that times out or is cancelled must not inject its fault later.
+    let group = ProcessGroup::of(&child);
+    let output = tokio::time::timeout(LIMIT, child.wait_with_output()).await;
     let output = output.map_err(|_| format!("it takes longer than {LIMIT:?}"))?;
+    group.release();
     let output = output.map_err(|error| error.to_string())?;
     if output.status.success() {
         return Ok(output.stdout);
@@ -416,17 +480,34 @@ mod tests {
             ("resume", "", vec![]),
             ("restart n2", "n2 started", vec!["start n2"]),
             ("pause n1, n2", "n2 paused", vec!["pause n2"]),
-            ("slow n1 -> n2 by 1s", "skipped: `[faults]` has no command for it", vec![]),
+            ("slow n1 -> n2 by 1s", "skipped", vec![]),
         ] {
             let parsed = action.parse().expect(action);
-            let applied = faults.apply(&parsed, None, &[]).await.expect("commands that succeed");
-            assert_eq!(applied.observed, observed, "{action}");
+            let applied = faults.apply(&parsed).await.expect("commands that succeed");
+            assert_eq!(applied.as_deref().unwrap_or("skipped"), observed, "{action}");
             assert_eq!(done(directory), commands, "{action}");
         }
         faults.end().await;
         assert_eq!(done(directory), ["resume n2", "start n1", "start n3"]);
         let log = std::fs::read_to_string(faults.run.node("n3").join("log")).expect("a log");
         assert_eq!(log, "all is well at 10.77.0.3\n");
+        drop(faults);
+        assert_eq!(done(directory), [""; 0], "nothing is undone twice");
+    }
+
+    #[tokio::test]
+    async fn dropping_ends_the_active_faults() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let mut faults = faults(directory.path());
+        for action in ["cut n1 -> n2", "pause n2", "kill n3"] {
+            faults.apply(&action.parse().expect(action)).await.expect("commands that succeed");
+        }
+        done(directory.path());
+        drop(faults);
+        assert_eq!(
+            done(directory.path()),
+            ["heal n1", "heal n2", "heal n3", "resume n2", "start n3"]
+        );
     }
 
     #[tokio::test]
@@ -435,7 +516,7 @@ mod tests {
         let mut faults = faults(directory.path());
         let failing = "nodes = [\"[::1]:1\"]\nclient = \"x\"\n[faults]\nkill = \"echo no key >&2; exit 3\"\nstart = \"true\"";
         faults.commands = file(failing).faults;
-        let error = faults.apply(&"kill n1".parse().expect("an action"), None, &[]).await;
+        let error = faults.apply(&"kill n1".parse().expect("an action")).await;
         let error = error.expect_err("it fails").to_string();
         assert!(error.starts_with("cannot have n1 killed with `echo no key"), "{error}");
         assert!(error.ends_with("exit status: 3: no key"), "{error}");

@@ -6,14 +6,17 @@
 //! | `file`, `settings`, `template`, `answer` | what the file says |
 //! | `command` | commands of the file |
 //! | `requests`, `program`, `outcome` | the clients |
-//! | `steps`, `rehearsal` | what happens between the start and the work |
+//! | `steps`, `rehearsal`, `leftovers` | what happens between the start and the work |
 //! | `running`, `faults` | nodes that others started, and what is done to them |
+//! | `traffic`, `ports` | what is observed of those nodes |
 
 mod answer;
 mod command;
 mod faults;
 mod file;
+mod leftovers;
 mod outcome;
+mod ports;
 mod program;
 mod rehearsal;
 mod requests;
@@ -21,6 +24,7 @@ mod running;
 pub(crate) mod settings;
 mod steps;
 mod template;
+mod traffic;
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -41,11 +45,13 @@ use crate::hosted::{Order, Ordered};
 use command::Shell;
 use faults::Faults;
 use file::File;
+use leftovers::WithoutLeftovers;
 use program::{Pool, Programs};
 use requests::{Http, Requests};
 use running::{Prefixed, Running};
 use steps::ANSWER_LIMIT;
 use template::{OfNode, Template, of_member};
+use traffic::Traffic;
 
 /// What the name of a file ends with that describes a store.
 const ENDING: &str = ".toml";
@@ -202,6 +208,7 @@ impl Described {
             clients: plan.concurrency,
             waiting: Pool::default(),
             prefix: (!self.needs_hosts()).then(running::prefix),
+            traffic: Traffic::default(),
         })
     }
 
@@ -236,7 +243,13 @@ impl Described {
             state: Default::default(),
         };
         faults.try_ssh().await?;
-        Ok(Box::new(Running { contact: Contact::new(store, places, plan), faults }))
+        let traffic = store.traffic.clone();
+        Ok(Box::new(Running::new(
+            Contact::new(store, places, plan),
+            faults,
+            traffic,
+            self.file.rules(),
+        )))
     }
 }
 
@@ -257,6 +270,8 @@ struct Store {
     waiting: Pool,
     /// What stands before every key, where nodes have those of earlier runs.
     prefix: Option<Arc<str>>,
+    /// The requests to nodes that run already.
+    traffic: Traffic,
 }
 
 impl Store {
@@ -322,10 +337,11 @@ impl Api for Store {
                 Box::new(Requests::new(self.http.clone(), places.clone(), self.numbers.clone()))
             }
         };
-        Ok(match &self.prefix {
-            Some(prefix) => Box::new(Prefixed { connection, prefix: prefix.clone() }),
+        let connection = match self.prefix.clone() {
+            Some(prefix) => self.traffic.observe(Box::new(Prefixed { connection, prefix })),
             None => connection,
-        })
+        };
+        Ok(Box::new(WithoutLeftovers::new(connection)))
     }
 
     fn has_leader(&self) -> bool {

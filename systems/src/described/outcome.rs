@@ -4,8 +4,8 @@ use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
 use rashomon_harness::pursuit::Attempt;
 
-/// An operation that happened, with the value in its answer. What was read is in the answer of reads and
-/// transactions; all others have done what they were asked to.
+/// An operation that happened, with the value in its answer. The answer matters for reads, transactions,
+/// operations that take messages, and writes that are given a position. All others did what they were asked to.
 ///
 /// # Errors
 /// When the answer is none to this operation.
@@ -20,7 +20,14 @@ pub(super) fn done(operation: &Operation, value: Option<Value>) -> Result<Attemp
     if operation.is_read() {
         return value.map(Attempt::Done).ok_or("a read without a value");
     }
-    Ok(Attempt::Done(operation.value.clone()))
+    let is_positioned = |value: &Value| matches!(value.as_list(), Some([Value::Int(_), _]));
+    Ok(Attempt::Done(match &*operation.f {
+        "dequeue" => value.ok_or("a dequeue without a value")?,
+        "drain" => value.filter(|it| it.as_list().is_some()).ok_or("a drain without a list")?,
+        "put" => value.filter(is_positioned).ok_or("a put without [revision, value]")?,
+        "send" => value.filter(is_positioned).unwrap_or_else(|| operation.value.clone()),
+        _ => operation.value.clone(),
+    }))
 }
 
 /// Whether an answer has these steps, with nothing filled in but what was read.

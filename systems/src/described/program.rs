@@ -31,6 +31,7 @@ use super::command::Shell;
 use super::outcome::done;
 use super::rehearsal::KEY;
 use crate::api::{Connection, Place, Places, TIMEOUT, mismatch};
+use crate::process_group::ProcessGroup;
 
 /// How much longer the first answer of a program may take: it has to start, on a busy machine.
 const START: Duration = Duration::from_secs(10);
@@ -81,6 +82,7 @@ impl Pool {
 
 struct Program {
     /// Killed when it is dropped.
+    _group: ProcessGroup,
     _child: Child,
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
@@ -127,7 +129,13 @@ impl Programs {
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         let output = BufReader::new(output).lines();
-        Ok(Program { _child: child, input, output, has_answered: false })
+        Ok(Program {
+            _group: ProcessGroup::of(&child),
+            _child: child,
+            input,
+            output,
+            has_answered: false,
+        })
     }
 
     async fn perform(&mut self, place: Place, operation: &Operation, within: Duration) -> Attempt {

@@ -2,25 +2,139 @@
 //!
 //! They keep what they were told, so every run has keys of its own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rashomon_checker::history::Value;
+use rashomon_checker::verdict::Finding;
 use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::system::{
-    Applied, BoxFuture, Client, Cluster, Leader, SystemError, Unsettled,
+    Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled,
 };
 use rashomon_nemesis::{Action, Node};
+use tokio::task::JoinSet;
 
 use super::faults::Faults;
+use super::leftovers::map_events;
+use super::ports::{Port, PortWatch, probe};
+use super::traffic::Traffic;
 use crate::api::{Api, Connection, Contact, Place};
+use crate::monitor::Rules;
 
 /// A cluster that others started.
 pub(super) struct Running<A> {
-    pub(super) contact: Contact<A>,
-    pub(super) faults: Faults,
+    contact: Contact<A>,
+    faults: Faults,
+    traffic: Traffic,
+    ports: PortWatch,
+    /// The task that probes ports. Dropping the set ends it.
+    _prober: JoinSet<()>,
+    /// The active faults, by their numbers.
+    active: BTreeMap<u64, ActiveFault>,
+}
+
+struct ActiveFault {
+    action: Action,
+    /// What its commands were meant to do.
+    done: String,
+    /// The nodes that it was meant to stop, and whose ports were open before.
+    open_before: Vec<Place>,
+    /// What was observed of it, once something was.
+    effect: Option<String>,
+}
+
+impl<A: Api> Running<A> {
+    pub(super) fn new(contact: Contact<A>, faults: Faults, traffic: Traffic, rules: Rules) -> Self {
+        let (ports, mut prober) = (PortWatch::new(rules), JoinSet::new());
+        prober.spawn(ports.clone().run(faults.places.clone(), traffic.clone()));
+        Running { contact, faults, traffic, ports, _prober: prober, active: BTreeMap::new() }
+    }
+
+    async fn carry_out(
+        &mut self,
+        action: &Action,
+        fault: Option<u64>,
+        ends: &[u64],
+    ) -> Result<Applied, SystemError> {
+        let mut ended = Vec::new();
+        for id in ends {
+            ended.extend(self.conclude(*id).await);
+        }
+        let mut open_before = Vec::new();
+        if let Action::Shutdown(_, nodes) = action {
+            for place in self.faults.places.iter().filter(|place| nodes.contains(&place.node)) {
+                open_before.extend(self.ports.is_open_before_fault(*place).await.then_some(*place));
+            }
+        }
+        fault.into_iter().for_each(|id| self.traffic.begin(id));
+        self.ports.set_faulted(self.faulted(Some(action)));
+        let done = self.faults.apply(action).await?;
+        self.ports.set_faulted(self.faulted(None));
+        let is_injected = done.as_ref().is_some_and(|done| !done.is_empty());
+        for id in ends.iter().copied().chain(fault.filter(|_| !is_injected)) {
+            self.traffic.end(id);
+        }
+        if is_injected {
+            self.ports.note(action);
+        }
+        let done = done.unwrap_or_else(|| "skipped: `[faults]` has no command for it".to_owned());
+        let effect = closed_port(&open_before).await.filter(|_| is_injected);
+        let took_effect = effect.is_some();
+        if let Some(id) = fault {
+            let active =
+                ActiveFault { action: action.clone(), done: done.clone(), open_before, effect };
+            self.active.insert(id, active);
+        }
+        Ok(Applied { took_effect, observed: done, ended, lost: Vec::new() })
+    }
+
+    /// Returns what was observed of a fault that is about to be healed.
+    async fn conclude(&mut self, id: u64) -> Option<Ended> {
+        let ActiveFault { action, done, open_before, effect } = self.active.remove(&id)?;
+        let mut effect = effect.or_else(|| self.traffic.effect(id));
+        if effect.is_none() {
+            effect = match &action {
+                Action::Link(fault, grudge) if fault.closes() => {
+                    let packets =
+                        self.faults.dropped(&grudge.links().map(|(_, to)| to).collect()).await;
+                    (packets > 0).then(|| format!("{packets} packets were dropped"))
+                }
+                _ => closed_port(&open_before).await,
+            };
+        }
+        let took_effect = effect.is_some();
+        let observed = match effect {
+            _ if done.is_empty() => done,
+            Some(effect) => format!("{done}; {effect}"),
+            None => format!("{done}; no effect was observed"),
+        };
+        Some(Ended { fault: id, took_effect, observed })
+    }
+
+    /// Returns the nodes that the active faults and `next` may make unreachable. A `cut` command may block
+    /// clients too.
+    fn faulted(&self, next: Option<&Action>) -> BTreeSet<Node> {
+        let mut nodes = self.faults.mute();
+        if let Some(Action::Shutdown(_, targets) | Action::Node(_, targets)) = next {
+            nodes.extend(targets);
+        }
+        if self.faults.is_cut() || matches!(next, Some(Action::Link(..))) {
+            nodes.extend(self.faults.places.iter().map(|place| place.node));
+        }
+        nodes
+    }
+}
+
+/// Describes the first of `places` that does not accept connections.
+async fn closed_port(places: &[Place]) -> Option<String> {
+    for place in places {
+        if probe(place.address).await != Port::Open {
+            return Some(format!("{} stopped accepting connections", place.node));
+        }
+    }
+    None
 }
 
 impl<A: Api> Cluster for Running<A> {
@@ -38,12 +152,16 @@ impl<A: Api> Cluster for Running<A> {
         fault: Option<u64>,
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
-        Box::pin(self.faults.apply(action, fault, ends))
+        Box::pin(self.carry_out(action, fault, ends))
     }
 
-    fn took_effect(&self, _faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
-        // That was known when their commands had succeeded.
-        Box::pin(async { Vec::new() })
+    fn took_effect(&self, mut faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
+        faults.retain(|fault| self.traffic.effect(*fault).is_some());
+        Box::pin(async { faults })
+    }
+
+    fn take_findings(&self) -> Vec<Finding> {
+        self.ports.take_findings()
     }
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
@@ -83,6 +201,11 @@ impl Prefixed {
                 let own =
                     |place: usize, key: &Value| asked.get(place).map_or(key, |it| &it.key).clone();
                 Attempt::Done(with_keys(&value, own))
+            }
+            // A watch covers all keys, including those of earlier runs.
+            Attempt::Done(value) if &*operation.f == "watch" => {
+                let own = |key: &Value| key.as_text()?.strip_prefix(&*self.prefix).map(Value::text);
+                Attempt::Done(map_events(&value, own))
             }
             attempt => attempt,
         }

@@ -21,6 +21,7 @@ use super::setup::Setup;
 use crate::api::last_line;
 use crate::monitor::exit_finding;
 use crate::monitor::log::tail;
+use crate::process_group::ProcessGroup;
 
 /// How long nodes may take to end when their input has.
 const GRACE: Duration = Duration::from_secs(1);
@@ -112,6 +113,7 @@ impl Processes {
         for (name, inbox) in names.iter().zip(inboxes) {
             let log = directory.node(name).join("log");
             let mut child = spawn(setup, name, &log, &journal)?;
+            let group = ProcessGroup::of(&child);
             let identity = Identity::of(child.id().unwrap_or_default());
             let entry = journal.take(Holding::Process { of: name.clone(), identity })?;
             let pipes = child.stdin.take().zip(child.stdout.take());
@@ -120,7 +122,7 @@ impl Processes {
                 Speaker { name: name.clone(), log, post: post.clone(), offences: offences.clone() };
             tasks.spawn(async move {
                 speaker.serve(child, input, output, inbox).await;
-                drop(entry);
+                drop((group, entry));
             });
         }
         Ok(Processes { names, tasks })

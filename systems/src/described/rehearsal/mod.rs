@@ -1,8 +1,10 @@
-//! Before the work begins, one client writes a value, reads it, and compares and sets it: a mistake in the
-//! store's file, or in a client program, is told then, and not taken for a fault of the store.
+//! The smoke test: before the run, one client tries each operation of the workload. A mistake in the store file
+//! or in a client program is then a setup error, and not a violation.
 //!
 //! Only what cannot be the store's own doing is an error: if a compare-and-set with a wrong old value is said to
 //! have succeeded, and has, the run will show it.
+
+mod collections;
 
 use std::time::{Duration, Instant};
 
@@ -20,6 +22,8 @@ const POLL: Duration = Duration::from_millis(50);
 const STALE_LIMIT: Duration = Duration::from_secs(3);
 /// A key that no workload uses.
 pub(super) const KEY: &str = "rehearsal";
+/// A queue message that no workload uses.
+pub(super) const MESSAGE: Value = Value::Int(2_000_000_007);
 
 /// Tries out what the workload asks for. The store may take until the deadline to serve.
 pub(super) async fn rehearse(
@@ -27,15 +31,27 @@ pub(super) async fn rehearse(
     plan: &Plan,
     deadline: Instant,
 ) -> Result<(), SystemError> {
-    let Some(probe) = Probe::of(plan.workload) else { return Ok(()) };
-    let nothing = (plan.workload.initial)();
+    rehearse_workload(client, plan.workload, deadline).await
+}
+
+async fn rehearse_workload(
+    client: &mut dyn Client,
+    workload: WorkloadName,
+    deadline: Instant,
+) -> Result<(), SystemError> {
+    let Some(probe) = Probe::of(workload) else {
+        let read = workload.reads.of(&[KEY.into()]).remove(0);
+        return Rehearsal { client, deadline, read }.try_collection(workload).await;
+    };
     let mut rehearsal = Rehearsal { client, deadline, read: probe.read.clone() };
-    rehearsal.write_and_read(probe, &nothing).await?;
-    if plan.workload.functions.contains(&"cas") {
-        rehearsal.compare_and_set().await
-    } else {
-        Ok(())
+    rehearsal.write_and_read(probe, &(workload.initial)()).await?;
+    if workload.functions.contains(&"cas") {
+        rehearsal.compare_and_set().await?;
     }
+    if workload.name == "delete" {
+        rehearsal.succeed(&Operation::new("write", KEY.into(), Value::Nil)).await?;
+    }
+    Ok(())
 }
 
 /// A write, a read of the same key, and what that shows.
@@ -46,7 +62,7 @@ struct Probe {
 }
 
 impl Probe {
-    /// What suits a workload. Only those can be tried that read a value back by its key.
+    /// What suits a workload. `None` unless it reads a value back by its key.
     fn of(workload: WorkloadName) -> Option<Self> {
         let (one, list) = (Value::Int(7), Value::list([Value::Int(7)]));
         let has = |f: &str| workload.functions.contains(&f);
@@ -139,13 +155,13 @@ impl Rehearsal<'_> {
 
     /// A store without compare-and-set refuses all.
     async fn compare_and_set(&mut self) -> Result<(), SystemError> {
-        if !self.sets(7, 8).await {
+        if self.decide(&cas(7, 8)).await?.is_err() {
             return Ok(());
         }
         if self.read_until(|value| *value == Value::Int(8)).await? != Value::Int(8) {
             return Err(wrong("a compare-and-set from 7 to 8 succeeds, and 8 is not there"));
         }
-        if !self.sets(7, 9).await {
+        if !matches!(self.client.perform(&cas(7, 9)).await.outcome, Outcome::Ok(_)) {
             return Ok(());
         }
         self.deadline = Instant::now() + STALE_LIMIT;
@@ -156,10 +172,61 @@ impl Rehearsal<'_> {
         Err(wrong(&format!("a compare-and-set from 7 is said to succeed where 8 is: {why}")))
     }
 
-    async fn sets(&mut self, old: i64, new: i64) -> bool {
-        let cas = Operation::new("cas", KEY.into(), Value::list([old.into(), new.into()]));
-        matches!(self.client.perform(&cas).await.outcome, Outcome::Ok(_))
+    /// Gives the next step some time of its own, however long the store took to start.
+    fn extend_deadline(&mut self) {
+        self.deadline = self.deadline.max(Instant::now() + STALE_LIMIT);
     }
+
+    /// Repeats an operation until it has a definite outcome: its answer, or the reason why it failed.
+    async fn decide(
+        &mut self,
+        operation: &Operation,
+    ) -> Result<Result<Value, String>, SystemError> {
+        self.extend_deadline();
+        loop {
+            match self.client.perform(operation).await.outcome {
+                Outcome::Ok(value) => return Ok(Ok(value)),
+                Outcome::Fail(why) => return Ok(Err(why)),
+                Outcome::Info(why) if !self.again().await => return Err(never(operation, &why)),
+                Outcome::Info(_) => {}
+            }
+        }
+    }
+
+    /// Repeats an operation until it succeeds, and returns its answer.
+    async fn succeed(&mut self, operation: &Operation) -> Result<Value, SystemError> {
+        self.expect(operation, "", |_| true).await
+    }
+
+    /// Repeats an operation until its answer is as `expected` describes.
+    async fn expect(
+        &mut self,
+        operation: &Operation,
+        expected: &str,
+        is_expected: impl Fn(&Value) -> bool,
+    ) -> Result<Value, SystemError> {
+        self.extend_deadline();
+        loop {
+            let error = match self.client.perform(operation).await.outcome {
+                Outcome::Ok(value) if is_expected(&value) => return Ok(value),
+                Outcome::Ok(value) => {
+                    wrong(&format!("`{operation}` must return {expected}, but returns {value}"))
+                }
+                Outcome::Fail(why) | Outcome::Info(why) => never(operation, &why),
+            };
+            if !self.again().await {
+                return Err(error);
+            }
+        }
+    }
+}
+
+fn cas(old: i64, new: i64) -> Operation {
+    Operation::new("cas", KEY.into(), Value::list([old.into(), new.into()]))
+}
+
+fn never(operation: &Operation, why: &str) -> SystemError {
+    wrong(&format!("the workload needs `{}`, which never succeeds: {why}", operation.f))
 }
 
 /// The value that a read found, also in a transaction.
@@ -250,19 +317,14 @@ mod tests {
     async fn rehearsed(workload: &str, mut client: Mirror) -> Result<(), String> {
         let workload: WorkloadName = workload.parse().expect(workload);
         let deadline = Instant::now() + Duration::from_millis(100);
-        let probe = Probe::of(workload).expect("it can be tried");
-        let mut rehearsal = Rehearsal { client: &mut client, deadline, read: probe.read.clone() };
-        let outcome = match rehearsal.write_and_read(probe, &(workload.initial)()).await {
-            Ok(()) if workload.functions.contains(&"cas") => rehearsal.compare_and_set().await,
-            outcome => outcome,
-        };
+        let outcome = rehearse_workload(&mut client, workload, deadline).await;
         outcome.map_err(|error| error.to_string())
     }
 
     #[tokio::test]
     async fn mistakes_of_clients_are_told_from_faults_of_stores() {
-        let untried = ["bank", "queue", "log", "lease", "watch"];
-        for workload in WorkloadName::names().into_iter().filter(|name| !untried.contains(name)) {
+        for workload in WorkloadName::all().filter(|it| Probe::of(*it).is_some()).map(|it| it.name)
+        {
             let sound = rehearsed(workload, Mirror::default()).await;
             assert_eq!(sound, Ok(()), "{workload}");
             let blind = rehearsed(workload, Mirror { blind: true, ..Mirror::default() }).await;
@@ -272,5 +334,51 @@ mod tests {
         assert!(lying.unwrap_err().contains("`fail` in `[cas]`"));
         let careless = rehearsed("register", Mirror { careless: true, ..Mirror::default() }).await;
         assert_eq!(careless, Ok(()), "the run will show it");
+    }
+
+    /// A client that does not know one function, and gives a plausible answer to all others.
+    struct Lacking(&'static str);
+
+    impl Client for Lacking {
+        fn home(&self) -> Node {
+            Node(1)
+        }
+
+        fn renew(&mut self, _process: u64) {}
+
+        fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
+            let json = |text: &str| Outcome::Ok(serde_json::from_str(text).expect(text));
+            let outcome = match (&*operation.f, &operation.key) {
+                (f, _) if f == self.0 => Outcome::Fail("unknown operation".into()),
+                ("read", None) => json(r#"{"a0":0}"#),
+                ("read" | "fetch", _) => json("[[0,7]]"),
+                ("dequeue", _) => Outcome::Ok(MESSAGE),
+                ("drain", _) => Outcome::Ok(Value::list([MESSAGE])),
+                ("alive", _) => json("true"),
+                ("put", _) => json("[1,7]"),
+                ("watch", _) => json(r#"[{"events":[[1,"rehearsal",7]]}]"#),
+                _ => Outcome::Ok(operation.value.clone()),
+            };
+            Box::pin(async { Answer { outcome, node: Node(1) } })
+        }
+    }
+
+    #[tokio::test]
+    async fn every_function_of_the_other_workloads_is_tried() {
+        let mut cases = tokio::task::JoinSet::new();
+        for workload in WorkloadName::all().filter(|it| Probe::of(*it).is_none()) {
+            let complete = rehearse_workload(&mut Lacking(""), workload, Instant::now()).await;
+            assert!(complete.is_ok(), "{workload}: {complete:?}");
+            for &f in workload.functions {
+                cases.spawn(async move {
+                    (f, rehearse_workload(&mut Lacking(f), workload, Instant::now()).await)
+                });
+            }
+        }
+        assert_eq!(cases.len(), 14);
+        for (f, outcome) in cases.join_all().await {
+            let error = outcome.expect_err(f).to_string();
+            assert!(error.contains(&format!("needs `{f}`, which never succeeds")), "{error}");
+        }
     }
 }

@@ -1,0 +1,106 @@
+//! Hides the data of the smoke test from the run, in the two workloads where a reserved key is not enough: a
+//! queue has no keys, and a watch covers all of them.
+
+use std::time::Duration;
+
+use rashomon_checker::history::Value;
+use rashomon_harness::operation::Operation;
+use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::system::BoxFuture;
+
+use super::rehearsal::{KEY, MESSAGE};
+use crate::api::{Connection, Place};
+
+/// A connection whose answers do not contain what the smoke test wrote.
+pub(super) struct WithoutLeftovers {
+    connection: Box<dyn Connection>,
+    /// Whether this is the connection of the smoke test, which must see its own writes.
+    is_smoke_test: bool,
+}
+
+impl WithoutLeftovers {
+    pub(super) fn new(connection: Box<dyn Connection>) -> Self {
+        WithoutLeftovers { connection, is_smoke_test: false }
+    }
+}
+
+impl Connection for WithoutLeftovers {
+    fn begin(&mut self) {
+        self.connection.begin();
+    }
+
+    fn send<'a>(
+        &'a mut self,
+        place: Place,
+        operation: &'a Operation,
+        within: Duration,
+    ) -> BoxFuture<'a, Attempt> {
+        self.is_smoke_test |=
+            operation.value == MESSAGE || operation.key.as_ref().is_some_and(is_reserved);
+        Box::pin(async move {
+            match self.connection.send(place, operation, within).await {
+                Attempt::Done(value) if !self.is_smoke_test => hide(&operation.f, value),
+                attempt => attempt,
+            }
+        })
+    }
+}
+
+fn is_reserved(key: &Value) -> bool {
+    key.as_text() == Some(KEY)
+}
+
+fn hide(f: &str, answer: Value) -> Attempt {
+    Attempt::Done(match (f, answer.as_list()) {
+        ("dequeue", _) if answer == MESSAGE => {
+            return Attempt::Refused("the message was left by the smoke test".into());
+        }
+        ("drain", Some(messages)) => {
+            Value::list(messages.iter().filter(|it| **it != MESSAGE).cloned())
+        }
+        ("watch", _) => map_events(&answer, |key| (!is_reserved(key)).then(|| key.clone())),
+        _ => answer,
+    })
+}
+
+/// Renames the keys in the answer to a `watch`, and removes the events for which `rename` returns `None`.
+pub(super) fn map_events(answer: &Value, rename: impl Fn(&Value) -> Option<Value>) -> Value {
+    let event = |event: &Value| match event.as_list() {
+        Some([revision, key, value]) => {
+            Some(Value::list([revision.clone(), rename(key)?, value.clone()]))
+        }
+        _ => Some(event.clone()),
+    };
+    let message = |message: &Value| {
+        let Value::Map(fields) = message else { return Some(message.clone()) };
+        let mut kept = Vec::new();
+        for (name, value) in fields.iter() {
+            let events =
+                value.as_list().filter(|it| name.as_text() == Some("events") && !it.is_empty());
+            let value = match events.map(|it| it.iter().filter_map(event).collect::<Vec<_>>()) {
+                // Without its events, the message would pass for a progress notification.
+                Some(events) if events.is_empty() => return None,
+                Some(events) => Value::list(events),
+                None => value.clone(),
+            };
+            kept.push((name.clone(), value));
+        }
+        Some(Value::map(kept))
+    };
+    answer.as_list().map_or_else(|| answer.clone(), |it| Value::list(it.iter().filter_map(message)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_and_events_of_the_smoke_test_are_hidden() {
+        let value = |text: &str| serde_json::from_str::<Value>(text).expect(text);
+        assert!(matches!(hide("dequeue", MESSAGE), Attempt::Refused(_)));
+        assert_eq!(hide("drain", Value::list([1.into(), MESSAGE])), Attempt::Done(value("[1]")));
+        let seen = r#"[{"events":[[1,"rehearsal",7]]},{"events":[[2,"rehearsal",7],[3,"x0",1]]},{"revision":3}]"#;
+        let shown = r#"[{"events":[[3,"x0",1]]},{"revision":3}]"#;
+        assert_eq!(hide("watch", value(seen)), Attempt::Done(value(shown)));
+    }
+}

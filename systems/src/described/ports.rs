@@ -1,0 +1,161 @@
+//! Detects crashes of nodes that run already. Their processes cannot be seen, but their ports can.
+//!
+//! A port is probed only after a request to the node has failed, because some databases block a host that
+//! often connects without logging in.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_nemesis::{Action, Node};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+use super::steps::ANSWER_LIMIT;
+use super::traffic::Traffic;
+use crate::api::{Place, Places};
+use crate::monitor::{Circumstances, Rules};
+
+const INTERVAL: Duration = Duration::from_millis(200);
+/// This many probes in a row must be refused, because a proxy that reloads closes its port for a moment.
+const REFUSALS: u32 = 3;
+
+/// The state of a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Port {
+    Open,
+    /// The host answers, and nothing listens.
+    Closed,
+    Unreachable,
+}
+
+pub(super) async fn probe(address: SocketAddr) -> Port {
+    match timeout(ANSWER_LIMIT, TcpStream::connect(address)).await {
+        Ok(Ok(_)) => Port::Open,
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Port::Closed,
+        _ => Port::Unreachable,
+    }
+}
+
+/// Watches the ports of a cluster. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PortWatch(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    rules: Rules,
+    circumstances: Circumstances,
+    /// Nodes that a fault command may have made unreachable.
+    faulted: BTreeSet<Node>,
+    /// Nodes whose port has not been seen open since their last fault or crash.
+    absent: BTreeSet<Node>,
+    refusals: BTreeMap<Node, u32>,
+    findings: Vec<Finding>,
+}
+
+impl PortWatch {
+    pub(super) fn new(rules: Rules) -> Self {
+        PortWatch(Arc::new(Mutex::new(State { rules, ..State::default() })))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the nodes whose ports may be closed because of a fault.
+    pub(super) fn set_faulted(&self, nodes: BTreeSet<Node>) {
+        let mut state = self.state();
+        state.absent.extend(&nodes);
+        state.faulted = nodes;
+    }
+
+    pub(super) fn note(&self, action: &Action) {
+        self.state().circumstances.note(action);
+    }
+
+    pub(super) fn take_findings(&self) -> Vec<Finding> {
+        std::mem::take(&mut self.state().findings)
+    }
+
+    /// Whether the port of a node that is about to be stopped is open. If it is closed, this waits until the
+    /// crash is confirmed, so that the fault does not hide it.
+    pub(super) async fn is_open_before_fault(&self, place: Place) -> bool {
+        loop {
+            let port = probe(place.address).await;
+            self.state().record(place.node, place.address, port);
+            if !self.state().refusals.contains_key(&place.node) {
+                return port == Port::Open;
+            }
+            sleep(INTERVAL).await;
+        }
+    }
+
+    /// Probes ports until the future is dropped.
+    pub(super) async fn run(self, places: Places, traffic: Traffic) {
+        loop {
+            sleep(INTERVAL).await;
+            let failing = traffic.take_failing();
+            for place in places.iter() {
+                if self.state().needs_probe(place.node, &failing) {
+                    let port = probe(place.address).await;
+                    self.state().record(place.node, place.address, port);
+                }
+            }
+        }
+    }
+}
+
+impl State {
+    fn needs_probe(&self, node: Node, failing: &BTreeSet<Node>) -> bool {
+        let is_in_doubt = self.absent.contains(&node) || self.refusals.contains_key(&node);
+        !self.faulted.contains(&node) && (is_in_doubt || failing.contains(&node))
+    }
+
+    fn record(&mut self, node: Node, address: SocketAddr, port: Port) {
+        if port == Port::Open && !self.faulted.contains(&node) {
+            self.absent.remove(&node);
+        }
+        let refusals = self.refusals.remove(&node).unwrap_or(0) + 1;
+        if port != Port::Closed || self.absent.contains(&node) {
+            return;
+        }
+        if refusals < REFUSALS {
+            self.refusals.insert(node, refusals);
+            return;
+        }
+        self.absent.insert(node);
+        if !self.rules.allow_any_failure(&self.circumstances.of(node, Instant::now())) {
+            let message = format!(
+                "{node} stopped accepting connections at {address}, and no fault stopped it"
+            );
+            self.findings.push(Finding::new(FindingKind::Crash, message));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_closed_port_is_a_crash_unless_the_node_is_faulted_or_still_starting() {
+        let watch = PortWatch::default();
+        let crashes = |ports: &[Port]| {
+            for port in ports {
+                watch.state().record(Node(1), ([127, 0, 0, 1], 1).into(), *port);
+            }
+            watch.take_findings().len()
+        };
+        assert_eq!(crashes(&[Port::Closed, Port::Closed, Port::Open, Port::Closed]), 0);
+        assert_eq!(crashes(&[Port::Unreachable; 9]), 0);
+        watch.set_faulted([Node(1)].into());
+        assert_eq!(crashes(&[Port::Open, Port::Closed, Port::Closed, Port::Closed]), 0);
+        watch.set_faulted([].into());
+        assert_eq!(crashes(&[Port::Closed; 9]), 0, "it is starting");
+        assert_eq!(crashes(&[Port::Open]), 0);
+        assert_eq!(crashes(&[Port::Closed; 9]), 1);
+    }
+}
