@@ -27,9 +27,9 @@ pub(crate) enum Circumstance {
     DamagedFiles,
     /// The node is not a member yet, or its removal was requested.
     Membership,
-    /// The power is cut, and the process sees I/O errors until it is killed.
+    /// The node was asked to stop, or sees I/O errors because its power is cut. Some databases panic then.
     #[serde(skip)]
-    PowerLoss,
+    Stopping,
 }
 
 /// The circumstances of all nodes. The value is the time at which one stops counting, if it was healed.
@@ -53,9 +53,9 @@ impl Circumstances {
             Action::File(fault, nodes) if *fault != FileFault::Save => {
                 (DamagedFiles, nodes.clone())
             }
-            Action::Shutdown(Shutdown::Unplug, nodes) => (PowerLoss, nodes.clone()),
+            Action::Shutdown(Shutdown::Stop | Shutdown::Unplug, nodes) => (Stopping, nodes.clone()),
             Action::Restart(nodes) => {
-                return self.0.retain(|(node, it), _| *it != PowerLoss || !nodes.contains(node));
+                return self.0.retain(|(node, it), _| *it != Stopping || !nodes.contains(node));
             }
             Action::Heal => return self.end(|_, it| it == Partition),
             Action::Cure(Part::Process) => {
@@ -106,7 +106,7 @@ mod tests {
         assert_eq!(after("fill n1; clear", later), []);
         assert_eq!(after("fill n2; kill n1; save n1", soon), []);
         assert_eq!(after("flip n1; restart n1; clear", later), [DamagedFiles]);
-        assert_eq!(after("unplug n1", later), [PowerLoss]);
+        assert_eq!(after("unplug n1", later), [Stopping]);
         assert_eq!(after("unplug n1; restart n1", soon), []);
     }
 }

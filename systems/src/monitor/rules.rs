@@ -19,7 +19,7 @@ pub(super) const FATAL: [Circumstance; 5] = [
     Circumstance::LowMemory,
     Circumstance::DamagedFiles,
     Circumstance::Membership,
-    Circumstance::PowerLoss,
+    Circumstance::Stopping,
 ];
 
 /// The declarations of one store.
