@@ -167,7 +167,7 @@ fn nodes_that_run_already_have_faults_by_commands() {
     let nodes = format!("nodes = [\"{}\"]\n", node.address);
     bench.write("mine.toml", format!("{nodes}{commands}[read]{requests}"));
     for (steps, code, words) in [
-        ("at 0.3s pause n1; at 0.8s resume", 0, "operations are linearizable"),
+        ("at 0.3s pause n1; at 2s resume", 0, "operations are linearizable"),
         // It is started again only for the final reads: writes before them could hide what it has lost.
         ("at 1s kill n1", 1, "read nil"),
     ] {

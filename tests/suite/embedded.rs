@@ -88,3 +88,47 @@ async fn cuts_and_pauses_leave_clients_without_answers_and_a_crash_loses_memory(
     assert!(killed.finding.is_some(), "{}", killed.why);
     assert_eq!(killed.recovery.missing, None);
 }
+
+/// A node that panics in every operation.
+struct Panicking;
+
+impl Embedded for Panicking {
+    const NAME: &str = "panicking";
+
+    async fn start(_: Setup) -> Result<Self, StartError> {
+        Ok(Panicking)
+    }
+
+    async fn perform(&self, _: &Operation) -> Attempt {
+        panic!("commit > last_index")
+    }
+
+    fn leads(&self) -> Option<u64> {
+        Some(1)
+    }
+}
+
+#[tokio::test]
+async fn a_panic_in_an_operation_is_reported_once_as_a_crash() {
+    let system = InProcess::<Panicking>::default();
+    let plan = Plan::new(system.profile(2).expect("a profile"), 2, 1, Duration::from_secs(1));
+    let runs = tempfile::tempdir().expect("a directory");
+    let cluster = system.start(&plan, &RunDir::open(runs.path())).await.expect("it starts");
+    let mut client = cluster.client(0, 0).expect("a client");
+    let write = Operation::new("write", "x".into(), 1);
+    // Printing a backtrace can take longer than the client waits.
+    let mut findings = Vec::new();
+    for _ in 0..60 {
+        client.perform(&write).await;
+        findings = cluster.take_findings();
+        if !findings.is_empty() {
+            break;
+        }
+    }
+    assert!(
+        matches!(&*findings, [only] if only.details == ["commit > last_index"]),
+        "{findings:?}"
+    );
+    client.perform(&write).await;
+    assert_eq!(cluster.take_findings(), []);
+}

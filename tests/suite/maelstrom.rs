@@ -165,11 +165,6 @@ fn what_breaks_the_protocol_is_told_in_words() {
             "there is nobody of that name",
         ),
         (
-            ("elif kind == \"echo\":", "elif kind == \"echo\":\n        sys.exit(\"no room\")"),
-            1,
-            "ended with exit status: 1: no room",
-        ),
-        (
             ("\"echo_ok\", \"echo\"", "\"echo_ok\", \"said\""),
             1,
             "it is to be of type \"echo_ok\", with \"echo\"",
@@ -181,6 +176,26 @@ fn what_breaks_the_protocol_is_told_in_words() {
         let said = format!("{}{}", run.stdout, run.stderr);
         assert!(said.contains(words), "{words}: {}", run.everything());
     }
+}
+
+#[test]
+fn a_crash_is_one_finding_with_the_end_of_the_log() {
+    let Some(bench) = bench() else { return };
+    let node = std::fs::read_to_string(bench.path().join("node.py")).expect("it was written");
+    let echo = "elif kind == \"echo\":";
+    program(
+        &bench,
+        "node.py",
+        &node.replace(echo, &format!("{echo}\n        sys.exit(\"no room\")")),
+    );
+    let run = test_on(1, &bench, "echo", "--recovery 2");
+    let read = |name: &str| std::fs::read_to_string(bench.latest().join(name)).expect(name);
+    let history = read("history.jsonl");
+    let crashes: Vec<&str> = history.lines().filter(|line| line.contains(r#""crash""#)).collect();
+    assert_eq!(crashes.len(), 1, "{}", run.everything());
+    assert!(crashes[0].contains("n0 exited unexpectedly with status 1"), "{crashes:?}");
+    assert!(crashes[0].contains("no room"), "{crashes:?}");
+    assert!(!read("remarks.json").contains("no room"), "it is also a protocol violation");
 }
 
 /// The plan has all that is needed to run it again.

@@ -1,0 +1,182 @@
+//! Crashes and log patterns are recorded as findings, exits that faults cause are not, and the fault commands of a
+//! store file count only if their effect is observed. These tests need Python and user namespaces.
+#![cfg(target_os = "linux")]
+
+use std::fs;
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::support::{Bench, Finished, Running};
+
+/// A client that keeps the data in a file, and a node that accepts connections. n2 fails once, when the run has begun.
+const STORE: &str = r#"
+import json, os, socket, sys, threading, time
+shelf = lambda: json.load(open("data")) if os.path.exists("data") else {}
+if sys.argv[1] == "client":
+    for line in sys.stdin:
+        op, data = json.loads(line), shelf()
+        if "rehearsal" not in op["key"]:
+            open("begun", "a").close()
+        if op["f"] == "write":
+            data[op["key"]] = op["value"]
+        answer = {"type": "ok", "value": data.get(op["key"])}
+        if op["f"] == "cas" and data.get(op["key"]) == op["value"][0]:
+            data[op["key"]] = op["value"][1]
+        elif op["f"] == "cas":
+            answer = {"type": "fail"}
+        if op["f"] != "read":
+            with open("data", "w") as file:
+                json.dump(data, file)
+        print(json.dumps(answer), flush=True)
+    sys.exit()
+host, port = sys.argv[2].split(":")
+server = socket.create_server((host, int(port)))
+threading.Thread(target=lambda: [server.accept()[0].close() for _ in iter(int, 1)], daemon=True).start()
+while not (sys.argv[1] == "n2" and os.path.exists("begun") and not os.path.exists("failed")):
+    time.sleep(0.05)
+open("failed", "w").close()
+print("panic: commit > last_index", flush=True)
+os._exit(134)
+"#;
+
+fn events(bench: &Bench) -> Vec<Value> {
+    let history = fs::read_to_string(bench.latest().join("history.jsonl")).expect("a history");
+    history.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
+}
+
+/// Returns the findings in the history of the latest run.
+fn findings(bench: &Bench) -> Vec<Value> {
+    let is_finding = |event: &Value| event["process"] == "monitor" && event["f"] == "finding";
+    events(bench).into_iter().filter(is_finding).map(|event| event["value"].clone()).collect()
+}
+
+fn test(bench: &Bench, store: &str, nodes: &str, schedule: &str) -> Finished {
+    let load = ["--time-limit", "4s", "--rate", "20", "--concurrency", "1"];
+    let arguments = ["test", "--store", store, "--nodes", nodes, "--schedule", schedule];
+    let run = bench.rashomon(&[&arguments[..], &load].concat());
+    assert!(matches!(run.code(), Some(0 | 1 | 3)), "{}", run.everything());
+    run
+}
+
+/// Runs two nodes of [`STORE`], with more lines in the store file.
+fn test_crashing_store(lines: &str, schedule: &str) -> (Vec<Value>, Finished) {
+    let bench = Bench::new();
+    bench.write("store.py", STORE);
+    let file = "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'\n";
+    bench.write("store.toml", format!("{file}{lines}"));
+    let run = test(&bench, "store.toml", "2", schedule);
+    (findings(&bench), run)
+}
+
+#[test]
+fn a_crash_is_not_hidden_by_a_later_kill() {
+    let (found, _) = test_crashing_store("", "at 3s kill n1, n2");
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert_eq!(found[0]["kind"], "crash");
+    assert_eq!(found[0]["message"], "n2 exited unexpectedly with status 134");
+    assert_eq!(found[0]["details"][0], "panic: commit > last_index");
+}
+
+#[test]
+fn a_store_file_declares_log_patterns_and_expected_exits() {
+    let lines = "log_patterns = ['^panic']\nexpected_exits = [{ status = 134 }]";
+    let (found, run) = test_crashing_store(lines, "at 3s pause n1");
+    assert!(!run.stdout.contains("n2 does not answer"), "not restarted: {}", run.everything());
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert_eq!((&found[0]["kind"], &found[0]["name"]), (&"log-pattern".into(), &"^panic".into()));
+}
+
+#[test]
+fn exits_of_built_in_nodes_that_faults_cause_are_not_findings() {
+    let bench = Bench::new();
+    let schedule = "at 0.2s kill n1; at 0.4s restart; at 0.6s stop n2; at 0.8s restart; at 1s unplug n3; \
+                    at 1.2s restart; at 1.4s fill n1; at 1.4s balk n2; at 2.5s clear; at 2.7s kill n3; \
+                    at 2.8s flip n3; at 3s restart";
+    let run = test(&bench, "raft", "3", schedule);
+    assert_eq!(findings(&bench), [""; 0], "{}", run.everything());
+}
+
+/// Runs two nodes of [`STORE`] outside of the run. Their processes are killed at the end.
+fn test_running_nodes(faults: &str, schedule: &str) -> (Bench, Finished) {
+    struct Nodes(Vec<Running>);
+    impl Drop for Nodes {
+        fn drop(&mut self) {
+            for node in self.0.drain(..) {
+                node.signal("KILL");
+                node.finish();
+            }
+        }
+    }
+    let bench = Bench::new();
+    bench.write("store.py", STORE);
+    let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    let addresses = ports.map(|port| port.local_addr().expect("an address").to_string());
+    let mut nodes = Nodes(Vec::new());
+    for (address, name) in addresses.iter().zip(["n1", "n2"]) {
+        nodes.0.push(
+            bench.spawn(
+                std::process::Command::new("python3").args(["store.py", "healthy", address]),
+            ),
+        );
+        let began = Instant::now();
+        while std::net::TcpStream::connect(address).is_err() {
+            assert!(began.elapsed() < Duration::from_secs(60), "{name} does not start");
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+    let file =
+        format!("nodes = {addresses:?}\nclient = 'python3 store.py client'\n[faults]\n{faults}");
+    bench.write("store.toml", file);
+    let run = test(&bench, "store.toml", "2", schedule);
+    (bench, run)
+}
+
+#[test]
+fn fault_commands_that_do_nothing_have_no_effect() {
+    let commands =
+        ["cut", "heal", "kill", "start", "pause", "resume"].map(|it| format!("{it} = 'true'\n"));
+    // Each fault is shorter than a stall, so that a busy machine cannot pass for its effect.
+    let schedule = "at 0.5s cut n1 | n2; at 0.5s heal; at 1s kill n1; at 1s restart; at 2s pause n1; at 2s resume";
+    let (bench, run) = test_running_nodes(&commands.concat(), schedule);
+    let unobserved = events(&bench)
+        .iter()
+        .filter(|it| it.to_string().contains("no effect was observed"))
+        .count();
+    assert_eq!(unobserved, 3, "{}", run.everything());
+}
+
+#[test]
+fn a_cut_has_an_effect_if_it_dropped_packets() {
+    let (bench, run) = test_running_nodes(
+        "cut = 'true'\nheal = 'true'\ndropped = 'echo 21'",
+        "at 1s cut n1 | n2; at 1s heal",
+    );
+    assert!(
+        events(&bench).iter().any(|it| it.to_string().contains("42 packets were dropped")),
+        "{}",
+        run.everything()
+    );
+}
+
+#[test]
+fn a_signal_reaches_the_run_in_the_sandbox_and_is_not_a_crash() {
+    for (signal, code) in [("TERM", 143), ("INT", 130)] {
+        let bench = Bench::new();
+        bench.write("store.py", STORE);
+        bench.write(
+            "store.toml",
+            "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'",
+        );
+        let words = "test --store store.toml --nodes 1 --concurrency 1 --rate 20 --nemesis none --time-limit 10m";
+        let (running, began) = (bench.start(&words.split(' ').collect::<Vec<_>>()), Instant::now());
+        while !bench.path().join("begun").exists() && began.elapsed() < Duration::from_secs(90) {
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        running.signal(signal);
+        let run = running.finish();
+        assert_eq!(run.code(), Some(code), "{}", run.everything());
+        assert!(findings(&bench).iter().all(|it| it["kind"] != "crash"), "{}", run.everything());
+    }
+}
