@@ -179,7 +179,9 @@ impl Orders {
         let order = &mut self.orders[place];
         let hint = order.hint.take().or_else(|| leader(members));
         let asked = hint.or_else(|| peer(members, order.number + order.age));
-        if asked.is_some_and(|asked| order.task == Task::Transfer(asked)) {
+        // Where no node can say who leads, the node that is asked need not be the leader.
+        let knows_leaders = members.iter().any(|member| member.leads.is_some());
+        if knows_leaders && asked.is_some_and(|asked| order.task == Task::Transfer(asked)) {
             return Some(self.orders.remove(place).concluded(true));
         }
         let Some(node) = asked.filter(|node| order.is_safe(*node, members)) else {
