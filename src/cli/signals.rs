@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::time::Duration;
 
 use tokio::sync::watch;
 
@@ -14,22 +15,15 @@ pub(super) struct Signals(Arc<AtomicU8>);
 const INTERRUPTED: u8 = 1;
 const TERMINATED: u8 = 2;
 
+/// A signal within this time of the first is a duplicate: `timeout` signals both the process and its group.
+const ECHO: Duration = Duration::from_millis(250);
+
 impl Signals {
     /// Begins to listen; the receiver turns true at the first signal.
     pub(super) fn listen() -> (Self, watch::Receiver<bool>) {
         let signals = Signals(Arc::default());
         let (stop, stopped) = watch::channel(false);
-        let own = signals.clone();
-        tokio::spawn(async move {
-            own.0.store(next_signal().await, Ordering::Relaxed);
-            tell!(
-                "stopping: faults are healed and what was recorded is judged; once more ends at once"
-            );
-            stop.send_replace(true);
-            next_signal().await;
-            // The nodes hold the other end of a pipe to this process and end with it.
-            std::process::exit(own.exit().map_or(Exit::Interrupted, |exit| exit).code().into());
-        });
+        tokio::spawn(signals.clone().handle(move || _ = stop.send_replace(true)));
         (signals, stopped)
     }
 
@@ -40,16 +34,20 @@ impl Signals {
     pub(super) fn listen_beside(stop: Arc<AtomicBool>) -> std::io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let signals = Signals(Arc::default());
-        let own = signals.clone();
-        let listen = async move {
-            own.0.store(next_signal().await, Ordering::Relaxed);
-            tell!("stopping: what was found so far is told; once more ends at once");
-            stop.store(true, Ordering::Relaxed);
-            next_signal().await;
-            std::process::exit(own.exit().map_or(Exit::Interrupted, |exit| exit).code().into());
-        };
-        std::thread::Builder::new().spawn(move || runtime.block_on(listen))?;
+        let handle = signals.clone().handle(move || stop.store(true, Ordering::Relaxed));
+        std::thread::Builder::new().spawn(move || runtime.block_on(handle))?;
         Ok(signals)
+    }
+
+    /// Calls `stop` at the first signal, and exits at the second.
+    async fn handle(self, stop: impl FnOnce()) {
+        self.0.store(next_signal().await, Ordering::Relaxed);
+        tell!("stopping, with a verdict on what was recorded; a second signal exits at once");
+        stop();
+        tokio::time::sleep(ECHO).await;
+        next_signal().await;
+        // The nodes hold the other end of a pipe to this process and end with it.
+        std::process::exit(self.exit().unwrap_or(Exit::Interrupted).code().into());
     }
 
     /// The name of the signal received, if any.
