@@ -64,6 +64,11 @@ pub trait System: Send + Sync {
         Ok(None)
     }
 
+    /// Whether each client is a process of its own, so that clients are expensive.
+    fn has_client_processes(&self) -> bool {
+        false
+    }
+
     /// Returns the files and programs that a run depends on, so that it can be [repeated](crate::run::inputs).
     /// By default, this is its [program](Self::program).
     fn inputs(&self) -> Inputs {

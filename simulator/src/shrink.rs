@@ -391,7 +391,9 @@ fn operations(scenario: &Scenario) -> &[Planned] {
 }
 
 fn with_operations(scenario: &Scenario, operations: Vec<Planned>) -> Scenario {
-    Scenario { operations: Script::new(operations), ..scenario.clone() }
+    let pool = scenario.operations.pool();
+    let operations = pool.into_iter().fold(Script::new(operations), Script::with_pool);
+    Scenario { operations, ..scenario.clone() }
 }
 
 fn steps(scenario: &Scenario) -> &[Step] {

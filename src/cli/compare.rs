@@ -234,7 +234,7 @@ fn live(
     for (store, candidate) in arguments.stores.iter().zip(candidates) {
         let mut standing = Standing::new(candidate, common.workload);
         for seed in common.seeds().take_while(|_| !*stop.borrow()) {
-            let plan = common.plan_of(candidate, seed);
+            let plan = common.live_plan_of(&*store.0, candidate, seed);
             let name = RunDir::file_name(&candidate.profile.name);
             let name = if common.runs == 1 { name } else { format!("{name}-{seed}") };
             let directory = RunDir::open(place.join(name));

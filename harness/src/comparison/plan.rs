@@ -10,6 +10,7 @@ use super::standing::Candidate;
 use crate::plan::Plan;
 use crate::script::{Planned, Script};
 use crate::streams::{Stream, stream};
+use crate::system::System;
 use crate::workload::WorkloadName;
 
 /// How long a cluster is left alone before the first operation or fault. A simulated cluster elects its
@@ -85,7 +86,7 @@ impl Common {
     }
 
     /// Returns the size of the client pool. Up to a limit of 400, each node has enough clients to keep up the
-    /// rate even if every operation times out. A store file gets only `concurrency` clients instead.
+    /// rate even if every operation times out.
     pub fn pool(&self) -> u16 {
         let (nodes, concurrency) = (self.nodes.max(1), self.concurrency.max(1));
         // Operations go to the planned clients in turn, so the node with most of them gets this share.
@@ -117,11 +118,7 @@ impl Common {
     /// nodes: else no client would be on the side of a minority. Clients that go from node to node are on
     /// no side.
     pub fn plan_of(&self, candidate: &Candidate, seed: u64) -> Plan {
-        let (mut operations, schedule) = self.drawn(seed);
-        // Each client of a store file may be a process. Hundreds of them would starve the store.
-        if is_store_file(&candidate.profile.name) {
-            operations = operations.with_pool(self.concurrency);
-        }
+        let (operations, schedule) = self.drawn(seed);
         let nodes = candidate.nodes;
         // What names nodes that a store of one node does not have cannot strike it.
         let can_strike = |step: &Step| Schedule::new(0, vec![step.clone()]).check(nodes).is_ok();
@@ -148,6 +145,16 @@ impl Common {
         }
     }
 
+    /// Returns the [plan](Self::plan_of) of a live run on `system`. If its clients are processes, it gets only
+    /// `concurrency` of them, because hundreds would starve the store.
+    pub fn live_plan_of(&self, system: &dyn System, candidate: &Candidate, seed: u64) -> Plan {
+        let mut plan = self.plan_of(candidate, seed);
+        if system.has_client_processes() {
+            plan.operations = plan.operations.map(|script| script.with_pool(self.concurrency));
+        }
+        plan
+    }
+
     /// A short name of all operations and faults: who has the same one compared the same.
     pub fn digest(&self) -> String {
         let mut hash = Sha256::new();
@@ -157,11 +164,6 @@ impl Common {
         }
         hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect()
     }
-}
-
-/// Returns whether `name` is the path of a store file, with or without settings.
-fn is_store_file(name: &str) -> bool {
-    name.split_once(':').map_or(name, |(path, _)| path).ends_with(".toml")
 }
 
 #[cfg(test)]
@@ -205,16 +207,6 @@ pub(super) mod tests {
         assert_eq!(Common { rate: 1e6, ..common() }.pool(), 400);
         assert_eq!(Common { rate: 1e6, nodes: 3, ..common() }.pool(), 399);
         assert_eq!(Common { concurrency: 1_000, ..common() }.pool(), 1_000);
-    }
-
-    #[test]
-    fn a_store_file_gets_no_more_clients_than_requested() {
-        for (name, clients) in [("raft", 125), ("my/store.toml", 10), ("store.toml:client=x", 10)] {
-            let mut candidate = candidate();
-            candidate.profile.name = name.into();
-            let script = common().plan_of(&candidate, 7).operations.expect("there is a script");
-            assert_eq!((script.clients(), script.pool()), (clients, Some(clients)), "{name}");
-        }
     }
 
     #[test]

@@ -131,6 +131,10 @@ impl System for Described {
         self.file.start.is_some()
     }
 
+    fn has_client_processes(&self) -> bool {
+        self.file.client.is_some()
+    }
+
     fn inputs(&self) -> Inputs {
         let programs = |command: &Template<OfNode>| {
             command_line::programs(&command.fill(|name| format!("{{{name}}}")), &self.directory)
