@@ -112,14 +112,24 @@ impl Results {
             }
             given => format!("{operations} operations keep every guarantee: {}", given.join(", ")),
         };
-        // An example of what is not guaranteed: of transactions the weakest level that does not hold.
-        let is_example = |row: &&Row| row.guarantee == LINEARIZABLE || row.transactions.is_some();
-        match rows().filter(is_example).find(|row| !row.given && row.verdict == Kept::Violated) {
+        match self.explained() {
             Some(Row { guarantee, why: Some(why), .. }) => {
                 format!("{kept}; not {guarantee}, as expected of this store: {why}")
             }
             _ => kept,
         }
+    }
+
+    /// Returns the guarantee that [`why`](Self::why) explains: the one that decides the verdict, or for a valid run
+    /// an example of what the system does not guarantee.
+    pub fn explained(&self) -> Option<&Row> {
+        let mut rows = self.guarantees.iter().filter(|row| !row.is_finding());
+        if let Some(decisive) = self.findings().decisive() {
+            return rows.find(|row| verdict::Finding::of_row(row).as_ref() == Some(decisive));
+        }
+        // Of transactions, the weakest level that does not hold comes first.
+        let is_example = |row: &&Row| row.guarantee == LINEARIZABLE || row.transactions.is_some();
+        rows.filter(is_example).find(|row| !row.given && row.verdict == Kept::Violated)
     }
 
     /// The name of the history beside the results.
@@ -245,7 +255,7 @@ pub enum MessageFate {
 pub struct Coverage {
     /// Every fault, and whether it took effect.
     pub faults: Vec<FaultSpan>,
-    /// Every leader that was noticed before the final reads.
+    /// Every leader that was noticed. Those after the time limit were made to lead for the final reads.
     pub leaders: Vec<LeaderChange>,
     /// How much memory the processes had, from time to time; nothing of simulated ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

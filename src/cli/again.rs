@@ -1,17 +1,18 @@
 //! `rashomon again`: repeats a run from its directory.
 
 use std::error::Error;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{self, Path, PathBuf};
+use std::{env, fs};
 
 use clap::Args;
 use rashomon_harness::comparison::standing::Round;
 use rashomon_harness::plan::PlanFile;
+use rashomon_harness::run::inputs;
 use rashomon_harness::run::run_dir::RunDir;
 
-use super::complain;
 use super::live::{Output, carry_out};
 use super::system::Chosen;
+use super::{complain, printable};
 use crate::exit::Exit;
 
 /// The file from which a simulated run is repeated.
@@ -44,7 +45,9 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     if scenario.is_file() {
         return super::sim::again(&scenario, arguments.output.json, is_compared);
     }
-    let (store, stored, warnings) = match read_plan(&file) {
+    let mut output = arguments.output.clone();
+    let saved = (run.is_dir() || directory.history().exists()).then_some(&directory);
+    let (store, stored, warnings) = match read_plan(&file, saved, &mut output.out) {
         Ok(read) => read,
         Err(error) => {
             complain(&*error, Some("name the directory of a run, such as runs/latest"));
@@ -54,8 +57,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     let plan = &stored.plan;
     // In a sandbox the command begins again, so nothing is printed before.
     store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
-        warnings.iter().for_each(|warning| tell!("warning: {warning}"));
-        let mut output = arguments.output.clone();
+        warnings.iter().for_each(|warning| tell!("warning: {}", printable(warning)));
         output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
         let profile = store.0.profile(plan.nodes).ok().filter(|_| is_compared);
         let waiver = profile.and_then(|profile| Round::waiver(plan, &profile));
@@ -73,11 +75,28 @@ fn comparison(directory: &Path) -> Option<Box<dyn Error>> {
     Some(format!("{} is a comparison; repeat one of its runs{one}", directory.display()).into())
 }
 
-/// Reads and validates a plan. Returns its system, the plan, and warnings.
-pub(super) fn read_plan(file: &Path) -> Result<(Chosen, PlanFile, Vec<String>), Box<dyn Error>> {
-    let stored = PlanFile::read(file)?;
+/// Reads and validates a plan, and makes it use the inputs that its `run` saved. Returns its system, the plan, and
+/// warnings. If the system needs the run's working directory, changes to it, and makes `out` absolute first.
+pub(super) fn read_plan(
+    file: &Path,
+    run: Option<&RunDir>,
+    out: &mut PathBuf,
+) -> Result<(Chosen, PlanFile, Vec<String>), Box<dyn Error>> {
+    let mut stored = PlanFile::read(file)?;
     let ignored = |key| format!("{}: the unknown key `{key}` is ignored", file.display());
-    let warnings: Vec<String> = stored.unknown_keys().map(ignored).collect();
+    let mut warnings: Vec<String> = stored.unknown_keys().map(ignored).collect();
+    if let Some(run) = run {
+        let restored = inputs::restore(run, &stored.plan.store)?;
+        stored.plan.store = restored.store;
+        warnings.extend(restored.warnings);
+        let is_elsewhere =
+            |directory: &PathBuf| env::current_dir().is_ok_and(|it| it != *directory);
+        if let Some(directory) = restored.working_directory.filter(is_elsewhere) {
+            *out = path::absolute(&*out)?;
+            env::set_current_dir(&directory)
+                .map_err(|error| format!("cannot change to {}: {error}", directory.display()))?;
+        }
+    }
     let store: Chosen = stored.plan.store.parse()?;
     stored.plan.validate(&*store.0).map_err(|error| format!("{}: {error}", file.display()))?;
     Ok((store, stored, warnings))

@@ -24,7 +24,7 @@ use crate::exit::Exit;
 pub(super) struct Output {
     /// Directory for runs
     #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
-    out: PathBuf,
+    pub(super) out: PathBuf,
     /// Print the results as JSON on standard output
     #[arg(long, help_heading = "Output")]
     pub(super) json: bool,
@@ -44,7 +44,7 @@ pub(super) struct RecoveryTimeout {
 }
 
 fn recovery_timeout(text: &str) -> Result<Duration, String> {
-    let timeout = duration::parse(text).map_err(|error| error.to_string())?;
+    let timeout = duration::parse(text)?;
     let is_long_enough = timeout >= Duration::from_secs(1);
     is_long_enough.then_some(timeout).ok_or_else(|| "it must be at least a second".to_owned())
 }

@@ -261,7 +261,8 @@ mod tests {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), toml::to_string_pretty(&plan).expect("a text"))
             .expect("written");
-        let (_, read, _) = crate::cli::again::read_plan(file.path()).expect("it can be repeated");
+        let (_, read, _) = crate::cli::again::read_plan(file.path(), None, &mut "runs".into())
+            .expect("it can be repeated");
         assert_eq!(read.plan, plan);
         let throttled = planned("rashomon test --store etcd --nemesis cpu");
         assert_eq!(throttled.faults.kinds().to_string(), "cpu");

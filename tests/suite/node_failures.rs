@@ -46,10 +46,12 @@ fn events(bench: &Bench) -> Vec<Value> {
     history.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
 }
 
-/// Returns the findings in the history of the latest run.
+/// Returns the findings about nodes in the history of the latest run.
 fn findings(bench: &Bench) -> Vec<Value> {
     let is_finding = |event: &Value| event["process"] == "monitor" && event["f"] == "finding";
-    events(bench).into_iter().filter(is_finding).map(|event| event["value"].clone()).collect()
+    let all = events(bench).into_iter().filter(is_finding).map(|event| event["value"].clone());
+    all.filter(|it| ["crash", "log-pattern", "run-failed"].iter().any(|kind| it["kind"] == *kind))
+        .collect()
 }
 
 fn test(bench: &Bench, store: &str, nodes: &str, schedule: &str) -> Finished {
@@ -72,10 +74,18 @@ fn test_crashing_store(lines: &str, schedule: &str) -> (Vec<Value>, Finished) {
 
 #[test]
 fn a_crash_is_not_hidden_by_a_later_kill() {
-    let (found, _) = test_crashing_store("", "at 3s kill n1, n2");
+    let (found, run) = test_crashing_store("", "at 3s kill n1, n2");
+    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    for text in [&run.stdout, &run.stderr] {
+        assert!(
+            text.contains(" s, n2 exited unexpectedly with status 134"),
+            "{}",
+            run.everything()
+        );
+    }
+    assert!(run.stdout.contains("| panic: commit > last_index"), "{}", run.everything());
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0]["kind"], "crash");
-    assert_eq!(found[0]["message"], "n2 exited unexpectedly with status 134");
     assert_eq!(found[0]["details"][0], "panic: commit > last_index");
 }
 
@@ -83,6 +93,7 @@ fn a_crash_is_not_hidden_by_a_later_kill() {
 fn a_store_file_declares_log_patterns_and_expected_exits() {
     let lines = "log_patterns = ['^panic']\nexpected_exits = [{ status = 134 }]";
     let (found, run) = test_crashing_store(lines, "at 3s pause n1");
+    assert_eq!(run.code(), Some(1), "{}", run.everything());
     assert!(!run.stdout.contains("n2 does not answer"), "not restarted: {}", run.everything());
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!((&found[0]["kind"], &found[0]["name"]), (&"log-pattern".into(), &"^panic".into()));

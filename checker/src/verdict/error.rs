@@ -18,12 +18,12 @@ pub enum CheckError {
     #[error(transparent)]
     Load(#[from] LoadError),
     /// The operations do not fit the model.
-    #[error("{file}: {}", error.source().unwrap_or(error))]
+    #[error("{file}: {}", error.source().unwrap_or(&**error))]
     Operations {
         /// The history's name.
         file: String,
         /// What does not fit.
-        error: JudgeError,
+        error: Box<JudgeError>,
     },
     /// An operation belongs to a process with a name instead of a number.
     #[error(
@@ -78,12 +78,12 @@ pub enum CheckError {
         model: String,
     },
     /// The verifier rejected an order that the search found. This is a bug in the checker.
-    #[error("{file}: {error}: {}", error.source().unwrap_or(error))]
+    #[error("{file}: {error}: {}", error.source().unwrap_or(&**error))]
     Rejected {
         /// The history's name.
         file: String,
         /// The verifier's objection.
-        error: JudgeError,
+        error: Box<JudgeError>,
     },
     /// A growing history could not be read or checked.
     #[cfg(feature = "stream")]
@@ -96,7 +96,8 @@ pub enum CheckError {
 
 impl CheckError {
     pub(super) fn of(file: String, error: JudgeError) -> Self {
-        match error {
+        let error = Box::new(error);
+        match *error {
             JudgeError::Certificate(_) | JudgeError::Contradiction(_) => {
                 CheckError::Rejected { file, error }
             }
@@ -113,10 +114,12 @@ impl CheckError {
                         .into(),
                 )
             }
-            CheckError::Operations {
-                error: JudgeError::Model(ModelError::UnknownFunction { f, .. }),
-                ..
-            } => functions::similar(f).map(|similar| format!("did you mean `{similar}`?")),
+            CheckError::Operations { error, .. } => {
+                let JudgeError::Model(ModelError::UnknownFunction { f, .. }) = &**error else {
+                    return None;
+                };
+                functions::similar(f).map(|similar| format!("did you mean `{similar}`?"))
+            }
             _ => None,
         }
     }

@@ -241,7 +241,9 @@ impl Report {
         use FindingKind::{AlwaysFailed, Guarantee, NotExercised, Undecided};
         self.upgrade();
         let is_derived = |it: &Finding| match it.kind {
-            Guarantee | Undecided => it.name.is_some(),
+            Guarantee | Undecided => {
+                self.guarantees.iter().any(|row| it.name.as_deref() == Some(&row.guarantee))
+            }
             kind => matches!(kind, AlwaysFailed | NotExercised),
         };
         let recorded = mem::take(&mut self.findings).into_iter().filter(|it| !is_derived(it));

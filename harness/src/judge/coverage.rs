@@ -1,5 +1,7 @@
 //! Figures about a history: its faults and leaders, and the counts and latencies of its operations.
 
+use std::time::Duration;
+
 use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{History, Outcome};
 use rashomon_nemesis::{Cluster, Fault};
@@ -9,38 +11,10 @@ use crate::operation::tells;
 use crate::plan::Plan;
 use crate::results::{Coverage, FunctionSummary, Latency};
 use crate::run::chronicle::{self, FaultSpan};
-use crate::run::jepsen;
+use crate::run::{jepsen, nanoseconds};
 
 /// Returns the faults and leaders that a history records, and how many operations the faults overlapped.
-///
-/// Leaders after the start of the final reads are left out: the run itself makes each node lead in turn, and
-/// these are not elections.
 pub fn coverage(history: &History) -> Coverage {
-    without_final_leaders(full_coverage(history), history)
-}
-
-pub(super) fn without_final_leaders(mut coverage: Coverage, history: &History) -> Coverage {
-    let end = history.named_events().iter().find(|event| &*event.f == FINAL_READS);
-    if let Some(end) = end.and_then(|event| event.time) {
-        coverage.leaders.retain(|leader| leader.time_ns <= end);
-    }
-    coverage
-}
-
-/// Returns a sentence that says so if faults were aimed at a leader that the run never knew.
-pub(super) fn random_targets(plan: &Plan, coverage: &Coverage) -> Option<String> {
-    let leaderless = Cluster::new(plan.nodes);
-    let needs_leader = |fault: &&FaultSpan| {
-        let Ok(asked) = fault.asked.parse::<Fault>() else { return false };
-        asked.resolve(&leaderless, &mut plan.faults.rng(0)).is_ok_and(|it| it.stand_in.is_some())
-    };
-    let aimed = coverage.faults.iter().filter(|_| coverage.leaders.is_empty()).filter(needs_leader);
-    let aimed = Some(aimed.count()).filter(|count| *count > 0)?;
-    Some(format!("no leader was known, so {} aimed at it hit a random node", many(aimed, "fault")))
-}
-
-/// As [`coverage`], with every leader.
-pub(super) fn full_coverage(history: &History) -> Coverage {
     let events = history.named_events();
     let mut faults = chronicle::faults(events);
     if faults.is_empty() {
@@ -58,6 +32,30 @@ pub(super) fn full_coverage(history: &History) -> Coverage {
     }
     let (leaders, memory) = (chronicle::leader_changes(events), chronicle::memory(events));
     Coverage { faults, leaders, memory, overlapping, successful_reads }
+}
+
+impl Coverage {
+    /// Removes the leaders from the start of the final reads in `history` up to `time_limit`. The run itself makes
+    /// each node lead in turn then, and reports count every leader within the time limit as elected.
+    pub fn forget_transfers(&mut self, history: &History, time_limit: Duration) {
+        let start = history.named_events().iter().find(|event| &*event.f == FINAL_READS);
+        if let Some(start) = start.and_then(|event| event.time) {
+            let transfers = start..=nanoseconds(time_limit);
+            self.leaders.retain(|leader| !transfers.contains(&leader.time_ns));
+        }
+    }
+}
+
+/// Returns a sentence that says so if faults were aimed at a leader that the run never knew.
+pub(super) fn random_targets(plan: &Plan, coverage: &Coverage) -> Option<String> {
+    let leaderless = Cluster::new(plan.nodes);
+    let needs_leader = |fault: &&FaultSpan| {
+        let Ok(asked) = fault.asked.parse::<Fault>() else { return false };
+        asked.resolve(&leaderless, &mut plan.faults.rng(0)).is_ok_and(|it| it.stand_in.is_some())
+    };
+    let aimed = coverage.faults.iter().filter(|_| coverage.leaders.is_empty()).filter(needs_leader);
+    let aimed = Some(aimed.count()).filter(|count| *count > 0)?;
+    Some(format!("no leader was known, so {} aimed at it hit a random node", many(aimed, "fault")))
 }
 
 /// When a fault stood.

@@ -12,7 +12,7 @@ use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, History, Process, Value};
 use rashomon_checker::verdict::{Findings, Report};
 
-use super::coverage::{full_coverage, overlap, under_faults};
+use super::coverage::{coverage, overlap, under_faults};
 use super::evidence::Evidence;
 use super::{End, Found, JudgeError, Judged, Scope, conclude};
 use crate::figures::count;
@@ -165,6 +165,6 @@ impl Digest {
         let reads = functions.iter().filter(|it| is_read(&it.f, || Value::Nil));
         let successful_reads = reads.map(|it| it.ok).sum();
         let overlapping = self.overlapping;
-        (Coverage { overlapping, successful_reads, ..full_coverage(shown) }, functions)
+        (Coverage { overlapping, successful_reads, ..coverage(shown) }, functions)
     }
 }

@@ -162,7 +162,7 @@ fn judge_history(
 ) -> Result<Judged, JudgeError> {
     let (subject, spec) = scope.spec(plan)?;
     let report = spec.check_as(&subject, &history)?;
-    let figures = (coverage::full_coverage(&history), functions(&history));
+    let figures = (coverage(&history), functions(&history));
     let none = Outcomes::default();
     let outcomes = report.outcomes().unwrap_or(&none);
     findings.extend(evidence::findings(plan, &history, outcomes, &figures.0.faults));
@@ -175,7 +175,7 @@ fn conclude(
     mut report: Report,
     history: History,
     (recovery, findings): End,
-    (coverage, functions): (Coverage, Vec<FunctionSummary>),
+    (mut coverage, functions): (Coverage, Vec<FunctionSummary>),
 ) -> Judged {
     for why in report.guarantees.iter_mut().filter_map(|row| row.why.as_mut()) {
         *why = name_final_readers(why);
@@ -188,7 +188,7 @@ fn conclude(
         guarantees: &report.guarantees,
         system: &plan.store,
     });
-    let coverage = coverage::without_final_leaders(coverage, &history);
+    coverage.forget_transfers(&history, plan.time_limit());
     let findings = report.findings().clone();
     let mut results = Results {
         schema: Results::SCHEMA,

@@ -50,8 +50,10 @@ impl RunDir {
     /// # Errors
     /// As [`Self::create`].
     pub fn create_for(plan: &Plan, parent: &Path) -> io::Result<Self> {
-        // Settings may contain whole commands.
-        let store: String = plan.store.chars().take(60).collect();
+        // A store may be a path, and its settings may contain whole commands.
+        let path = plan.store.split(':').next().unwrap_or_default();
+        let store = &plan.store[path.rfind('/').map_or(0, |slash| slash + 1)..];
+        let store: String = store.chars().take(60).collect();
         let name = format!("{store}-{}-{}", plan.workload, plan.seed);
         RunDir::create(parent, &name, SystemTime::now())
     }

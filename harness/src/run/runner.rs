@@ -10,10 +10,10 @@ use rashomon_checker::linearizability::{Limit, Options};
 use rashomon_checker::verdict::{FindingKind, Findings, VerdictWord};
 use tokio::sync::{oneshot, watch};
 
-use super::Recovery;
 use super::live::{self, Control, Ending, RunError, Tally, Watcher, raised};
 use super::monitor::{Follower, Summary, conclude};
 use super::run_dir::RunDir;
+use super::{Recovery, inputs};
 use crate::judge::{JudgeError, Judged, Scope};
 use crate::plan::{Plan, PlanFile};
 use crate::system::System;
@@ -114,7 +114,7 @@ impl<'a> Runner<'a> {
         self
     }
 
-    /// Saves the plan in `directory`, runs it, and checks the history, also if the run fails midway.
+    /// Saves the plan and the system's input files in `directory`, runs the plan, and checks the history, also if the run fails midway.
     ///
     /// # Errors
     /// When there is no history to check.
@@ -122,7 +122,7 @@ impl<'a> Runner<'a> {
         let Runner { system, plan, watcher, tally, mut control } = self;
         let file = PlanFile::new(plan.clone(), control.recovery_timeout);
         let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
-        saved.map_err(RunnerError::Save)?;
+        saved.and_then(|()| inputs::save(system, directory)).map_err(RunnerError::Save)?;
         let (alarm, violation) = watch::channel(None);
         control.violation = violation.clone();
         let follower = Follower::start(plan, directory, move |found| _ = alarm.send(Some(found)));

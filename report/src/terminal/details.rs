@@ -92,11 +92,12 @@ fn field(out: &mut String, name: &str, text: &str) -> fmt::Result {
 /// one.
 fn guarantees(out: &mut String, results: &Results) -> fmt::Result {
     let mut name = "guarantees";
+    let explained = results.explained();
     let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
     let is_told = |row: &&Row| rows().count() > 1 && (row.given || row.verdict == Kept::Violated);
     for row in rows().filter(is_told) {
         // The verdict says why.
-        let is_repeated = row.why.as_ref().is_some_and(|why| results.why.contains(why));
+        let is_repeated = Some(row) == explained;
         let remark = match is_repeated {
             true => format!("{}, see below", row.outcome()),
             false => row.remark(),

@@ -150,9 +150,8 @@ fn around(shown: &[(&OperationLine, bool)], coverage: &Coverage) -> Vec<Row> {
     let leaders = coverage.leaders.iter().filter(|leader| is_new(leader.time_ns));
     let leaders = leaders
         .map(|it| row(format!("term {}", it.term), it.time_ns, None, format!("{} leads", it.node)));
-    let mut around: Vec<Row> = faults.chain(leaders).collect();
-    // The latest faults tell most, and then the latest leaders.
-    around.sort_by_key(|row| (row.who.starts_with("fault"), row.from));
+    // The latest faults tell most, and then the latest leaders. Both are in order of time.
+    let mut around: Vec<Row> = leaders.chain(faults).collect();
     let room = MOST_ROWS.saturating_sub(shown.len()).max(1);
     around.split_off(around.len().saturating_sub(room))
 }

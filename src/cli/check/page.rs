@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use rashomon_harness::figures;
@@ -65,7 +66,8 @@ fn render(Checked { report: checked, cause }: &Checked) -> String {
     let history = &checked.history;
     let mut rows = checked.guarantees.clone();
     checked.findings().attach_to(&mut rows);
-    let coverage = coverage(history);
+    let mut coverage = coverage(history);
+    coverage.forget_transfers(history, Duration::MAX);
     let functions = functions(history);
     let ends = history.operations().map(|operation| (operation.process(), operation.outcome()));
     let name = Path::new(&checked.file).file_name().map(|name| name.to_string_lossy().into_owned());

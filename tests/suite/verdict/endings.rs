@@ -35,12 +35,18 @@ fn rereading_the_same_answers_is_not_progress() {
 #[test]
 fn a_certain_violation_is_printed_and_ends_the_wait_for_recovery() {
     let bench = Bench::new();
-    let nodes = [Behaviour::Forgets, Behaviour::BreaksOnReads].map(Mock::start);
+    let nodes = [Behaviour::Forgets, Behaviour::Correct].map(Mock::start);
     Mock::describe(&nodes.each_ref(), &bench, Faults::None);
     // The test's own deadline is far shorter than this timeout.
-    let run = bench.rashomon(&words(&format!("{APART} --recovery-timeout 1h")));
+    let run = bench.rashomon(&words(&format!(
+        "{APART} --expect read-your-writes,convergence --recovery-timeout 1h"
+    )));
     assert_eq!(run.code(), Some(1), "{}", run.everything());
-    assert!(run.stderr.contains("a violation was found: key "), "{}", run.everything());
+    assert!(
+        run.stderr.contains("a violation was found: read-your-writes is broken"),
+        "{}",
+        run.everything()
+    );
     assert_eq!(kinds(&results(&bench.latest()))[..2], ["guarantee", "interrupted"]);
 }
 
@@ -154,17 +160,24 @@ fn a_run_says_that_it_knew_no_leader() {
 #[test]
 fn transfers_for_the_final_reads_are_not_elections() {
     let bench = Bench::new();
+    let test =
+        "test --nodes 3 --store raft:reads=local --expect linearizable --roam --nemesis partition";
+    let run = bench.rashomon(&words(&format!("{test} --time-limit 1h --until-violation --seed 1")));
+    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    let history = fs::read_to_string(bench.latest().join("history.jsonl")).unwrap();
+    let (work, _) = history.split_once("final-reads").unwrap();
+    let elected = work.matches(r#""f":"leader""#).count();
+    assert_eq!(results(&bench.latest())["coverage"]["leaders"].as_array().unwrap().len(), elected);
     bench.rashomon(&words(
-        "sim --workload register --nodes 5 --nemesis none --seed 1 --time-limit 2s --out runs",
+        "sim --workload register --nemesis none --seed 1 --time-limit 2s --out runs",
     ));
+    bench.rashomon(&words("report runs/latest/history.jsonl -o page.html"));
     let history = fs::read_to_string(bench.latest().join("history.jsonl")).unwrap();
     let leaders = |text: &str| text.matches(r#""f":"leader""#).count();
     let (work, end) = history.split_once("final-reads").unwrap();
     assert!(leaders(end) > 0);
-    assert_eq!(
-        results(&bench.latest())["coverage"]["leaders"].as_array().unwrap().len(),
-        leaders(work)
-    );
+    let page = fs::read_to_string(bench.path().join("page.html")).unwrap();
+    assert!(page.contains(&format!("<b>{} election", leaders(work) - 1)));
 }
 
 #[test]

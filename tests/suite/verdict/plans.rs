@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use super::mock::{Behaviour, Faults, Mock};
 use super::words;
 use crate::support::Bench;
 
@@ -18,10 +19,9 @@ fn eventual_run() -> (Bench, String) {
     (bench, plan)
 }
 
-const COMMANDS: [&str; 4] = [
+const COMMANDS: [&str; 3] = [
     "check runs/latest/history.jsonl",
     "check runs/latest",
-    "check runs/latest/history.jsonl --shard 1/1 --out shards",
     "report runs/latest/history.jsonl -o page.html",
 ];
 
@@ -33,7 +33,10 @@ fn an_unreadable_plan_is_an_error_with_its_line() {
     {
         let line = plan.lines().position(|line| line.contains(right)).unwrap() + 1;
         bench.write("runs/latest/plan.toml", plan.replacen(right, wrong, 1));
-        for command in COMMANDS.into_iter().chain(["check --follow runs/latest/history.jsonl"]) {
+        for command in COMMANDS.into_iter().chain([
+            "check --follow runs/latest/history.jsonl",
+            "check runs/latest/history.jsonl --shard 1/1 --out shards",
+        ]) {
             let run = bench.rashomon(&words(command));
             assert_eq!(run.code(), Some(2), "{command}: {}", run.everything());
             let is_named =
@@ -72,5 +75,21 @@ fn again_names_unknown_keys_and_rejects_impossible_numbers() {
         bench.write("plan.toml", plan.replace(right, wrong));
         let run = bench.rashomon(&words("again plan.toml"));
         assert_eq!(run.code(), Some(2), "{wrong}: {}", run.everything());
+    }
+}
+
+#[test]
+fn again_uses_the_store_file_of_the_run_from_any_directory() {
+    let (bench, broken) = (Bench::new(), Mock::start(Behaviour::Forgets));
+    Mock::describe(&[&broken], &bench, Faults::None);
+    let run = bench.rashomon(&words("test --store store.toml --nemesis none --time-limit 2s"));
+    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    // Both the original and the file in the other directory now describe a correct store.
+    let (other, correct) = (Bench::new(), Mock::start(Behaviour::Correct));
+    Mock::describe(&[&correct], &bench, Faults::None);
+    Mock::describe(&[&correct], &other, Faults::None);
+    for repeated in [bench.latest(), "runs/latest".into()] {
+        let again = other.rashomon(&["again".as_ref(), repeated.as_os_str()]);
+        assert_eq!(again.code(), Some(1), "{}", again.everything());
     }
 }
