@@ -101,8 +101,8 @@ impl Results {
     /// Says which guarantees held.
     fn why_valid(&self) -> String {
         let operations = count(self.totals()[0]);
-        let rows = || self.guarantees.iter().filter(|row| !row.is_finding());
-        let given: Vec<&str> = rows().filter(|row| row.given).map(|row| &*row.guarantee).collect();
+        let given: Vec<&str> =
+            self.guarantees.iter().filter(|row| row.given).map(|row| &*row.guarantee).collect();
         let kept = match given.as_slice() {
             [LINEARIZABLE] => return format!("{operations} operations are linearizable"),
             [] => {

@@ -79,8 +79,12 @@ fn elsewhere(seed: u64) -> (Vec<u8>, String) {
         "--time-limit",
         "3s",
     ]);
-    assert_eq!(run.code(), Some(0), "{}", run.everything());
-    (fs::read(bench.latest().join("history.jsonl")).expect("the history is kept"), run.stdout)
+    let history = fs::read_to_string(bench.latest().join("history.jsonl")).expect("it is kept");
+    // A seed that tested too little is unknown, and its file ends with that finding.
+    let (findings, events): (Vec<&str>, Vec<&str>) =
+        history.split_inclusive('\n').partition(|line| line.contains(r#""f":"finding""#));
+    assert_eq!(run.code(), Some(if findings.is_empty() { 0 } else { 3 }), "{}", run.everything());
+    (events.concat().into_bytes(), run.stdout)
 }
 
 #[test]

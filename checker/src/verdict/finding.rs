@@ -244,7 +244,8 @@ impl Finding {
     pub fn of_row(row: &Row) -> Option<Self> {
         if let Some((kind, name)) = row.finding_kind() {
             let finding = Finding::new(kind, row.why.as_deref().unwrap_or_default());
-            return Some(Finding { name: name.map(str::to_owned), waived: !row.given, ..finding });
+            let waived = row.guarantee.starts_with(WAIVED);
+            return Some(Finding { name: name.map(str::to_owned), waived, ..finding });
         }
         let kind = match row.verdict {
             Kept::Violated if row.given => FindingKind::Guarantee,
@@ -255,18 +256,21 @@ impl Finding {
         Some(Finding { message, ..Finding::new(kind, "").named(&*row.guarantee) })
     }
 
-    /// Returns this finding as a row, for results that keep findings in one list with the guarantees.
+    /// Returns this finding as a row, for results that keep findings in one list with the guarantees. The row is
+    /// neither given nor violated, so code that looks for a violated guarantee passes over it. Its name is
+    /// `[waived:]kind[:name]`.
     pub fn to_row(&self) -> Row {
-        let is_violation = self.kind.verdict() == VerdictWord::Violation;
-        let verdict = if is_violation { Kept::Violated } else { Kept::Unknown };
-        let mut row = Row::new(self.kind.as_str(), !self.waived, verdict);
-        if let Some(name) = &self.name {
-            row.guarantee = format!("{}:{name}", self.kind).into();
-        }
+        let waived = if self.waived { WAIVED } else { "" };
+        let name = self.name.as_ref().map_or(String::new(), |name| format!(":{name}"));
+        let guarantee = format!("{waived}{}{name}", self.kind).into();
+        let row = Row { guarantee, ..Row::new("", false, Kept::Unknown) };
         let lines = [&self.message].into_iter().chain(&self.details);
         Row { why: Some(lines.map(String::as_str).collect::<Vec<_>>().join("\n")), ..row }
     }
 }
+
+/// The prefix of the name of a row that stands for a waived finding.
+const WAIVED: &str = "waived:";
 
 impl Row {
     /// Whether this row was made by [`Finding::to_row`], and so is not about a guarantee.
@@ -275,7 +279,8 @@ impl Row {
     }
 
     fn finding_kind(&self) -> Option<(FindingKind, Option<&str>)> {
-        let mut parts = self.guarantee.splitn(2, ':');
+        let mut parts =
+            self.guarantee.strip_prefix(WAIVED).unwrap_or(&self.guarantee).splitn(2, ':');
         Some((FindingKind::named(parts.next()?)?, parts.next()))
     }
 }
@@ -412,7 +417,9 @@ mod tests {
             let full = plain.clone().named("a: b").with_details(["panic".into(), "at x".into()]);
             for finding in [plain, Finding { waived: true, ..full }] {
                 assert_eq!(Finding::of_event(&event(finding.to_value())).as_ref(), Some(&finding));
-                assert_eq!(Finding::of_row(&finding.to_row()), Some(finding));
+                let row = finding.to_row();
+                assert!(row.is_finding() && !row.given && row.verdict != Kept::Violated);
+                assert_eq!(Finding::of_row(&row), Some(finding));
             }
         }
     }

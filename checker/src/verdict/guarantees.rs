@@ -354,7 +354,7 @@ pub fn collection_rows(
 
 /// Returns the rows of the guarantees that the system gives.
 fn given(rows: &[Row]) -> impl Iterator<Item = &Row> {
-    rows.iter().filter(|row| row.given && !row.is_finding())
+    rows.iter().filter(|row| row.given)
 }
 
 /// The first guarantee that the system gives and that was broken.

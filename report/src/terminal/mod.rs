@@ -210,8 +210,7 @@ fn others(results: &Results, look: &Look) -> String {
     const NAMED: usize = 5;
     let Some(broken) = results.broken() else { return String::new() };
     let is_other = |row: &&Row| {
-        let is_broken = row.given && row.verdict == Kept::Violated && !row.is_finding();
-        is_broken && row.guarantee != broken.guarantee
+        row.given && row.verdict == Kept::Violated && row.guarantee != broken.guarantee
     };
     let mut also: Vec<String> =
         results.guarantees.iter().filter(is_other).map(|row| row.guarantee.to_string()).collect();

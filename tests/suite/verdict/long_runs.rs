@@ -89,7 +89,7 @@ fn keys_of_sound_stores_raise_no_alarm_however_their_events_arrive() {
 }
 
 fn given(results: &Results) -> Vec<Row> {
-    results.guarantees.iter().filter(|row| row.given && !row.is_finding()).cloned().collect()
+    results.guarantees.iter().filter(|row| row.given).cloned().collect()
 }
 
 fn assert_same(online: &Results, whole: &Results) {
