@@ -6,6 +6,7 @@
 mod digests;
 mod flags;
 mod json;
+mod moved;
 mod stored;
 
 use std::ffi::OsString;
