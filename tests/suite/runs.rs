@@ -99,8 +99,7 @@ fn nodes_without_a_leader_are_cut_off_and_killed_and_valid() {
         let took_effect = |fault: &Json| fault["kind"] == kind && fault["took_effect"] == true;
         assert!(faults.iter().any(took_effect), "{results:#}");
     }
-    // Where no node ever leads, it is no news that none was found.
-    assert!(!run.everything().contains("no leader, "), "{}", run.everything());
+    assert!(run.stdout.contains("2 faults aimed at it hit a random node"), "{}", run.everything());
     assert_eq!(bench.processes_after(NOTHING_LEFT), [""; 0]);
 }
 

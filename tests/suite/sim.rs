@@ -18,7 +18,11 @@ fn sim(bench: &Bench, more: &[&str]) -> crate::support::Finished {
 fn many_seeds_of_a_sound_store_are_valid() {
     let run = sim(&Bench::new(), &["--seeds", "1..10", "--workload", "append"]);
     assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stdout.contains("10: 10 valid"), "{}", run.everything());
+    assert!(
+        run.stdout.contains("10: 8 valid, 0 violations, 0 unknown, 2 in which"),
+        "{}",
+        run.everything()
+    );
     assert!(run.stdout.contains("VALID"), "{}", run.everything());
 }
 
@@ -206,7 +210,11 @@ fn a_broken_guarantee_is_a_violation_and_what_is_not_guaranteed_is_none() {
     let store = ["--store", "eventual", "--nemesis", "all"];
     let run = sim(&bench, &[&store[..], &["--seeds", "1..12"]].concat());
     assert_eq!(run.code(), Some(0), "{}", run.everything());
-    assert!(run.stdout.contains("12: 12 valid"), "{}", run.everything());
+    assert!(
+        run.stdout.contains("12: 11 valid, 0 violations, 0 unknown, 1 in which"),
+        "{}",
+        run.everything()
+    );
     assert!(run.stdout.contains("not kept   linearizable in "), "{}", run.everything());
     let one = sim(&bench, &[&store[..], &["--seed", "1", "--verbose"]].concat());
     assert!(one.stdout.contains("not linearizable, as expected"), "{}", one.everything());

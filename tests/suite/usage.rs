@@ -9,7 +9,10 @@ use crate::support::Bench;
 fn wrong_values_are_refused_with_what_would_be_right() {
     let bench = Bench::new();
     for (arguments, words) in [
-        (&["test", "--bug", "stale-raed"][..], "did you mean stale-read? See `rashomon list bugs`"),
+        (
+            &["test", "--bug", "stale-raed"][..],
+            "did you mean stale-read?\nSee `rashomon list bugs`",
+        ),
         (&["test", "--rate", "-1"], "a number from 0.01 to 100000"),
         (&["test", "--rate", "nan"], "a number from 0.01 to 100000"),
         (&["test", "--nodes", "0"], "a number from 1 to 100"),

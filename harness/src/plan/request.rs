@@ -187,7 +187,7 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
 /// # Errors
 /// When it cannot.
 pub fn check_bug(system: &dyn System, bug: Option<&str>) -> Result<(), Unsuitable> {
-    let unknown = |error| Unsuitable(format!("--bug: {error} (see `rashomon list bugs`)"));
+    let unknown = |error| Unsuitable(format!("--bug: {error}\nSee `rashomon list bugs`."));
     bug.map_or(Ok(()), |bug| system.check_bug(bug)).map_err(unknown)
 }
 

@@ -52,6 +52,12 @@ fn mishaps_stand_in_the_history() {
     }
 }
 
+/// Requires a valid run, or one in which the faults let too few operations succeed.
+fn assert_sound(results: &rashomon_harness::results::Results) {
+    let is_sound = results.verdict == VerdictWord::Valid || results.untested;
+    assert!(is_sound, "seed {}: {}", results.plan.seed, results.why);
+}
+
 /// Between the failure of its disk and its next start a node takes nothing and says nothing, and
 /// acknowledged writes survive whatever prefix of the rest does.
 #[test]
@@ -59,7 +65,7 @@ fn a_node_whose_disk_fails_is_down_until_it_is_started_again() {
     let (mut failures, mut again) = (0, 0);
     for seed in 1..=12 {
         let run = run(seed, &[(RandomFault::FsyncFailure, 900), (RandomFault::FullDisk, 2_500)]);
-        assert_eq!(run.judged.results.verdict, VerdictWord::Valid, "seed {seed}");
+        assert_sound(&run.judged.results);
         let story = run.recorded.story.as_deref().expect("it was told");
         let mut down: BTreeSet<String> = BTreeSet::new();
         for line in story.lines() {
@@ -95,7 +101,7 @@ fn bit_rot_takes_a_minority_for_good_and_the_others_live_on() {
     for seed in 1..=16 {
         let run = run(seed, &[(RandomFault::BitRot, 1_000), (RandomFault::FsyncFailure, 2_000)]);
         let results = &run.judged.results;
-        assert_eq!(results.verdict, VerdictWord::Valid, "seed {seed}: {}", results.why);
+        assert_sound(results);
         let story = run.recorded.story.as_deref().expect("it was told");
         let mut lost = BTreeSet::new();
         for line in story.lines() {

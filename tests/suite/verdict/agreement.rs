@@ -121,7 +121,11 @@ fn assert_commands_agree(behaviour: Behaviour, faults: Faults, rng: &mut ChaCha8
         assert_eq!(kinds(&results).first().copied().unwrap_or_default(), kind, "{case}");
         assert!(run.join("report.html").is_file(), "{case}");
         if matches!(kind, "no-writes" | "always-failed") {
-            let status = if behaviour == Behaviour::BreaksOnWrites { "500" } else { "409" };
+            let status = match behaviour {
+                Behaviour::BreaksOnWrites => "500",
+                Behaviour::RejectsCas => "mismatch",
+                _ => "409",
+            };
             let (_, error) =
                 results["why"].as_str().unwrap().split_once("most common error").expect(&case);
             assert!(error.contains(status), "{case}");
