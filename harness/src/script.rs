@@ -114,32 +114,33 @@ impl Script {
         rng: &mut ChaCha8Rng,
     ) -> Self {
         let bursts = [STEADY, STEADY, (10, 10), (40, 10)][rng.random_range(0..4)];
-        Self::draw_in_bursts(workload, (clients, rate), bursts, time_limit, rng)
+        let more_reads = (rng.random_bool(0.5), rng.random_range(0..3) == 0);
+        Self::draw_in_bursts(workload, (clients, rate), bursts, more_reads, time_limit, rng)
     }
 
-    /// Like [`draw`](Self::draw), but never in bursts. A burst overloads the store for a moment, which helps
-    /// to find bugs but distorts latencies.
+    /// Like [`draw`](Self::draw), but never in bursts, and with the workload's own mix of operations. The
+    /// variations help to find bugs in many runs, but distort the figures of one.
     pub(crate) fn draw_steady(
         workload: WorkloadName,
         (clients, rate): (u16, f64),
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
-        Self::draw_in_bursts(workload, (clients, rate), STEADY, time_limit, rng)
+        Self::draw_in_bursts(workload, (clients, rate), STEADY, (false, false), time_limit, rng)
     }
 
-    /// Generates bursts of `burst` operations, each at `haste` times the mean rate.
+    /// Generates bursts of `burst` operations, each at `haste` times the mean rate. With `readers`, every other
+    /// client only reads; with `quiet`, nine in ten operations become reads.
     fn draw_in_bursts(
         workload: WorkloadName,
         (clients, rate): (u16, f64),
         (burst, haste): (usize, u64),
+        (readers, quiet): (bool, bool),
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
         let mut generator = (workload.generator)();
         let gap_us = (1e6 / rate) as u64;
-        let readers = rng.random_bool(0.5);
-        let quiet = rng.random_range(0..3) == 0;
         let (mut at, mut operations) = (Duration::ZERO, Vec::new());
         for (number, client) in (0..clients.clamp(1, CLIENTS_MAX)).cycle().enumerate() {
             let gap = rng.random_range(0..=2 * gap_us / haste);

@@ -89,8 +89,11 @@ fn clause(standing: &Standing) -> String {
         }
         name => format!("kept {name}"),
     });
+    let is_broken = standing.ladder.0.iter().any(|it| it.given && it.kept() == Kept::Violated);
     match (standing.verdict, standing.reading.partition) {
-        (VerdictWord::Violation, _) => "broke a guarantee".to_owned(),
+        (VerdictWord::Violation, _) if is_broken => "broke a guarantee".to_owned(),
+        (VerdictWord::Violation, _) => "had a violation".to_owned(),
+        (VerdictWord::Unknown, _) => "has no verdict".to_owned(),
         (_, Choice::Availability) => "stayed available".to_owned(),
         (_, Choice::Both) => format!("{kept} and available"),
         _ => kept,

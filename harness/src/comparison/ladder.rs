@@ -157,6 +157,10 @@ impl Ladder {
         for rung in &mut self.0 {
             let row = results.guarantees.iter().find(|row| row.guarantee == rung.name);
             match row {
+                // That a guarantee held in a run that tested too little says nothing.
+                _ if results.untested && row.is_none_or(|row| row.verdict == Kept::Held) => {
+                    rung.unknown += 1
+                }
                 Some(row) => rung.add(row, results),
                 None if has_order => rung.held += 1,
                 None => rung.unknown += 1,
