@@ -107,7 +107,10 @@ pub(super) async fn run_and_save(
     progress.end();
     let mut finished = match outcome {
         Ok(finished) => finished,
-        Err(RunnerError::Stopped) => return (None, signals.exit().unwrap_or(Exit::Interrupted)),
+        Err(stopped @ RunnerError::Stopped) => {
+            tell!("no verdict: {stopped}");
+            return (None, signals.exit().unwrap_or(Exit::Interrupted));
+        }
         Err(error) => {
             complain(
                 &error,

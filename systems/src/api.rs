@@ -11,6 +11,7 @@ use rashomon_checker::consistency::MISMATCH;
 use rashomon_harness::operation::{Answer, Operation};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::pursuit::{Attempt, Next, PAUSE, Pursuit};
+use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::system::{BoxFuture, Client, Leader, SystemError, Unsettled};
 use rashomon_nemesis::Node;
 
@@ -145,6 +146,12 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
     fn retries_safe(&self) -> bool {
         false
     }
+
+    /// Whether a final read must not move on to another node after an error. Needed where [`Self::ask`] shows only
+    /// that a node accepts connections, so that nothing else would notice a node that does not serve.
+    fn pins_final_reads(&self) -> bool {
+        false
+    }
 }
 
 /// What a client keeps between its operations.
@@ -241,11 +248,12 @@ impl<A: Api> Contact<A> {
     }
 
     /// A client; its number spreads the clients over the nodes.
-    pub(crate) fn client(&self, number: u16) -> Result<Box<dyn Client>, SystemError> {
+    pub(crate) fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         let places = self.members.serving();
         let home = at(&places, Node(number % last(&places) + 1));
         let connection = self.api.connect(home, &places)?;
-        Ok(Box::new(Pursuer { contact: self.clone(), connection, home: home.node }))
+        let is_pinned = process >= FINAL_READERS && self.api.pins_final_reads();
+        Ok(Box::new(Pursuer { contact: self.clone(), connection, home: home.node, is_pinned }))
     }
 }
 
@@ -286,6 +294,8 @@ struct Pursuer<A> {
     contact: Contact<A>,
     connection: Box<dyn Connection>,
     home: Node,
+    /// Whether it leaves a node only if that node sends it elsewhere.
+    is_pinned: bool,
 }
 
 impl<A: Api> Pursuer<A> {
@@ -306,6 +316,7 @@ impl<A: Api> Pursuer<A> {
             let place = at(&places, pursuit.node);
             pursuit.node = place.node;
             let attempt = self.connection.send(place, operation, left()).await;
+            let stays = *stays || self.is_pinned && matches!(attempt, Attempt::Unsure(_));
             match pursuit.after(attempt, left()) {
                 Next::Ask => {}
                 Next::AskLater => tokio::time::sleep(PAUSE).await,
@@ -314,7 +325,7 @@ impl<A: Api> Pursuer<A> {
                     return Answer { node, ..answer };
                 }
             }
-            if *stays {
+            if stays {
                 pursuit.node = place.node;
             }
         }

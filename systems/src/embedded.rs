@@ -326,8 +326,8 @@ impl<E: Embedded> Running<E> {
 }
 
 impl<E: Embedded> Cluster for Running<E> {
-    fn client(&self, number: u16, _process: u64) -> Result<Box<dyn Client>, SystemError> {
-        self.contact.client(number)
+    fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
+        self.contact.client(number, process)
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {

@@ -312,8 +312,8 @@ impl<D: Database> Hosted<D> {
 }
 
 impl<D: Database> Cluster for Hosted<D> {
-    fn client(&self, number: u16, _process: u64) -> Result<Box<dyn Client>, SystemError> {
-        self.contact.client(number)
+    fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
+        self.contact.client(number, process)
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {

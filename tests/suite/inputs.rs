@@ -41,7 +41,8 @@ fn the_copy_is_used_and_changed_programs_are_named_also_in_a_repeated_run() {
     let restored = restore(&RunDir::open(home.join("runs/latest")), &store).unwrap();
     let copy = first.path().join("inputs/store.toml");
     assert_eq!(restored.store, format!("{}:client='./client {{address}}'", copy.display()));
-    assert_eq!((restored.warnings, restored.working_directory), (Vec::new(), None));
+    let changed = format!("{}/store.toml has changed; the run's copy is used", home.display());
+    assert_eq!((restored.warnings, restored.working_directory), (vec![changed.clone()], None));
     assert_eq!(directory_of(&restored.store), home);
 
     let second = saved(&restored.store, &bench.path().join("elsewhere"));
@@ -51,7 +52,8 @@ fn the_copy_is_used_and_changed_programs_are_named_also_in_a_repeated_run() {
     let restored = restore(&second, &restored.store).unwrap();
     assert_eq!(directory_of(&restored.store), home);
     let warnings = ["client is missing", "node.sh has changed since the run"];
-    assert_eq!(restored.warnings, warnings.map(|it| format!("{}/{it}", home.display())));
+    assert_eq!(restored.warnings[0], changed);
+    assert_eq!(restored.warnings[1..], warnings.map(|it| format!("{}/{it}", home.display())));
 
     fs::remove_file(second.path().join("inputs/store.toml")).unwrap();
     assert!(restore(&second, &store).unwrap_err().to_string().contains("inputs/store.toml"));

@@ -58,7 +58,7 @@ fn test(bench: &Bench, store: &str, nodes: &str, schedule: &str) -> Finished {
     let load = ["--time-limit", "4s", "--rate", "20", "--concurrency", "1"];
     let arguments = ["test", "--store", store, "--nodes", nodes, "--schedule", schedule];
     let run = bench.rashomon(&[&arguments[..], &load].concat());
-    assert!(matches!(run.code(), Some(0 | 1 | 3)), "{}", run.everything());
+    assert!(bench.latest().join("results.json").is_file(), "{}", run.everything());
     run
 }
 
@@ -87,6 +87,37 @@ fn a_crash_is_not_hidden_by_a_later_kill() {
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!(found[0]["kind"], "crash");
     assert_eq!(found[0]["details"][0], "panic: commit > last_index");
+}
+
+/// Runs [`STORE`] with one piece of its text replaced.
+fn test_changed_store(old: &str, new: &str, nodes: &str) -> Finished {
+    let bench = Bench::new();
+    assert!(STORE.contains(old));
+    bench.write("store.py", STORE.replace(old, new));
+    bench.write(
+        "store.toml",
+        "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'\n",
+    );
+    test(&bench, "store.toml", nodes, "at 3s pause n1")
+}
+
+#[test]
+fn a_node_that_is_stopped_from_outside_fails_the_run_and_is_no_violation() {
+    let run = test_changed_store("os._exit(134)", "os.kill(os.getpid(), 15)", "2");
+    assert_eq!(run.code(), Some(4), "{}", run.everything());
+    assert!(run.stdout.starts_with("UNKNOWN    the run failed"), "{}", run.everything());
+}
+
+#[test]
+fn an_extra_line_of_a_client_is_not_taken_for_the_next_answer() {
+    let twice = r#"sys.stdout.write((json.dumps(answer) + "\n") * (1 + (op["f"] == "cas" and os.path.exists("begun")))); sys.stdout.flush()"#;
+    let run = test_changed_store("print(json.dumps(answer), flush=True)", twice, "1");
+    assert!(matches!(run.code(), Some(0 | 3)), "{}", run.everything());
+    assert!(
+        run.stdout.contains(" unknown)") || run.stdout.contains(" refused"),
+        "{}",
+        run.everything()
+    );
 }
 
 #[test]

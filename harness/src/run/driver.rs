@@ -4,7 +4,7 @@
 //! latencies. Actions on the cluster are carried out one after the other by a task of their own.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind, Findings};
@@ -39,11 +39,13 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct Journal {
     recorder: Arc<Recorder>,
     findings: Mutex<Findings>,
+    /// The first failure of the test that the cluster reported, such as a node killed from outside.
+    failure: OnceLock<String>,
 }
 
 impl Journal {
     pub(super) fn new(recorder: Arc<Recorder>) -> Self {
-        Journal { recorder, findings: Mutex::default() }
+        Journal { recorder, findings: Mutex::default(), failure: OnceLock::new() }
     }
 
     pub(super) fn add(&self, finding: Finding) {
@@ -56,8 +58,16 @@ impl Journal {
         for mut finding in cluster.take_findings() {
             let seconds = self.recorder.began().elapsed().as_secs_f64();
             finding.message = format!("at {seconds:.1} s, {}", finding.message);
-            self.add(finding);
+            match finding.kind {
+                FindingKind::RunFailed => _ = self.failure.set(finding.message),
+                _ => self.add(finding),
+            }
         }
+    }
+
+    /// Fails if the cluster has reported a failure of the test. Whatever the nodes do afterwards proves nothing.
+    pub(super) fn check(&self) -> Result<(), RunError> {
+        self.failure.get().map_or(Ok(()), |why| Err(SystemError::Missing(why.clone()).into()))
     }
 
     pub(super) fn findings(&self) -> Findings {
@@ -175,6 +185,7 @@ impl Driver {
                 }
             }
             self.reap();
+            self.journal.check()?;
             if let Some(why) = self.supervise(&run, now(), watcher) {
                 self.journal.add(Finding::new(FindingKind::Interrupted, why));
                 return Ok(Recovery { took_ms: None, missing: None });
@@ -215,7 +226,8 @@ impl Driver {
         let has_passed = |time: Duration, since: u64| now >= since + nanoseconds(time);
         let waiting = run.waiting();
         if self.stopped_at.is_some_and(|since| has_passed(STOP_GRACE, since)) {
-            let obstacle = waiting.map_or("faults were still being healed", |it| it.obstacle);
+            let obstacle =
+                waiting.map_or("operations or faults were still under way", |it| it.obstacle);
             return Some(format!("the run was stopped before the store had recovered: {obstacle}"));
         }
         let Waiting { obstacle, since, limit } = waiting?;

@@ -137,7 +137,17 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
         let copy = folder.join(&file.copy);
         fs::metadata(&copy).map_err(|error| about("read", &copy, &error))?;
         match replace_path(&restored.store, &file.name, &copy) {
-            Some(store) => restored.store = store,
+            Some(store) => {
+                restored.store = store;
+                let original =
+                    manifest.moved(&file.directory, project).join(split(file.name.as_ref()).1);
+                if sha256(&original).is_ok_and(|now| sha256(&copy).is_ok_and(|then| now != then)) {
+                    let original = original.display();
+                    restored
+                        .warnings
+                        .push(format!("{original} has changed; the run's copy is used"));
+                }
+            }
             None => restored
                 .warnings
                 .push(format!("the plan no longer names {}, so its copy is not used", file.name)),

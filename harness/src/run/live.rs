@@ -187,10 +187,11 @@ pub(super) async fn record(
             () = hurried => {}
         }
     }
-    let (recovery, mut failure) = match driven {
-        Ok(recovery) => (recovery, None),
-        Err(error) => (Recovery { took_ms: None, missing: None }, Some(error)),
-    };
+    let (recovery, mut failure) =
+        match driven.and_then(|recovery| journal.check().map(|()| recovery)) {
+            Ok(recovery) => (recovery, None),
+            Err(error) => (Recovery { took_ms: None, missing: None }, Some(error)),
+        };
     let broken = remarks(directory).ok().and_then(|remarks| remarks.broken);
     let mut last: Findings = recorder.missing_evidence(plan).into();
     control.waived.iter().for_each(|kind| last.waive(*kind));

@@ -351,8 +351,9 @@ impl Run {
         };
         let now = self.out.now;
         let recovering = self.recovering();
+        let node = recovering.readers[reader].1;
         recovering.obstacle =
-            recovering.reads.get(place).map(|read| format!("{read} fails: {why}"));
+            recovering.reads.get(place).map(|read| format!("{read} fails at {node}: {why}"));
         if now >= recovering.limit {
             recovering.missing = recovering.missing.take().or(recovering.obstacle.clone());
             return self.lead(reader + 1);

@@ -352,6 +352,10 @@ impl Api for Store {
         self.file.leader.is_some()
     }
 
+    fn pins_final_reads(&self) -> bool {
+        true
+    }
+
     fn retries_safe(&self) -> bool {
         self.file.retries_safe
     }

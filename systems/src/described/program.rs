@@ -11,9 +11,11 @@ use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io;
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use rashomon_checker::history::Value;
@@ -163,6 +165,15 @@ impl Programs {
             Some(program) => program,
             None => self.start(place).map_err(|error| format!("no client program: {error}"))?,
         };
+        // A line that is there before the request would be taken for its answer, and so would shift all later ones.
+        let waiting =
+            Pin::new(&mut program.output).poll_next_line(&mut Context::from_waker(Waker::noop()));
+        if let Poll::Ready(Ok(Some(extra))) = waiting {
+            let extra: String = extra.chars().take(120).collect();
+            return Err(format!(
+                "{COMPLAINT}printed {extra:?} unasked; it must print one line for each operation"
+            ));
+        }
         let limit = if program.has_answered { within } else { within + START };
         let line = format!("{}\n", request(operation, self.number));
         let answer = match tokio::time::timeout(limit, program.ask(&line)).await {

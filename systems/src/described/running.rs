@@ -138,8 +138,8 @@ async fn closed_port(places: &[Place]) -> Option<String> {
 }
 
 impl<A: Api> Cluster for Running<A> {
-    fn client(&self, number: u16, _process: u64) -> Result<Box<dyn Client>, SystemError> {
-        self.contact.client(number)
+    fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
+        self.contact.client(number, process)
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {

@@ -51,6 +51,16 @@ fn a_certain_violation_is_printed_and_ends_the_wait_for_recovery() {
 }
 
 #[test]
+fn another_node_cannot_answer_the_final_reads_of_a_broken_one() {
+    let bench = Bench::new();
+    let nodes = [Behaviour::BreaksOnReads, Behaviour::Correct].map(Mock::start);
+    Mock::describe(&nodes.each_ref(), &bench, Faults::None);
+    let run = bench.rashomon(&words(&format!("{APART} --expect none --recovery-timeout 2s")));
+    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    assert!(run.stdout.contains("did not recover: read x0 fails at n1"), "{}", run.everything());
+}
+
+#[test]
 fn a_signal_during_recovery_leaves_a_verdict_and_a_report() {
     for (signal, code) in [("TERM", 143), ("INT", 130)] {
         let bench = Bench::new();

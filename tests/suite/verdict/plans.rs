@@ -91,5 +91,10 @@ fn again_uses_the_store_file_of_the_run_from_any_directory() {
     for repeated in [bench.latest(), "runs/latest".into()] {
         let again = other.rashomon(&["again".as_ref(), repeated.as_os_str()]);
         assert_eq!(again.code(), Some(1), "{}", again.everything());
+        assert!(
+            again.stderr.contains("has changed; the run's copy is used"),
+            "{}",
+            again.everything()
+        );
     }
 }
