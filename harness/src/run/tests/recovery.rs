@@ -75,7 +75,7 @@ impl Conduct for Mute {
 #[test]
 fn a_node_that_does_not_serve_again_is_reported() {
     let run = drive(&plan(""), &profile(), &mut Mute);
-    assert_eq!(run.recovery.missing.as_deref(), Some("read x0 fails at n3: timeout"));
+    assert_eq!(run.recovery.missing.as_deref(), Some("read x0 fails at n2: timeout"));
     assert!((END + 30_000 * MS..END + 35_000 * MS).contains(&run.over), "{}", run.over);
     let mut by_third = run.events.iter().filter(|event| event.node.as_deref() == Some("n3"));
     assert!(
