@@ -159,7 +159,7 @@ impl Ladder {
             match row {
                 // That a guarantee held in a run that tested too little says nothing.
                 _ if results.untested && row.is_none_or(|row| row.verdict == Kept::Held) => {
-                    rung.unknown += 1
+                    rung.unknown += 1;
                 }
                 Some(row) => rung.add(row, results),
                 None if has_order => rung.held += 1,
