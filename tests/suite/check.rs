@@ -499,8 +499,7 @@ fn what_cannot_be_judged_while_it_is_written_is_refused() {
     let bench = Bench::new();
     bench.write("queue.jsonl", lines(2).replace("write", "enqueue"));
     for (arguments, said) in [
-        (&["queue.jsonl"][..], "enqueue"),
-        (&["queue.jsonl", "--model", "queue"], "queue"),
+        (&["queue.jsonl", "--model", "register"][..], "enqueue"),
         (&["queue.jsonl", "nothing.jsonl"], "one file"),
         (&["nothing.jsonl"], "there is no file nothing.jsonl"),
     ] {

@@ -164,7 +164,10 @@ impl<'h> Objects<'h> {
 
     /// `key x: `, or nothing where there are no keys.
     pub(super) fn prefix(&self, object: &Object<'_>) -> String {
-        object.key.as_ref().map_or(String::new(), |key| format!("key {}: ", key.name()))
+        object
+            .key
+            .as_ref()
+            .map_or(String::new(), |key| format!("key {}: ", crate::explain::key_name(key)))
     }
 
     /// A value of a register as it is told: `nothing` for none.

@@ -12,6 +12,7 @@ mod kv;
 mod minimise;
 mod mutex;
 mod order;
+mod probe;
 mod record;
 mod register;
 mod sentence;
@@ -36,6 +37,17 @@ pub(crate) use mutex::diagnose as diagnose_mutex;
 pub(crate) use register::diagnose as diagnose_register;
 pub(crate) use set::diagnose as diagnose_set;
 
+/// Returns the name of a key for a message: quoted and escaped if it could break or reorder a line.
+pub(crate) fn key_name(key: &Value) -> String {
+    let is_unsafe = |it: char| {
+        it.is_control() || matches!(it, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    match key.as_text() {
+        Some(text) if !text.contains(is_unsafe) => text.to_owned(),
+        _ => key.to_string(),
+    }
+}
+
 /// How many states an explanation lists.
 const MAX_STATES: usize = 32;
 
@@ -53,8 +65,8 @@ pub struct Explanation {
     pub operation: OpId,
     /// Where its completion stands.
     pub place: Place,
-    /// The states in which the object can be right before that completion, long ones shortened;
-    /// no more than a few dozen.
+    /// The states in which the object can be right before that completion, or for a read at any
+    /// instant during it. Long ones are shortened, and there are no more than a few dozen.
     pub states: Vec<String>,
     /// Results of that operation that would have been legal; empty if it could only have failed.
     pub legal: Vec<String>,
@@ -130,11 +142,13 @@ pub(crate) fn explain<S: Specification>(
     let (history, part) = (subject.history, subject.part);
     let stuck = &part.calls[stuck as usize];
     let calls = until(&part.calls, stuck.ret, &part.specification);
+    let budget = Budget::new(limit.quarters(1), memory / 16);
+    // An operation that completes during a read may replace a state that the read could still have seen.
+    let is_overtaken = part.specification.is_read(&stuck.operation)
+        && calls.iter().any(|call| stuck.call < call.ret && call.ret < stuck.ret);
     let states = match states {
-        [] => {
-            let budget = Budget::new(limit.quarters(1), memory / 16);
-            all_states(&part.specification, &calls, stuck.id, &budget)
-        }
+        _ if is_overtaken => probe::visible_states(&part.specification, &calls, stuck, &budget),
+        [] => all_states(&part.specification, &calls, stuck.id, &budget),
         known => known.to_vec(),
     };
     let (all, failed) = (&part.calls, &part.failed);
@@ -163,7 +177,7 @@ pub(crate) fn explain<S: Specification>(
     let operation = history.operation(stuck.id);
     let mut explanation = Explanation {
         model: subject.model.to_owned(),
-        key: part.key.as_ref().map(Value::name),
+        key: part.key.as_ref().map(key_name),
         cause: finding.cause,
         operation: stuck.id,
         place: operation.return_place().unwrap_or(operation.call_place()),
@@ -176,7 +190,7 @@ pub(crate) fn explain<S: Specification>(
         proof: finding.proof,
         minimal,
         is_minimal: smallest.is_minimal,
-        also_violated: also_violated.iter().map(|key| key.name()).collect(),
+        also_violated: also_violated.iter().map(|key| key_name(key)).collect(),
         sentence: String::new(),
     };
     explanation.sentence = sentence::sentence(&explanation);

@@ -43,7 +43,7 @@ impl OperationRecord {
             process: operation.process(),
             client: operation.client_name().map(str::to_owned),
             f: operation.f().to_owned(),
-            key: operation.key().map(|key| key.name()),
+            key: operation.key().as_ref().map(crate::explain::key_name),
             input: operation.input().to_string(),
             output: operation.output().to_string(),
             outcome: operation.outcome(),

@@ -224,7 +224,7 @@ impl<'a> Specification for Joined<'a> {
         let one = |((key, object), &state): (&Named<'a>, &u32)| {
             let described = object.describe(history, state);
             match key {
-                Some(key) => format!("{} = {described}", key.name()),
+                Some(key) => format!("{} = {described}", crate::explain::key_name(key)),
                 None => described,
             }
         };

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Engine, Limit, Outcome, Resource, Witness};
 use crate::explain::Explanation;
-use crate::history::{History, Place, Value};
+use crate::history::{History, Place};
 use crate::model::{Part, Specification};
 
 /// What a check may spend, and how it is to be made.
@@ -117,7 +117,7 @@ impl Bound {
         let furthest = reached.map(|index| &part.calls[index as usize]);
         Some(Bound {
             resource,
-            key: part.key.as_ref().map(Value::name),
+            key: part.key.as_ref().map(crate::explain::key_name),
             operations: part.calls.len(),
             reached: furthest
                 .map_or(0, |last| part.calls.partition_point(|call| call.call < last.ret)),

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use super::guarantees::{Judgement, Kept, LINEARIZABLE, Row, collection_rows};
 use super::subject::{Subject, Transactions};
 use super::{
-    CheckError, Counterexample, Extra, Findings, JudgeError, Outcomes, Report, Spec, detect, hints,
-    isolation,
+    CheckError, Counterexample, Extra, Findings, JudgeError, Outcomes, Report, Spec, VerdictWord,
+    caveats, detect, hints, isolation,
 };
-use crate::history::{EventType, Format, History, Loaded};
+use crate::history::{Event, EventType, Format, History, Loaded, Process};
 use crate::linearizability::{self, Examined, Resource, Verdict};
 use crate::model::Model;
 use crate::transactions::{self, Level};
@@ -31,7 +31,7 @@ impl Spec {
         began: Instant,
     ) -> Result<Report, CheckError> {
         let (read, began) = (milliseconds(began.elapsed()), Instant::now());
-        if let Some(event) = history.named_events().iter().find(|it| it.kind != EventType::Info) {
+        if let Some(event) = history.named_events().iter().find(|it| is_named_client(it)) {
             let name = event.process.to_string();
             return Err(CheckError::NamedClient { file, line: event.line, name });
         }
@@ -64,6 +64,17 @@ impl Spec {
             return Err(CheckError::Engine { file, engine, what, model: report.model });
         }
         report.warnings = warnings.iter().map(ToString::to_string).collect();
+        // These take further searches, which a run does not need: it knows its model.
+        if let Some(Subject::Object(model)) = &subject {
+            let explanation = report.counterexample.as_ref().map(|it| &it.explanation);
+            report.hint = explanation.and_then(|it| hints::hint(&history, model, it));
+            if report.witness.is_some() {
+                report.hint = caveats::ignored_nil_reads(&history, model, &self.limits);
+            }
+        }
+        if report.verdict() == VerdictWord::Valid {
+            report.warnings.extend(caveats::coarse_clock(&history));
+        }
         (report.file, report.format, report.history) = (file, format.to_string(), history);
         report.time(read, began);
         Ok(report)
@@ -207,7 +218,6 @@ impl Spec {
         (report.keys, report.engines, report.memory.engines) = (parts, engines, memory);
         match &verdict {
             Verdict::Invalid(explanation) => {
-                report.hint = hints::hint(history, model, explanation);
                 report.counterexample = Some(Counterexample::of(history, explanation));
             }
             Verdict::Valid(witness) if self.certify => {
@@ -229,6 +239,11 @@ impl Report {
         (times.read, times.check) =
             (read, milliseconds(began.elapsed()) - times.certify.unwrap_or(0.0));
     }
+}
+
+/// Whether a process with a name performs an operation. Jepsen's nemesis may, though it is no client.
+pub(super) fn is_named_client(event: &Event) -> bool {
+    matches!(&event.process, Process::Named(name) if event.kind != EventType::Info && &**name != "nemesis")
 }
 
 fn milliseconds(time: Duration) -> f64 {

@@ -89,7 +89,7 @@ impl OperationLine {
             id,
             process: operation.process(),
             client: operation.client_name().map(str::to_owned),
-            key: operation.key().map(|key| key.name()),
+            key: operation.key().as_ref().map(crate::explain::key_name),
             f: operation.f().to_owned(),
             label,
             node: operation.answered_by().map(str::to_owned),
@@ -115,7 +115,7 @@ fn label(f: &str, input: &Value, output: &Value, outcome: Outcome) -> String {
     if f == "txn" {
         let describe = |step: &Value| {
             let [f, key, value] = step.as_list()? else { return None };
-            Some(match (f.as_text()?, key.name()) {
+            Some(match (f.as_text()?, crate::explain::key_name(key)) {
                 ("r", key) if answered => format!("r {key} = {value}"),
                 (f, key) if value.is_nil() => format!("{f} {key}"),
                 (f, key) => format!("{f} {key} {value}"),

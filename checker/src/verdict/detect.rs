@@ -74,10 +74,14 @@ pub(super) fn why_undetected(history: &History) -> Option<String> {
     })
 }
 
-/// In Jepsen's and Knossos's recordings a read of `nil` says nothing; in all others it says that there
-/// was no value.
+/// Whether a register's read of `nil` says nothing in this format, as in Jepsen's and Knossos's recordings. In all
+/// others it says that there was no value.
+pub fn ignores_nil_reads(format: Format) -> bool {
+    matches!(format, Format::Edn | Format::Json | Format::JepsenLog)
+}
+
 fn understand_nil(mut model: Model, format: Format) -> Model {
-    if let Format::Edn | Format::Json | Format::JepsenLog = format
+    if ignores_nil_reads(format)
         && let Model::Register { nil, .. }
         | Model::CasRegister { nil, .. }
         | Model::MultiRegister { nil, .. } = &mut model

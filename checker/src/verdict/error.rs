@@ -89,9 +89,14 @@ pub enum CheckError {
     #[cfg(feature = "stream")]
     #[error(transparent)]
     Stream(#[from] super::stream::GrowingError),
-    /// The history must be checked as a whole each time it grows, which needs a file.
-    #[error("with these options {0} can be followed in a file only, not on standard input")]
-    NeedsFile(Subject),
+    /// Several files cannot be read as one history.
+    #[error("{file} cannot be merged: {why}")]
+    NotMergeable {
+        /// The file.
+        file: String,
+        /// The reason and the remedy.
+        why: String,
+    },
 }
 
 impl CheckError {

@@ -1,7 +1,8 @@
 //! What newcomers get wrong, where a violation shows it.
 
 use crate::explain::{Cause, Explanation};
-use crate::history::{History, Value};
+use crate::history::{History, Operation, Outcome, Value};
+use crate::linearizability::{Limit, Options, Verdict, check};
 use crate::model::{Model, NilRead};
 
 /// What the cause of a violation may be, if not the store.
@@ -14,11 +15,13 @@ pub(super) fn hint(history: &History, model: &Model, explanation: &Explanation) 
         return None;
     };
     let operation = history.operation(explanation.operation);
-    let saw = match (operation.f(), operation.input().as_list()) {
-        ("cas", Some([expected, _])) => expected.clone(),
-        _ => operation.output(),
-    };
+    let saw = seen(operation);
     let name = model.name();
+    if let Some(value) = better_initial(history, model, operation) {
+        return Some(format!(
+            "the history is linearizable if {value} is the initial value; if so, say --model '{name}({value})'"
+        ));
+    }
     let is_initial = explanation.cause == Cause::ValueFromNowhere && initial.is_nil();
     if is_initial && !was_replaced(history, explanation) {
         return Some(format!(
@@ -28,6 +31,43 @@ pub(super) fn hint(history: &History, model: &Model, explanation: &Explanation) 
     let is_nil = saw.is_nil() && *nil == NilRead::Absent && initial.is_nil();
     is_nil.then(|| {
         format!("if nil stands for an answer that is not known, say --model '{name}(nil=unknown)'")
+    })
+}
+
+/// The value that an operation found in its register, or would have needed to find.
+fn seen(operation: Operation<'_>) -> Value {
+    match (operation.f(), operation.input().as_list()) {
+        ("cas", Some([expected, _])) => expected.clone(),
+        _ => operation.output(),
+    }
+}
+
+/// Returns an initial value that makes the history of a register linearizable, if a short search finds one. The
+/// candidates are what `stuck` saw, and the first values that others saw under its key.
+fn better_initial(history: &History, model: &Model, stuck: Operation<'_>) -> Option<Value> {
+    const CANDIDATES_MAX: usize = 8;
+    /// Each candidate costs a check of the whole history.
+    const OPERATIONS_MAX: usize = 100_000;
+    let key = stuck.key();
+    let observers = history.operations().filter(|it| {
+        it.key() == key && it.outcome() == Outcome::Ok && !matches!(it.f(), "write" | "w")
+    });
+    let mut candidates = vec![seen(stuck)];
+    for value in
+        observers.take(if history.len() > OPERATIONS_MAX { 0 } else { CANDIDATES_MAX }).map(seen)
+    {
+        if !candidates.contains(&value) {
+            candidates.push(value);
+        }
+    }
+    let (limit, explanation_limit) = (Limit::Steps(100_000), Limit::Steps(0));
+    let options = Options { limit, explanation_limit, ..Options::default() };
+    candidates.into_iter().filter(|value| !value.is_nil()).find(|value| {
+        let mut other = model.clone();
+        if let Model::Register { initial, .. } | Model::CasRegister { initial, .. } = &mut other {
+            *initial = value.clone();
+        }
+        matches!(check(history, &other, &options), Ok(Verdict::Valid(_)))
     })
 }
 

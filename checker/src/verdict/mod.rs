@@ -20,6 +20,7 @@
 //!
 //! With the feature `stream`, `Spec::follow_file` checks a history while it is being written.
 
+mod caveats;
 mod check;
 mod counterexample;
 mod detect;
@@ -29,6 +30,7 @@ mod functions;
 pub mod guarantees;
 mod hints;
 pub mod isolation;
+mod merge;
 mod outcomes;
 mod report;
 mod spec;
@@ -37,7 +39,7 @@ pub mod stream;
 pub mod subject;
 
 pub use counterexample::{Counterexample, OperationLine};
-pub use detect::ModelChoice;
+pub use detect::{ModelChoice, ignores_nil_reads};
 pub use error::{CheckError, JudgeError};
 pub use finding::{Finding, FindingKind, Findings, VerdictWord};
 pub use outcomes::{OutcomeCounter, Outcomes};

@@ -35,7 +35,7 @@ pub struct Report {
     untested: bool,
     #[serde(default)]
     findings: Findings,
-    /// A likely cause of a violation other than the store, such as a wrong initial value.
+    /// An assumption that the verdict may rest on, such as the initial value or the meaning of `nil`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
     /// For transactions, which levels hold and why the others do not, as text.

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::guarantees::Guarantees;
 use super::subject::{Subject, Transactions};
-use super::{CheckError, ModelChoice, Report, detect};
+use super::{CheckError, ModelChoice, Report, detect, merge};
 use crate::consistency::{self, Clocks};
 use crate::history::{
     Format, History, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions, Rotated, Share,
@@ -190,6 +190,17 @@ impl Spec {
         self.check_loaded(name.to_owned(), loaded?, began)
     }
 
+    /// Reads several files as one history, such as one file for each client, and checks it. The events are ordered
+    /// by their times. If two files use the same process number, the processes are numbered anew.
+    ///
+    /// # Errors
+    /// As [`Self::check_file`], and when an event has no time or a mapping is set.
+    pub fn check_merged(&self, paths: &[impl AsRef<Path>]) -> Result<Report, CheckError> {
+        let began = Instant::now();
+        let (name, loaded) = merge::load(paths, self)?;
+        self.check_loaded(name, loaded, began)
+    }
+
     /// Checks a history in memory.
     ///
     /// # Errors
@@ -218,16 +229,23 @@ impl Spec {
             && self.model.as_ref().is_none_or(ModelChoice::is_transactional)
     }
 
+    /// Returns the format whose conventions apply. Records that need a mapping were not written by Jepsen.
+    fn dialect(&self, format: Format) -> Format {
+        if self.map.is_some() && format == Format::Json { Format::Jsonl } else { format }
+    }
+
     /// Returns the subject that the specification names, without guessing from the operations.
     pub(super) fn named_subject(&self, history: &History, format: Format) -> Option<Subject> {
-        let chosen = self.model.as_ref().map(|choice| choice.resolve(history, format));
+        let chosen =
+            self.model.as_ref().map(|choice| choice.resolve(history, self.dialect(format)));
         chosen.or_else(|| self.system.as_ref().map(|(subject, _)| subject.clone()))
     }
 
     /// Returns the subject that the specification names, or else the one that the operations indicate.
     pub(super) fn subject(&self, history: &History, format: Format) -> Option<Subject> {
-        let subject =
-            self.named_subject(history, format).or_else(|| detect::suggest(history, format));
+        let subject = self
+            .named_subject(history, format)
+            .or_else(|| detect::suggest(history, self.dialect(format)));
         match subject {
             Some(Subject::Transactions(_)) => subject,
             // Isolation levels that were asked for must not be ignored.

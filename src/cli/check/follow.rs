@@ -31,7 +31,7 @@ pub(super) fn run(paths: &[PathBuf], arguments: &JudgeArguments, json: bool) -> 
             return Exit::Usage;
         }
         _ => {
-            tell!("error: --follow takes one file of JSON lines, or - for standard input");
+            tell!("error: --follow takes one file, or - for standard input");
             return Exit::Usage;
         }
     };
@@ -70,7 +70,7 @@ fn follow(source: &Source, spec: Spec, stop: &AtomicBool) -> Result<Checked, Che
         }
         match stream.poll()? {
             Some(_) => {}
-            None if source.path().is_none() || stop.load(Ordering::Relaxed) => break,
+            None if stream.has_ended() || stop.load(Ordering::Relaxed) => break,
             None => thread::sleep(INTERVAL),
         }
     }

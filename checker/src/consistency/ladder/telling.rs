@@ -33,7 +33,7 @@ impl<'a, 'h> Teller<'a, 'h> {
         let operation = self.operation(id);
         let (input, output) = (operation.input(), operation.output());
         let key = |word: &str| match operation.key().filter(|_| self.has_keys) {
-            Some(key) => format!(" {word} {}", key.name()),
+            Some(key) => format!(" {word} {}", crate::explain::key_name(&key)),
             None => String::new(),
         };
         let done = match operation.f() {
@@ -62,7 +62,7 @@ impl<'a, 'h> Teller<'a, 'h> {
             _ => input.to_string(),
         };
         match operation.key().filter(|_| self.has_keys) {
-            Some(key) => format!("{value} of {}", key.name()),
+            Some(key) => format!("{value} of {}", crate::explain::key_name(&key)),
             None => value,
         }
     }

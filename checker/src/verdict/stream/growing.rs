@@ -4,11 +4,13 @@
 use std::path::Path;
 use std::{env, io};
 
+use super::order::{Agreement, Delay};
 use super::{ByKey, Tail};
-use crate::history::{Event, EventType, Process, ReadError};
+use crate::history::{Event, Process, ReadError};
 use crate::linearizability::Options;
 use crate::model::Model;
 use crate::online::{Online, OnlineError, Violation};
+use crate::verdict::check::is_named_client;
 use crate::verdict::guarantees::{Guarantees, Kept, LINEARIZABLE, Row};
 use crate::verdict::{Finding, FindingKind, JudgeError};
 
@@ -74,13 +76,27 @@ fn all_of_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingE
 pub struct Growing {
     tail: Tail,
     judge: Judge,
+    delay: Delay,
+    /// What [`ByKey`] needs, should it have to take over.
+    settings: (Model, Guarantees, Options),
 }
 
 #[derive(Debug)]
 enum Judge {
-    /// With the first violation. Nothing is judged after it.
-    Registers(Box<Online>, Option<Violation>),
+    /// With the first violation, after which nothing is checked. It goes by the order of lines, so it serves only
+    /// while that agrees with the order of times.
+    Registers(Box<Online>, Option<Violation>, Agreement),
     Keys(Box<ByKey>),
+}
+
+/// Starts a key-by-key check whose temporary file is beside the history.
+fn by_key(
+    tail: &Tail,
+    (model, guarantees, options): (Model, Guarantees, Options),
+) -> Result<Box<ByKey>, GrowingError> {
+    let beside = tail.path.as_ref().map_or_else(env::temp_dir, |it| it.with_file_name("."));
+    let keys = ByKey::new(model, guarantees, options, &beside);
+    keys.map(Box::new).map_err(|why| GrowingError::Key(tail.name.clone(), why.into()))
 }
 
 impl Growing {
@@ -95,23 +111,18 @@ impl Growing {
         options: Options,
     ) -> Result<Self, GrowingError> {
         let judge = match Online::new(model.clone(), options) {
-            Ok(online) if guarantees.others.is_empty() => Judge::Registers(Box::new(online), None),
-            _ => {
-                let beside =
-                    tail.path.as_ref().map_or_else(env::temp_dir, |it| it.with_file_name("."));
-                let keys = ByKey::new(model, guarantees, options, &beside);
-                Judge::Keys(Box::new(
-                    keys.map_err(|why| GrowingError::Key(tail.name.clone(), why.into()))?,
-                ))
+            Ok(online) if guarantees.others.is_empty() => {
+                Judge::Registers(Box::new(online), None, Agreement::default())
             }
+            _ => Judge::Keys(by_key(&tail, (model.clone(), guarantees.clone(), options))?),
         };
-        Ok(Growing { tail, judge })
+        Ok(Growing { tail, judge, delay: Delay::default(), settings: (model, guarantees, options) })
     }
 
     /// The numbers of operations and keys so far.
     pub fn size(&self) -> (u64, usize) {
         match &self.judge {
-            Judge::Registers(online, _) => (online.operations(), online.keys()),
+            Judge::Registers(online, ..) => (online.operations(), online.keys()),
             Judge::Keys(keys) => keys.size(),
         }
     }
@@ -119,7 +130,7 @@ impl Growing {
     /// Whether a guarantee is broken, whatever will follow.
     pub fn is_broken(&self) -> bool {
         match &self.judge {
-            Judge::Registers(_, violation) => violation.is_some(),
+            Judge::Registers(_, violation, _) => violation.is_some(),
             Judge::Keys(keys) => keys.is_broken(),
         }
     }
@@ -127,7 +138,7 @@ impl Growing {
     /// Returns the violation that stands whatever follows, if one was found.
     pub fn violation(&self) -> Option<Finding> {
         match &self.judge {
-            Judge::Registers(_, violation) => violation.as_ref().map(|violation| {
+            Judge::Registers(_, violation, _) => violation.as_ref().map(|violation| {
                 let sentence = violation.explanation.sentence();
                 Finding::new(FindingKind::Guarantee, sentence).named(LINEARIZABLE)
             }),
@@ -146,7 +157,8 @@ impl Growing {
     /// When it cannot be read, or has something else than events of the model.
     pub fn more(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
         let read = self.tail.more()?;
-        self.add(read.as_deref().unwrap_or_default())?;
+        let ready = self.delay.pass(read.as_deref().unwrap_or_default());
+        self.add(&ready)?;
         Ok(read)
     }
 
@@ -161,19 +173,30 @@ impl Growing {
     /// Does what [`Self::last`] does, and returns the events of that line.
     pub(super) fn last_events(&mut self) -> Result<Vec<Event>, GrowingError> {
         let last = self.tail.last();
-        self.add(&last).map(|()| last)
+        let rest = [self.delay.flush(), last.clone()].concat();
+        self.add(&rest).map(|()| last)
     }
 
     fn add(&mut self, events: &[Event]) -> Result<(), GrowingError> {
         let file = self.tail.name.clone();
-        let is_named_client =
-            |it: &&Event| !matches!(it.process, Process::Client(_)) && it.kind != EventType::Info;
-        if let Some(event) = events.iter().find(is_named_client) {
+        if let Some(event) = events.iter().find(|it| is_named_client(it)) {
             return Err(GrowingError::NamedClient(file, event.line));
         }
+        if let (Judge::Registers(_, None, agreement), Some(path)) =
+            (&mut self.judge, &self.tail.path)
+            && !events.iter().all(|event| agreement.holds(event))
+        {
+            let mut keys = by_key(&self.tail, self.settings.clone())?;
+            let mut again = Tail::open(path)?;
+            while let Some(mut earlier) = again.more()? {
+                earlier.retain(|event| event.line < events[0].line);
+                keys.add(&earlier).map_err(|why| GrowingError::Key(file.clone(), why.into()))?;
+            }
+            self.judge = Judge::Keys(keys);
+        }
         match &mut self.judge {
-            Judge::Registers(_, Some(_)) => {}
-            Judge::Registers(online, violation) => {
+            Judge::Registers(_, Some(_), _) => {}
+            Judge::Registers(online, violation, _) => {
                 let found = events.iter().find_map(|event| online.add(event).transpose());
                 let found = found.or_else(|| online.look().transpose()).transpose();
                 *violation = found.map_err(|source| GrowingError::Online { file, source })?;
@@ -189,10 +212,12 @@ impl Growing {
     ///
     /// # Errors
     /// As [`Self::more`].
-    pub fn finish(self) -> Result<Found, GrowingError> {
+    pub fn finish(mut self) -> Result<Found, GrowingError> {
+        let held = self.delay.flush();
+        self.add(&held)?;
         let Tail { name: file, path, .. } = self.tail;
         let (mut online, violation) = match self.judge {
-            Judge::Registers(online, violation) => (online, violation),
+            Judge::Registers(online, violation, _) => (online, violation),
             Judge::Keys(mut keys) => {
                 return keys.finish().map_err(|why| GrowingError::Key(file, why.into()));
             }

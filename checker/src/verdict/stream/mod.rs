@@ -17,10 +17,13 @@
 mod by_key;
 mod growing;
 mod key_file;
+mod order;
 mod repeated;
+mod spool;
 mod tail;
 
-use std::io::Read;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -29,11 +32,15 @@ pub use growing::{Found, Growing, GrowingError};
 pub use repeated::Repeated;
 pub use tail::Tail;
 
+use order::HOLD;
+use spool::Spool;
+
 use super::subject::Subject;
-use super::{CheckError, Finding, Findings, OutcomeCounter, Report, Spec};
-use crate::history::{Event, Format, History, LoadError, Loaded};
+use super::{CheckError, Finding, Findings, OutcomeCounter, Report, Spec, VerdictWord};
+use crate::history::{
+    Event, EventType, Format, History, LoadError, Loaded, Problem, ReadError, Value,
+};
 use crate::model::{Model, NilRead};
-use crate::online::Online;
 
 /// How long to wait before looking for more events.
 pub const INTERVAL: Duration = Duration::from_millis(200);
@@ -41,18 +48,44 @@ pub const INTERVAL: Duration = Duration::from_millis(200);
 /// A history that is being checked while it grows.
 #[derive(Debug)]
 pub struct Stream {
-    spec: Spec,
-    name: String,
+    source: Source,
     mode: Mode,
     violation: Option<Finding>,
+    has_ended: bool,
+}
+
+#[derive(Debug)]
+struct Source {
+    spec: Spec,
+    name: String,
+    path: PathBuf,
+    /// The copy that `path` is, if the history comes from a pipe.
+    spool: Option<Spool>,
 }
 
 #[derive(Debug)]
 enum Mode {
-    /// Each key is checked separately, in bounded memory.
-    Keys { model: Model, growing: Box<Growing>, counter: OutcomeCounter, recorded: Findings },
-    /// The whole file is checked again whenever it has grown.
-    Whole { path: PathBuf, repeated: Repeated, next: Instant, size: (u64, usize) },
+    Keys(Box<Keys>),
+    Whole(Whole),
+}
+
+/// Checks each key separately, in bounded memory. Serves clean JSON lines; for anything else [`Whole`] takes over.
+#[derive(Debug)]
+struct Keys {
+    model: Model,
+    growing: Growing,
+    counter: OutcomeCounter,
+    recorded: Findings,
+}
+
+/// Checks the whole file again whenever it has grown.
+#[derive(Debug)]
+struct Whole {
+    repeated: Repeated,
+    next: Instant,
+    size: (u64, usize),
+    /// A violation, and when it becomes certain unless a later line explains it.
+    suspect: Option<(Finding, Instant)>,
 }
 
 impl Spec {
@@ -61,89 +94,212 @@ impl Spec {
     /// # Errors
     /// When the file cannot be opened.
     pub fn follow_file(&self, path: impl AsRef<Path>) -> Result<Stream, CheckError> {
-        let path = path.as_ref();
-        let mode = match self.model_of_keys(|| has_keys(path)) {
-            Ok(model) => self.by_keys(Tail::open(path)?, model)?,
-            Err(_) => {
-                let (path, repeated) = (path.to_owned(), Repeated::new(path.to_owned()));
-                Mode::Whole { path, repeated, next: Instant::now(), size: (0, 0) }
-            }
-        };
-        Ok(Stream { spec: self.clone(), name: path.display().to_string(), mode, violation: None })
+        let path = path.as_ref().to_owned();
+        Stream::new(Source {
+            spec: self.clone(),
+            name: path.display().to_string(),
+            path,
+            spool: None,
+        })
     }
 
-    /// Starts to check JSON lines from a pipe. Messages call it `name`.
+    /// Starts to check a pipe, which a thread copies to a temporary file. Messages call it `name`.
     ///
     /// # Errors
-    /// When the keys of this history cannot be checked separately.
+    /// When no temporary file can be made.
     pub fn follow_reader(
         &self,
         reader: impl Read + Send + 'static,
         name: &str,
     ) -> Result<Stream, CheckError> {
-        let model = self.model_of_keys(|| true).map_err(CheckError::NeedsFile)?;
-        let mode = self.by_keys(Tail::new(Box::new(reader), name.to_owned()), model)?;
-        Ok(Stream { spec: self.clone(), name: name.to_owned(), mode, violation: None })
+        let spool = Spool::start(reader).map_err(|error| unreadable(name, error))?;
+        let (name, path) = (name.to_owned(), spool.path().to_owned());
+        Stream::new(Source { spec: self.clone(), name, path, spool: Some(spool) })
     }
 
-    /// Returns the model if the history can be read line by line and checked key by key, and else its subject.
-    fn model_of_keys(&self, has_keys: impl FnOnce() -> bool) -> Result<Model, Subject> {
-        let registers = Model::CasRegister { initial: Default::default(), nil: NilRead::Absent };
+    /// Returns the model, if the history may be read line by line and checked key by key.
+    fn model_of_keys(&self) -> Option<Model> {
+        let registers = Model::CasRegister { initial: Value::Nil, nil: NilRead::Absent };
         let subject = self.named_subject(&History::default(), Format::Jsonl);
-        let subject = subject.unwrap_or(Subject::Object(registers));
-        let Subject::Object(model) = &subject else { return Err(subject) };
+        let Subject::Object(model) = subject.unwrap_or(Subject::Object(registers)) else {
+            return None;
+        };
         let required = self.required();
         let has_our_lines = self.map.is_none()
             && self.read.format.is_none_or(|format| format == Format::Jsonl)
             && self.read.keyed != Some(true);
-        let are_registers = required.others.is_empty() && Online::can_judge(model);
+        let is_known = self.system.is_some() || self.model.is_some() || required.others.is_empty();
         let is_suitable = has_our_lines
+            && is_known
             && self.levels.is_empty()
-            && ByKey::can_judge(model, &required)
-            && (are_registers || self.system.is_some() || self.model.is_some() && has_keys());
-        if is_suitable { Ok(model.clone()) } else { Err(subject) }
-    }
-
-    fn by_keys(&self, tail: Tail, model: Model) -> Result<Mode, GrowingError> {
-        let growing = Box::new(Growing::new(tail, model.clone(), self.required(), self.limits)?);
-        let (counter, recorded) = Default::default();
-        Ok(Mode::Keys { model, growing, counter, recorded })
+            && ByKey::can_judge(&model, &required);
+        is_suitable.then_some(model)
     }
 }
 
-/// Whether a file begins with JSON lines that name their keys. Other forms can only be read as a whole.
-fn has_keys(path: &Path) -> bool {
-    let first = Tail::open(path).and_then(|mut tail| tail.more());
-    first.is_ok_and(|events| events.iter().flatten().any(|event| event.key.is_some()))
+fn unreadable(name: &str, error: io::Error) -> CheckError {
+    LoadError::from(ReadError {
+        file: name.to_owned(),
+        position: None,
+        problem: Problem::Io(error),
+    })
+    .into()
+}
+
+impl Source {
+    fn check(&self) -> Result<Report, CheckError> {
+        if self.spool.is_none() {
+            return self.spec.check_file(&self.path);
+        }
+        let copy = File::open(&self.path).map_err(|error| unreadable(&self.name, error))?;
+        self.spec.check_reader(copy, &self.name)
+    }
+
+    /// Whether `event` shows that only the reader of whole files can tell what the history is.
+    fn needs_whole(&self, event: &Event) -> bool {
+        let spec = &self.spec;
+        if spec.system.is_some() || event.kind != EventType::Invoke {
+            return false;
+        }
+        let pair = event.value.as_list().filter(|items| items.len() == 2);
+        let may_be_keyed = event.key.is_none()
+            && spec.read.keyed.is_none()
+            && pair.is_some_and(|pair| &*event.f != "cas" || pair[1].as_list().is_some());
+        may_be_keyed || spec.model.is_none() && !["read", "write", "cas"].contains(&&*event.f)
+    }
+}
+
+impl Keys {
+    /// Checks the next events. Returns `Err` if this is not the way to check the history.
+    fn poll(&mut self, source: &Source) -> Result<Option<Vec<Event>>, ()> {
+        let events = self.growing.more().map_err(drop)?;
+        self.count(events.as_deref().unwrap_or_default(), source).map(|()| events)
+    }
+
+    fn count(&mut self, events: &[Event], source: &Source) -> Result<(), ()> {
+        for event in events {
+            self.counter.add(event);
+            self.recorded.extend(Finding::of_event(event));
+        }
+        if events.iter().any(|event| source.needs_whole(event)) { Err(()) } else { Ok(()) }
+    }
+
+    fn violation(&self) -> Option<Finding> {
+        let recorded = || self.recorded.iter().find(|it| it.is_certain_violation()).cloned();
+        self.growing.violation().or_else(recorded)
+    }
+
+    /// Returns the report, or `None` if the file must be checked as a whole.
+    fn finish(mut self, source: &Source) -> Option<Report> {
+        let (name, began) = (source.name.clone(), Instant::now());
+        let last = self.growing.last_events().ok()?;
+        self.count(&last, source).ok()?;
+        let Keys { model, growing, counter, recorded } = self;
+        let ((operations, keys), outcomes) = (growing.size(), counter.outcomes().clone());
+        // Without operations, the reader of whole files says what is wrong with the file.
+        match growing.finish().ok().filter(|_| operations > 0)? {
+            Found::Rows(rows) => {
+                let subject = Subject::Object(model);
+                let mut report =
+                    Report::of_rows(subject, operations as usize, rows, outcomes, recorded);
+                (report.file, report.format, report.keys) = (name, Format::Jsonl.to_string(), keys);
+                Some(report)
+            }
+            Found::Violation(events) => {
+                let history = History::from_events(&events).ok()?;
+                let loaded = Loaded { history, format: Format::Jsonl, warnings: Vec::new() };
+                let mut report = source.spec.check_loaded(name, loaded, began).ok()?;
+                report.add_history(outcomes, recorded);
+                // If later lines have explained the violation, the other keys remain to be checked.
+                (report.verdict() == VerdictWord::Violation).then_some(report)
+            }
+        }
+    }
+}
+
+impl Whole {
+    fn new(path: &Path) -> Self {
+        Whole {
+            repeated: Repeated::new(path.to_owned()),
+            next: Instant::now(),
+            size: (0, 0),
+            suspect: None,
+        }
+    }
+
+    /// Checks the file if it has grown and its turn has come. Returns whether it did.
+    fn poll(&mut self, source: &Source) -> Result<bool, CheckError> {
+        if Instant::now() < self.next {
+            return Ok(false);
+        }
+        let checked = self.repeated.judge(|_| source.check());
+        self.next = Instant::now() + self.repeated.rest;
+        let report = match checked {
+            Some(Ok(report)) => report,
+            // More lines may supply what is missing.
+            None
+            | Some(Err(
+                CheckError::NoModel { .. }
+                | CheckError::Load(LoadError::Read(ReadError { problem: Problem::Empty, .. })),
+            )) => return Ok(false),
+            Some(Err(error)) => return Err(error),
+        };
+        self.size = (report.operations as u64, report.keys);
+        let first = report.history.operations().next();
+        let hold =
+            if first.is_some_and(|it| it.call_time().is_none()) { Duration::ZERO } else { HOLD };
+        let due = self.suspect.take().map_or(Instant::now() + hold, |(_, due)| due);
+        self.suspect = report.certain_violation().map(|finding| (finding.clone(), due));
+        Ok(true)
+    }
+
+    fn violation(&self) -> Option<Finding> {
+        self.suspect.clone().filter(|(_, due)| Instant::now() >= *due).map(|(finding, _)| finding)
+    }
 }
 
 impl Stream {
+    fn new(source: Source) -> Result<Self, CheckError> {
+        let mode = match source.spec.model_of_keys() {
+            Some(model) => {
+                let Source { spec, path, .. } = &source;
+                let growing =
+                    Growing::new(Tail::open(path)?, model.clone(), spec.required(), spec.limits)?;
+                let (counter, recorded) = Default::default();
+                Mode::Keys(Box::new(Keys { model, growing, counter, recorded }))
+            }
+            None => Mode::Whole(Whole::new(&source.path)),
+        };
+        Ok(Stream { source, mode, violation: None, has_ended: false })
+    }
+
     /// Checks what was written since the last call. Returns `None` if there is nothing to do yet: call again after
     /// [`INTERVAL`]. Otherwise returns the new events, if the history is read event by event.
     ///
     /// # Errors
     /// When the input is not a history, or does not fit the specification.
     pub fn poll(&mut self) -> Result<Option<Vec<Event>>, CheckError> {
-        match &mut self.mode {
-            Mode::Keys { growing, counter, recorded, .. } => {
-                let events = growing.more()?;
-                count(events.as_deref().unwrap_or_default(), counter, recorded);
-                if self.violation.is_none() {
-                    let certain = recorded.iter().find(|it| it.is_certain_violation());
-                    self.violation = growing.violation().or_else(|| certain.cloned());
+        let is_complete = self.source.spool.as_mut().map_or(Ok(false), Spool::is_complete);
+        let is_complete = is_complete.map_err(|error| unreadable(&self.source.name, error))?;
+        let (events, violation) = match &mut self.mode {
+            Mode::Keys(keys) => match keys.poll(&self.source) {
+                Ok(events) => (events, keys.violation()),
+                Err(()) => {
+                    self.mode = Mode::Whole(Whole::new(&self.source.path));
+                    (Some(Vec::new()), None)
                 }
-                Ok(events)
-            }
-            Mode::Whole { next, .. } if Instant::now() < *next => Ok(None),
-            Mode::Whole { repeated, next, size, .. } => {
-                let checked = repeated.judge(|path| self.spec.check_file(path));
-                *next = Instant::now() + repeated.rest;
-                let Some(report) = checked.transpose()? else { return Ok(None) };
-                *size = (report.operations as u64, report.keys);
-                self.violation = self.violation.take().or(report.certain_violation().cloned());
-                Ok(Some(Vec::new()))
-            }
-        }
+            },
+            Mode::Whole(_) if is_complete => (None, None),
+            Mode::Whole(whole) => (whole.poll(&self.source)?.then(Vec::new), whole.violation()),
+        };
+        self.violation = self.violation.take().or(violation);
+        self.has_ended = is_complete && events.is_none();
+        Ok(events)
+    }
+
+    /// Whether the pipe has been closed, so that only [`Self::finish`] remains. A file never ends by itself.
+    pub fn has_ended(&self) -> bool {
+        self.has_ended
     }
 
     /// Returns the first violation that stands whatever follows.
@@ -154,16 +310,16 @@ impl Stream {
     /// Returns the numbers of operations and keys checked so far.
     pub fn size(&self) -> (u64, usize) {
         match &self.mode {
-            Mode::Keys { growing, .. } => growing.size(),
-            Mode::Whole { size, .. } => *size,
+            Mode::Keys(keys) => keys.growing.size(),
+            Mode::Whole(whole) => whole.size,
         }
     }
 
     /// Returns the key-by-key check, if that is how this history is checked.
     pub fn into_growing(self) -> Option<Growing> {
         match self.mode {
-            Mode::Keys { growing, .. } => Some(*growing),
-            Mode::Whole { .. } => None,
+            Mode::Keys(keys) => Some(keys.growing),
+            Mode::Whole(_) => None,
         }
     }
 
@@ -173,41 +329,10 @@ impl Stream {
     /// # Errors
     /// As [`Self::poll`].
     pub fn finish(self) -> Result<Report, CheckError> {
-        let (Stream { spec, name, mode, .. }, began) = (self, Instant::now());
-        let (model, mut growing, mut counter, mut recorded) = match mode {
-            Mode::Whole { path, .. } => return spec.check_file(path),
-            Mode::Keys { model, growing, counter, recorded } => (model, growing, counter, recorded),
+        let report = match self.mode {
+            Mode::Keys(keys) => keys.finish(&self.source),
+            Mode::Whole(_) => None,
         };
-        count(&growing.last_events()?, &mut counter, &mut recorded);
-        let ((operations, keys), forgets) = (growing.size(), growing.forgets());
-        let outcomes = counter.outcomes().clone();
-        match growing.finish()? {
-            Found::Rows(rows) => {
-                let subject = Subject::Object(model);
-                let mut report =
-                    Report::of_rows(subject, operations as usize, rows, outcomes, recorded);
-                (report.file, report.format, report.keys) = (name, Format::Jsonl.to_string(), keys);
-                Ok(report)
-            }
-            Found::Violation(events) => {
-                let history = History::from_events(&events)
-                    .map_err(|error| LoadError::History { file: name.clone(), error })?;
-                let loaded = Loaded { history, format: Format::Jsonl, warnings: Vec::new() };
-                let mut report = spec.check_loaded(name, loaded, began)?;
-                report.add_history(outcomes, recorded);
-                report.warnings.extend(forgets.then(|| FORGOTTEN.to_owned()));
-                Ok(report)
-            }
-        }
-    }
-}
-
-const FORGOTTEN: &str =
-    "old operations of a pipe are not kept, so a stale value may be reported as never written";
-
-fn count(events: &[Event], counter: &mut OutcomeCounter, recorded: &mut Findings) {
-    for event in events {
-        counter.add(event);
-        recorded.extend(Finding::of_event(event));
+        report.map_or_else(|| self.source.check(), Ok)
     }
 }

@@ -1,0 +1,83 @@
+//! The states that a read could have seen, at any instant between its invocation and its completion.
+//!
+//! The read is replaced by an operation that remembers the state, and an impossible operation is appended. The
+//! search then reports every state that it reaches before that one, each with what it remembers.
+
+use crate::history::{History, OpId};
+use crate::linearizability::{Budget, Outcome, Problem, decide_fully};
+use crate::model::{Call, Specification};
+
+#[derive(Debug)]
+struct Probed<'a, S>(&'a S);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Step<O> {
+    Plain(O),
+    Remember,
+    Impossible,
+}
+
+impl<S: Specification> Specification for Probed<'_, S> {
+    type Operation = Step<S::Operation>;
+    /// The current state, and the remembered one.
+    type State = (S::State, Option<S::State>);
+
+    fn init(&self) -> Self::State {
+        (self.0.init(), None)
+    }
+
+    fn step(&self, (now, seen): &Self::State, step: &Self::Operation) -> Option<Self::State> {
+        match step {
+            Step::Plain(operation) => Some((self.0.step(now, operation)?, seen.clone())),
+            Step::Remember => Some((now.clone(), Some(now.clone()))),
+            Step::Impossible => None,
+        }
+    }
+
+    fn is_read(&self, step: &Self::Operation) -> bool {
+        matches!(step, Step::Plain(operation) if self.0.is_read(operation))
+    }
+
+    fn size(&self, (now, seen): &Self::State) -> usize {
+        self.0.size(now) + seen.as_ref().map_or(0, |seen| self.0.size(seen))
+    }
+
+    fn describe(&self, history: &History, (now, _): &Self::State) -> String {
+        self.0.describe(history, now)
+    }
+}
+
+/// Returns every state that `read` could have seen in a legal order of `calls`, which end with its completion.
+/// Empty if the budget does not suffice.
+pub(super) fn visible_states<S: Specification>(
+    specification: &S,
+    calls: &[Call<S::Operation>],
+    read: &Call<S::Operation>,
+    budget: &Budget,
+) -> Vec<S::State> {
+    let replace = |call: &Call<S::Operation>| Call {
+        id: call.id,
+        call: call.call,
+        ret: call.ret,
+        operation: match call.id == read.id {
+            true => Step::Remember,
+            false => Step::Plain(call.operation.clone()),
+        },
+    };
+    let (call, ret) = (read.ret + 1, read.ret + 2);
+    let end = Call { id: OpId(u32::MAX), call, ret, operation: Step::Impossible };
+    let calls: Vec<_> = calls.iter().map(replace).chain([end]).collect();
+    let specification = &Probed(specification);
+    let problem = Problem { specification, start: &specification.init(), calls: &calls };
+    let mut visible = Vec::new();
+    if let Outcome::Violation { stuck, states } = decide_fully(&problem, budget)
+        && stuck as usize == calls.len() - 1
+    {
+        for seen in states.into_iter().filter_map(|(_, seen)| seen) {
+            if !visible.contains(&seen) {
+                visible.push(seen);
+            }
+        }
+    }
+    visible
+}

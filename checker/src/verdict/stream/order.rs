@@ -1,0 +1,93 @@
+//! Lines of a history need not be in order of time, and equal times do not order operations. So a prefix of the
+//! lines may show a violation that a later line explains.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use rustc_hash::FxHashMap;
+
+use crate::history::{Event, EventType, Process, Value};
+
+/// How long an event waits for lines that may belong before it.
+pub(super) const HOLD: Duration = Duration::from_secs(2);
+/// The least disorder that is expected, in the units of the history's clock.
+const DISORDER_MIN: u64 = 1_000;
+
+/// Holds back the newest events, until no later line is likely to be as old as they are.
+#[derive(Debug, Default)]
+pub(super) struct Delay {
+    held: VecDeque<(Event, Instant)>,
+    latest: u64,
+    /// The most by which a line has been older than one before it.
+    disorder: u64,
+}
+
+impl Delay {
+    /// Adds events, and returns those that need not wait any longer, in their order.
+    pub(super) fn pass(&mut self, events: &[Event]) -> Vec<Event> {
+        let now = Instant::now();
+        for event in events {
+            if let Some(time) = event.time {
+                self.latest = self.latest.max(time);
+                self.disorder = self.disorder.max(self.latest - time);
+            }
+            self.held.push_back((event.clone(), now));
+        }
+        // Every event that is released must be older than every event that is still held.
+        let mut limit = self.latest.saturating_sub(self.disorder.max(DISORDER_MIN));
+        let (mut ready, mut oldest) = (self.held.len(), u64::MAX);
+        for (position, (event, arrived)) in self.held.iter().enumerate().rev() {
+            let Some(time) = event.time.filter(|_| now - *arrived < HOLD) else { continue };
+            oldest = oldest.min(time);
+            if time >= limit {
+                (ready, limit) = (position, limit.min(oldest));
+            }
+        }
+        self.held.drain(..ready).map(|(event, _)| event).collect()
+    }
+
+    /// Returns all events that are still held.
+    pub(super) fn flush(&mut self) -> Vec<Event> {
+        self.held.drain(..).map(|(event, _)| event).collect()
+    }
+}
+
+/// Notices when the order of lines and the order of times disagree about two operations on one key.
+#[derive(Debug, Default)]
+pub(super) struct Agreement {
+    /// The key of each process's pending operation.
+    pending: FxHashMap<u64, Option<Value>>,
+    keys: FxHashMap<Option<Value>, Latest>,
+}
+
+#[derive(Debug, Default)]
+struct Latest {
+    invocation: Option<u64>,
+    /// The time of the latest completion, and its process unless several completed then.
+    completion: Option<(u64, Option<u64>)>,
+}
+
+impl Agreement {
+    /// Takes the next event. Returns `false` if its line and its time order it differently.
+    pub(super) fn holds(&mut self, event: &Event) -> bool {
+        let (Process::Client(process), Some(time)) = (&event.process, event.time) else {
+            return true;
+        };
+        if event.kind == EventType::Invoke {
+            self.pending.insert(*process, event.key.clone());
+            let latest = self.keys.entry(event.key.clone()).or_default();
+            latest.invocation = latest.invocation.max(Some(time));
+            return latest
+                .completion
+                .is_none_or(|(at, by)| at < time || at == time && by == Some(*process));
+        }
+        let latest = self.keys.entry(self.pending.remove(process).flatten()).or_default();
+        latest.completion = match latest.completion {
+            Some((at, by)) if at > time || at == time && by == Some(*process) => Some((at, by)),
+            Some((at, _)) if at == time => Some((at, None)),
+            _ => Some((time, Some(*process))),
+        };
+        // An invocation at the same time may follow this completion through another operation of its process.
+        latest.invocation.is_none_or(|at| at < time)
+    }
+}

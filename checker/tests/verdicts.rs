@@ -1,0 +1,210 @@
+//! The checker's entry point on random register histories: a stream has the verdict of the whole file wherever its
+//! input pauses, and what an explanation or a hint claims is true.
+#![cfg(feature = "stream")]
+
+use std::collections::BTreeSet;
+use std::fs::{self, OpenOptions};
+use std::io::Write;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rashomon_checker::history::read_bytes;
+use rashomon_checker::verdict::ModelChoice;
+use rashomon_checker::{History, Model, Options, Report, Spec, Verdict, VerdictWord};
+use serde_json::{Value, json};
+
+/// The key of an operation, its value to write, and its result once it has taken effect.
+type Pending = (usize, Option<i64>, Option<i64>);
+
+/// Three clients on some registers. Some reads are wrong, and time advances by at most `tick` for each event.
+fn events(rng: &mut ChaCha8Rng, keys: usize, tick: u64) -> Vec<Value> {
+    let (mut events, mut values, mut time) = (Vec::new(), vec![0; keys], 0);
+    let mut pending: [Option<Pending>; 3] = [None; 3];
+    let (wrong, mut written) = ([0.0, 0.3][rng.random_range(0..2)], 0);
+    for _ in 0..24 {
+        let process = rng.random_range(0..3);
+        let (kind, key, write, value) = match pending[process] {
+            None => {
+                let write = rng.random_bool(0.5).then(|| {
+                    written += 1;
+                    written
+                });
+                let key = rng.random_range(0..keys);
+                pending[process] = Some((key, write, None));
+                ("invoke", key, write, write)
+            }
+            Some((key, write, None)) => {
+                values[key] = write.unwrap_or(values[key]);
+                let is_wrong = write.is_none() && rng.random_bool(wrong);
+                let result = if is_wrong { rng.random_range(0..=written) } else { values[key] };
+                pending[process] = Some((key, write, Some(result)));
+                continue;
+            }
+            Some((key, write, result)) => {
+                pending[process] = None;
+                ("ok", key, write, result.filter(|value| *value != 0))
+            }
+        };
+        time += rng.random_range(tick / 2..=tick);
+        let f = if write.is_some() { "write" } else { "read" };
+        events.push(json!({"time": time, "process": process, "type": kind, "f": f, "key": key, "value": value}));
+    }
+    events
+}
+
+fn text(events: &[Value]) -> String {
+    events.iter().map(|event| format!("{event}\n")).collect()
+}
+
+fn spec(model: &str) -> Spec {
+    Spec::new().model(model.parse::<ModelChoice>().unwrap())
+}
+
+fn check(spec: &Spec, text: &str) -> Report {
+    spec.check_reader(text.as_bytes(), "history").unwrap()
+}
+
+#[test]
+fn a_stream_has_the_verdict_of_the_whole_file_wherever_it_pauses() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, spec) = (directory.path().join("history.jsonl"), spec("register"));
+    let (rng, mut seen) = (&mut ChaCha8Rng::seed_from_u64(1), BTreeSet::new());
+    for case in 0..120 {
+        let mut events = events(rng, 2, [1, 1, 100, 5_000][case % 4]);
+        match case % 4 {
+            // Lines of different processes are a few nanoseconds out of order.
+            2 => {
+                for place in 1..events.len() {
+                    if events[place - 1]["process"] != events[place]["process"]
+                        && rng.random_bool(0.3)
+                    {
+                        events.swap(place - 1, place);
+                    }
+                }
+            }
+            // Values are `[key value]` pairs.
+            1 => events.iter_mut().for_each(|event| {
+                event["value"] =
+                    json!([event.as_object_mut().unwrap().remove("key"), event["value"]]);
+            }),
+            _ => {}
+        }
+        let whole = check(&spec, &text(&events)).verdict();
+        seen.insert(whole.as_str());
+        for split in 0..=events.len() {
+            fs::write(&path, text(&events[..split])).unwrap();
+            let mut stream = spec.follow_file(&path).unwrap();
+            while stream.poll().unwrap().is_some() {}
+            let mut file = OpenOptions::new().append(true).open(&path).unwrap();
+            file.write_all(text(&events[split..]).as_bytes()).unwrap();
+            while stream.poll().unwrap().is_some() {}
+            let case = format!("after {split} lines of\n{}", text(&events));
+            assert!(stream.violation().is_none() || whole == VerdictWord::Violation, "{case}");
+            assert_eq!(stream.finish().unwrap().verdict(), whole, "{case}");
+        }
+    }
+    assert!(seen.contains("VALID") && seen.contains("VIOLATION"), "{seen:?}");
+}
+
+fn is_linearizable(events: &[Value], model: &str) -> bool {
+    let recording = read_bytes(text(events).as_bytes(), "history.jsonl", None).unwrap();
+    let history = History::from_events(&recording.events).unwrap();
+    let model = model.parse::<Model>().unwrap();
+    matches!(rashomon_checker::check(&history, &model, &Options::default()), Ok(Verdict::Valid(_)))
+}
+
+#[test]
+fn a_read_could_have_returned_exactly_the_legal_values() {
+    let (rng, mut checked) = (&mut ChaCha8Rng::seed_from_u64(2), 0);
+    for _ in 0..1_500 {
+        let mut events = events(rng, 1, 10);
+        let Some(found) = check(&spec("register"), &text(&events)).counterexample else { continue };
+        // Every order fails at this completion, so the claim is about the history up to there.
+        events.truncate(found.explanation.place.line as usize);
+        let is_legal = |value: &Value| {
+            let mut changed = events.clone();
+            changed.last_mut().unwrap()["value"] = value.clone();
+            is_linearizable(&changed, "register")
+        };
+        let candidates = (1..=24).map(Value::from).chain([Value::Null]);
+        let legal: BTreeSet<String> = candidates
+            .filter(is_legal)
+            .map(|value| value.to_string().replace("null", "nil"))
+            .collect();
+        assert_eq!(BTreeSet::from_iter(found.explanation.legal), legal, "{}", text(&events));
+        checked += 1;
+    }
+    assert!(checked > 100, "{checked}");
+}
+
+#[test]
+fn the_initial_value_is_suggested_whenever_it_explains_the_history() {
+    let (rng, mut checked) = (&mut ChaCha8Rng::seed_from_u64(3), 0);
+    for _ in 0..600 {
+        let mut events = events(rng, 1, 10);
+        // The register begins at a value that is also written later.
+        for event in events.iter_mut().filter(|it| it["type"] == "ok" && it["value"].is_null()) {
+            event["value"] = json!(2);
+        }
+        let report = check(&spec("register"), &text(&events));
+        if report.verdict() == VerdictWord::Violation && is_linearizable(&events, "register(2)") {
+            assert!(
+                report.hint.is_some_and(|it| it.contains("'register(2)'")),
+                "{}",
+                text(&events)
+            );
+            checked += 1;
+        }
+    }
+    assert!(checked > 20, "{checked}");
+}
+
+#[test]
+fn a_valid_verdict_says_so_exactly_when_it_depends_on_ignoring_nil() {
+    let (rng, mut checked) = (&mut ChaCha8Rng::seed_from_u64(4), 0);
+    for _ in 0..1_000 {
+        let events = events(rng, 1, 10);
+        let report = check(&spec("register"), &json!(events).to_string().replace("\"key\":0,", ""));
+        if report.verdict() == VerdictWord::Valid {
+            let depends = !is_linearizable(&events, "register");
+            let says = report.hint.is_some_and(|it| it.contains("'register(nil=absent)'"));
+            assert_eq!(says, depends, "{}", text(&events));
+            checked += usize::from(depends);
+        }
+    }
+    assert!(checked > 5, "{checked}");
+}
+
+#[test]
+fn one_file_for_each_client_has_the_verdict_of_the_whole() {
+    let (directory, rng) = (tempfile::tempdir().unwrap(), &mut ChaCha8Rng::seed_from_u64(5));
+    for case in 0..100 {
+        let events = events(rng, 2, 10);
+        let file = |process: u64| {
+            let mut own: Vec<Value> =
+                events.iter().filter(|it| it["process"] == process).cloned().collect();
+            // Each client may call itself process 0.
+            own.iter_mut().for_each(|event| event["process"] = json!(process * (case % 2)));
+            let path = directory.path().join(format!("{process}.jsonl"));
+            fs::write(&path, text(&own)).unwrap();
+            (!own.is_empty()).then_some(path)
+        };
+        let merged =
+            spec("register").check_merged(&(0..3).filter_map(file).collect::<Vec<_>>()).unwrap();
+        let whole = check(&spec("register"), &text(&events));
+        assert_eq!((merged.verdict(), merged.operations), (whole.verdict(), whole.operations));
+    }
+}
+
+#[test]
+fn only_a_coarse_clock_gives_a_warning() {
+    let event = |time: u64, process: u64, kind: &str, f: &str| json!({"time": time, "process": process, "type": kind, "f": f, "value": 1});
+    for (tick, warns) in [(0, true), (1, false)] {
+        let kinds =
+            [(0, "invoke", "write"), (0, "ok", "write"), (1, "invoke", "read"), (1, "ok", "read")];
+        let events: Vec<Value> =
+            (0..).zip(kinds).map(|(n, (p, kind, f))| event(n * tick, p, kind, f)).collect();
+        let report = check(&spec("register"), &text(&events));
+        assert_eq!(report.warnings.iter().any(|it| it.contains("time=none")), warns);
+    }
+}
