@@ -187,7 +187,9 @@ fn transactions_are_judged_by_the_levels_that_are_asked_for() {
         (&[][..], 1),
         (&["--model", "rw-register", "--consistency-models", "snapshot-isolation"], 0),
         (&["-m", "elle-rw-register", "-c", "snapshot-isolation,serializable"], 1),
-        (&["--anomalies", "G1c,G-single"], 0),
+        // As in elle-cli, anomalies add to the default level unless that is switched off.
+        (&["--anomalies", "G1c,G-single"], 1),
+        (&["-c", "", "--anomalies", "G1c,G-single"], 0),
         (&["--anomalies", "G7"], 2),
         (&["--consistency-models", "eventual"], 2),
     ] {

@@ -1,12 +1,13 @@
 //! The flags of `rashomon check` and `rashomon report` that make up a specification.
 
+use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::history::{Format, Mapping};
 use rashomon_checker::linearizability::{Engine, Options};
-use rashomon_checker::transactions::Level;
+use rashomon_checker::transactions::{Level, UnknownLevel};
 use rashomon_checker::verdict::guarantees::Guarantees;
 use rashomon_checker::verdict::isolation::forbidding;
 use rashomon_checker::verdict::{ModelChoice, Spec};
@@ -42,8 +43,8 @@ pub(in crate::cli) struct JudgeArguments {
         value_delimiter = ',',
         help_heading = "Transactions"
     )]
-    consistency_models: Vec<Level>,
-    /// Anomalies that must not occur, with commas, such as G1c: judged by the weakest level that forbids each
+    consistency_models: Vec<OptionalLevel>,
+    /// Anomalies that must not occur, with commas, such as G1c, beside those that --consistency-models forbids; with -c "" only these
     #[arg(
         short,
         long,
@@ -70,6 +71,18 @@ pub(in crate::cli) struct JudgeArguments {
     memory_limit: usize,
 }
 
+/// A level, or the empty text by which elle-cli is given none.
+#[derive(Clone, Copy, Debug)]
+struct OptionalLevel(Option<Level>);
+
+impl FromStr for OptionalLevel {
+    type Err = UnknownLevel;
+
+    fn from_str(text: &str) -> Result<Self, UnknownLevel> {
+        (!text.is_empty()).then(|| text.parse()).transpose().map(OptionalLevel)
+    }
+}
+
 fn clocks(text: &str) -> Result<Clocks, String> {
     match text {
         "perfect" => Ok(Clocks::PERFECT),
@@ -89,6 +102,10 @@ impl JudgeArguments {
             partition: !self.no_partition,
             ..Options::within(self.time_limit)
         };
+        // As in elle-cli, anomalies add to the default level, which only -c replaces.
+        let adds_to_default = self.consistency_models.is_empty() && !self.anomalies.is_empty();
+        let default = adds_to_default.then_some(Level::STRICT_SERIALIZABLE);
+        let named = self.consistency_models.iter().filter_map(|level| level.0);
         Spec::new()
             .model(self.model.clone())
             .format(self.format)
@@ -96,7 +113,7 @@ impl JudgeArguments {
             .map(self.map.clone())
             .guarantees(self.guarantees.clone())
             .clocks(self.clocks)
-            .levels(self.consistency_models.iter().chain(&self.anomalies).copied())
+            .levels(default.into_iter().chain(named).chain(self.anomalies.iter().copied()))
             .certify(self.certify)
             .limits(limits)
     }

@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use clap::Args;
 use rashomon_checker::explain::ConflictGraph;
+use rashomon_checker::history::Outcome;
 use rashomon_checker::{History, Report};
 use rashomon_harness::campaign::Shard;
 use rashomon_harness::results::VerdictWord;
@@ -23,7 +24,7 @@ use rashomon_report::cases::{self, Case, Suite};
 use super::{complain, look, print, print_json, print_text};
 use crate::exit::Exit;
 use arguments::JudgeArguments;
-use judge::{CheckError, check};
+use judge::{CheckError, Task};
 use show::{Document, Entry};
 use sources::{Reason, Skipped, Source, Sources};
 
@@ -40,7 +41,10 @@ pub(super) struct CheckArguments {
     paths: Vec<PathBuf>,
     #[command(flatten)]
     judging: JudgeArguments,
-    /// Judge one history of registers while it is written, until a violation, Ctrl-C or the end of standard input
+    /// Read all files as one history, such as one file for each client, ordered by their times
+    #[arg(long, conflicts_with_all = ["follow", "shard", "map"])]
+    merge: bool,
+    /// Judge one history while it is written, until a violation, Ctrl-C or the end of standard input
     #[arg(long, conflicts_with_all = ["markdown", "junit", "witness", "dot"])]
     follow: bool,
     /// Judge only a part of the keys of one history, such as 3/64; auto in a Slurm array, auto/64 in a Kubernetes Indexed Job. `rashomon merge` reads what each part leaves in --out (docs/checker.md)
@@ -74,13 +78,24 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         return shards::run(&arguments.paths, &arguments.judging, (shard, out), arguments.json);
     }
     let began = Instant::now();
-    let Sources { taken, mut skipped } = match Sources::gather(&arguments.paths) {
+    let Sources { mut taken, mut skipped } = match Sources::gather(&arguments.paths) {
         Ok(sources) => sources,
         Err(error) => {
             complain(&error, None);
             return Exit::Usage;
         }
     };
+    let merged: Vec<PathBuf> = match arguments.merge {
+        true => taken.iter().filter_map(Source::path).map(Path::to_owned).collect(),
+        false => Vec::new(),
+    };
+    if arguments.merge && merged.len() < taken.len() {
+        tell!("error: --merge takes files, not standard input");
+        return Exit::Usage;
+    }
+    if let Some(first) = merged.first() {
+        taken = vec![Source::File(first.clone())];
+    }
     let is_one = taken.len() == 1;
     if arguments.dot.is_some() && !is_one {
         tell!("error: --dot draws one history, and {} were given", taken.len());
@@ -90,9 +105,16 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     let names = taken.iter().map(|source| source.name().chars().count());
     let width = names.max().unwrap_or(0).min(MAX_NAME);
     let (mut worst, mut entries, mut undrawn) = (Exit::Valid, Vec::new(), None);
+    let mut single_clients = 0;
     for source in &taken {
-        let entry = match check(source, arguments.judging.spec()) {
+        let checked =
+            Task::new(source, arguments.judging.spec()).and_then(|task| match arguments.merge {
+                true => Ok(task.explain(task.spec.check_merged(&merged)?)),
+                false => task.check(),
+            });
+        let entry = match checked {
             Ok(mut checked) => {
+                single_clients += usize::from(has_one_client(&checked.report.history));
                 worst = worst.worst(checked.exit());
                 undrawn = arguments.dot.as_ref().and_then(|dot| draw(&checked.report, dot));
                 // Only one history at a time is kept in memory.
@@ -123,13 +145,19 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     if let Some(why) = undrawn {
         tell!("{why}");
     }
+    if single_clients > 1 && single_clients == entries.len() {
+        tell!("note: each file has one client; if together they are one history, say --merge");
+    }
     show::note_skipped(&skipped);
     if entries.is_empty() {
         tell!("error: there is no history in what was given");
         worst = Exit::Usage;
     }
     let told: Vec<Case> = match arguments.markdown || arguments.junit.is_some() {
-        true => entries.iter().map(Entry::case).collect(),
+        true => {
+            let unread = skipped.iter().filter(|it| it.reason == Reason::Content);
+            entries.iter().map(Entry::case).chain(unread.map(skipped_case)).collect()
+        }
         false => Vec::new(),
     };
     if let Some(path) = &arguments.junit
@@ -148,6 +176,26 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         print_text(&document.summary());
     }
     worst
+}
+
+/// The row of a file that has the name of a history and holds none, so that CI shows it.
+fn skipped_case(skipped: &Skipped) -> Case {
+    Case {
+        name: skipped.file.clone(),
+        ending: cases::Ending::Skipped,
+        why: skipped.reason.as_str().to_owned(),
+        details: String::new(),
+        operations: 0,
+        seconds: 0.0,
+    }
+}
+
+/// Whether each operation begins after the one before it has ended or timed out, as those of one client do.
+fn has_one_client(history: &History) -> bool {
+    let mut steps = history.operations().zip(history.operations().skip(1));
+    !history.is_empty()
+        && steps
+            .all(|(one, next)| one.process() == next.process() || one.outcome() == Outcome::Info)
 }
 
 /// Longer names are not aligned.

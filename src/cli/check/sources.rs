@@ -61,6 +61,8 @@ pub(super) enum Reason {
     Kind,
     /// It is the trace of a node.
     Trace,
+    /// It belongs to a Jepsen or Maelstrom run whose history is checked.
+    SameRun,
 }
 
 impl Reason {
@@ -71,6 +73,7 @@ impl Reason {
                 "not named like a history (.jsonl, .rash, .edn, .json, .log, .txt, or these with .gz or .zst)"
             }
             Reason::Content => "no history inside",
+            Reason::SameRun => "part of a Jepsen run whose history is checked",
             Reason::Hidden => "hidden",
             Reason::Kind => "a link to a directory, or no file",
             Reason::Trace => "a node's trace, for `rashomon trace`",
@@ -141,6 +144,12 @@ impl Sources {
         let entries = fs::read_dir(directory).map_err(failed)?;
         let mut entries = entries.collect::<io::Result<Vec<_>>>().map_err(failed)?;
         entries.sort_by_key(fs::DirEntry::file_name);
+        if let Some(history) = jepsen_history(directory, &entries) {
+            let others = entries.iter().map(fs::DirEntry::path).filter(|path| *path != history);
+            others.for_each(|path| self.skip(&path, Reason::SameRun));
+            self.taken.push(Source::File(history));
+            return Ok(());
+        }
         for entry in entries {
             let path = entry.path();
             let kind = entry.file_type().map_err(failed)?;
@@ -161,9 +170,9 @@ impl Sources {
     fn take(&mut self, path: PathBuf) {
         let is_packed = path.extension().is_some_and(|it| it == "gz" || it == "zst");
         let plain = if is_packed { path.with_extension("") } else { path.clone() };
-        let extension = plain.extension().and_then(|extension| extension.to_str());
+        let extension = plain.extension().map(|it| it.to_string_lossy().to_lowercase());
         let is_history = plain.file_stem().is_some_and(|stem| stem == "history");
-        match extension {
+        match extension.as_deref() {
             Some("jsonl") if is_trace(&path) => self.skip(&path, Reason::Trace),
             Some("jsonl" | "ndjson" | "rash") => self.taken.push(Source::File(path)),
             Some("edn" | "json" | "txt") if is_history => self.taken.push(Source::File(path)),
@@ -175,6 +184,15 @@ impl Sources {
     fn skip(&mut self, path: &Path, reason: Reason) {
         self.skipped.push(Skipped::new(path, reason));
     }
+}
+
+/// Returns the history of a Jepsen or Maelstrom run, if `directory` is the folder of one. The folder also holds the
+/// same events as text, in the log, and key by key under `independent/`.
+fn jepsen_history(directory: &Path, entries: &[fs::DirEntry]) -> Option<PathBuf> {
+    let has = |name: &&str| entries.iter().any(|entry| entry.file_name() == *name);
+    let markers = ["results.edn", "jepsen.log", "test.jepsen", "test.fressian", "independent"];
+    let history = ["history.edn", "history.edn.gz", "history.txt"].into_iter().find(has)?;
+    markers.iter().any(has).then(|| directory.join(history))
 }
 
 /// Whether a file begins like the trace of a node.
