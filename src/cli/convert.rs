@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_checker::history::{
-    Event, Format, ReadError, ReadOptions, Visited, Writer, visit_file,
+    Event, EventType, Format, ReadError, ReadOptions, Visited, Writer, visit_file,
 };
+use rashomon_checker::verdict::ignores_nil_reads;
 
 use super::{complain, print_text};
 use crate::exit::Exit;
@@ -74,9 +75,18 @@ fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
     let partial = Partial::beside(output);
     let options =
         ReadOptions { format: arguments.from, keyed: arguments.keyed, ..ReadOptions::default() };
-    let (marks, visited) = write(input, options, &partial.path, format)?;
+    let (marks, nil_reads, visited) = write(input, options, &partial.path, format)?;
     for warning in &visited.warnings {
         tell!("warning: {}: {warning}", input.display());
+    }
+    let was_ignored = ignores_nil_reads(visited.format);
+    if nil_reads > 0 && was_ignored != ignores_nil_reads(format) {
+        let meaning = if was_ignored { "unknown" } else { "absent" };
+        tell!(
+            "warning: {}: a register's read of nil means something else in {format}, and there are {nil_reads}; \
+             for the same verdict, give the model the option nil={meaning}, as in --model 'register(nil={meaning})'",
+            output.display()
+        );
     }
     if let Some(loss) = loss(input, options, &partial.path, format, &marks)? {
         tell!("warning: {}: {loss}", output.display());
@@ -116,16 +126,16 @@ impl Drop for Partial {
     }
 }
 
-/// Writes a history, and remembers a mark of each event.
+/// Writes a history, and returns a mark of each event and the number of reads of `nil`.
 fn write(
     input: &Path,
     options: ReadOptions,
     output: &Path,
     format: Format,
-) -> Result<(Vec<u64>, Visited), ConvertError> {
+) -> Result<(Vec<u64>, usize, Visited), ConvertError> {
     let failed = |error: io::Error| ConvertError::Write(output.to_owned(), error);
     let mut writer: Option<Writer<BufWriter<File>>> = None;
-    let mut marks = Vec::new();
+    let (mut marks, mut nil_reads) = (Vec::new(), 0);
     let visited = visit_file(input, options, |events| {
         // A history that cannot be read leaves no file.
         if writer.is_none() {
@@ -135,13 +145,15 @@ fn write(
         for event in events {
             writer.as_mut().map_or(Ok(()), |writer| writer.write_event(event)).map_err(failed)?;
             marks.push(mark(event));
+            let is_read = event.kind == EventType::Ok && matches!(&*event.f, "read" | "r");
+            nil_reads += usize::from(is_read && event.value.is_nil());
         }
         Ok::<_, ConvertError>(())
     })?;
     if let Some(writer) = writer {
         writer.finish().and_then(|mut out| out.flush()).map_err(failed)?;
     }
-    Ok((marks, visited))
+    Ok((marks, nil_reads, visited))
 }
 
 /// A number for everything that an event says.

@@ -114,3 +114,23 @@ fn a_torn_binary_history_is_judged_up_to_its_last_whole_block() {
     let complaint = "damaged.rash: block 1, at byte 16, is damaged (its checksum is wrong)";
     assert!(check.stderr.contains(complaint), "{}", check.everything());
 }
+
+#[test]
+fn a_conversion_that_changes_the_meaning_of_nil_names_the_remedy() {
+    let bench = Bench::new();
+    let events = [
+        ("invoke", "write", "1"),
+        ("ok", "write", "1"),
+        ("invoke", "read", "null"),
+        ("ok", "read", "null"),
+    ]
+    .map(|(kind, f, value)| {
+        format!(r#"{{"process":0,"type":"{kind}","f":"{f}","value":{value}}}"#) + "\n"
+    });
+    bench.write("lost.jsonl", events.concat());
+    let convert = bench.rashomon(&["convert", "lost.jsonl", "lost.edn"]);
+    assert!(convert.stderr.contains("'register(nil=absent)'"), "{}", convert.everything());
+    let check = bench.rashomon(&["check", "--model", "register(nil=absent)", "lost.edn"]);
+    assert_eq!(check.code(), Some(1), "{}", check.everything());
+    assert_eq!(bench.rashomon(&["convert", "lost.jsonl", "lost.rash"]).stderr, "");
+}
