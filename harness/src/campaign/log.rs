@@ -223,8 +223,7 @@ fn is_of(summary: &Path, plan: &Plan, shard: Shard) -> bool {
     }
     let text = fs::read(summary).unwrap_or_default();
     serde_json::from_slice::<Extent>(&text).is_ok_and(|extent| {
-        extent.seeds == [plan.first, plan.last]
-            && extent.planned == plan.slots(shard).count() as u64
+        extent.seeds == [plan.first, plan.last] && extent.planned == plan.runs_in(shard)
     })
 }
 

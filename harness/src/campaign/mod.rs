@@ -29,5 +29,5 @@ mod trend;
 pub use log::{Loaded, Log, LogError};
 pub use plan::{Cell, Part, Plan, Shard, ShardError, Slot};
 pub use record::{Ending, Record, Signature};
-pub use summary::{Counts, Doubt, Example, Kind, Row, Summary, runs_of};
+pub use summary::{Counts, Doubt, Example, Kind, Row, Summary, runs_of, runs_of_shard};
 pub use trend::{Past, Trend};

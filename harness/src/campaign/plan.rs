@@ -78,7 +78,7 @@ impl Plan {
 
     /// How many runs there are.
     pub fn runs(&self) -> u64 {
-        self.seeds() * u64::from(self.repeat) * self.parts.len() as u64
+        self.runs_in(Shard::WHOLE)
     }
 
     /// How many seeds there are.
@@ -105,6 +105,28 @@ impl Plan {
             let parts = (first as usize..self.parts.len()).step_by(shard.count as usize);
             parts.map(move |part| Slot { seed, round, part })
         })
+    }
+
+    /// Whether [`Self::slots`] gives `shard` the run `slot` of this plan.
+    pub(super) fn assigns(&self, shard: Shard, slot: Slot) -> bool {
+        let row =
+            u128::from(slot.seed - self.first) * u128::from(self.repeat) + u128::from(slot.round);
+        (row + slot.part as u128) % u128::from(shard.count) == u128::from(shard.index - 1)
+    }
+
+    /// Returns how many runs `shard` has of each cell, without listing them.
+    pub(super) fn runs_by_cell(&self, shard: Shard) -> impl Iterator<Item = u64> + use<> {
+        let rows = u128::from(self.seeds()) * u128::from(self.repeat);
+        let count = u128::from(shard.count);
+        (0..self.parts.len() as u128).map(move |part| {
+            let first = (u128::from(shard.index - 1) + count - part % count) % count;
+            u64::try_from(rows.saturating_sub(first).div_ceil(count)).unwrap_or(u64::MAX)
+        })
+    }
+
+    /// Returns how many runs `shard` has.
+    pub fn runs_in(&self, shard: Shard) -> u64 {
+        self.runs_by_cell(shard).fold(0, u64::saturating_add)
     }
 
     /// Whether the records of one can be those of the other: they may have other seeds and cells, but the same
@@ -136,7 +158,9 @@ pub struct Shard {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShardError {
     /// It has another form.
-    #[error("write it as 3/64, the third of 64; or as auto, or auto/64")]
+    #[error(
+        "write it as 3/64, the third of 64; or as auto, or auto/64; there are at most {SHARDS_MAX} shards"
+    )]
     Form,
     /// Nothing in the environment says which one it is.
     #[error(
@@ -171,7 +195,11 @@ impl Shard {
         let place = task().or_else(|| number("JOB_COMPLETION_INDEX"));
         let place = place.ok_or(ShardError::Environment)?;
         let count = count.ok_or(ShardError::Count)?;
-        if place < count { Ok(Shard { index: place + 1, count }) } else { Err(ShardError::Form) }
+        if place < count && count <= SHARDS_MAX {
+            Ok(Shard { index: place + 1, count })
+        } else {
+            Err(ShardError::Form)
+        }
     }
 
     /// The numbers of a range that belong to it: ranges of almost the same length, one after the other. `None`
@@ -192,6 +220,9 @@ impl Shard {
     }
 }
 
+/// `merge` lists the shards that are missing.
+const SHARDS_MAX: u32 = 1_000_000;
+
 impl FromStr for Shard {
     type Err = ShardError;
 
@@ -199,7 +230,7 @@ impl FromStr for Shard {
         let (index, count) = text.split_once('/').ok_or(ShardError::Form)?;
         let number = |text: &str| text.parse::<u32>().map_err(|_| ShardError::Form);
         let (index, count) = (number(index)?, number(count)?);
-        let is_one = (1..=count).contains(&index);
+        let is_one = (1..=count).contains(&index) && count <= SHARDS_MAX;
         if is_one { Ok(Shard { index, count }) } else { Err(ShardError::Form) }
     }
 }
@@ -251,6 +282,10 @@ pub(super) mod tests {
                 let parts: BTreeSet<usize> = slots.iter().map(|slot| slot.part).collect();
                 let rounds = seeds * u64::from(repeat);
                 assert!(parts.len() == stores || rounds < u64::from(count), "{slots:?}");
+                let shard = Shard { index, count };
+                let assigned = plan.slots(Shard::WHOLE).filter(|slot| plan.assigns(shard, *slot));
+                assert_eq!(assigned.collect::<Vec<_>>(), slots);
+                assert_eq!(plan.runs_in(shard), slots.len() as u64);
                 sum += slots.len();
                 all.extend(slots);
             }

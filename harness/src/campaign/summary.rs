@@ -161,10 +161,7 @@ impl Summary {
 
     /// Of a shard: its own runs.
     pub fn of(plan: &Plan, shard: Shard, records: &[Record]) -> Self {
-        let runs = chosen(plan, records);
-        let runs: BTreeMap<Slot, &Record> =
-            plan.slots(shard).filter_map(|slot| Some((slot, *runs.get(&slot)?))).collect();
-        Self::count(plan, shard, &runs)
+        Self::count(plan, shard, &chosen_in(plan, shard, records))
     }
 
     /// Of a whole campaign: of all shards that have left something.
@@ -186,8 +183,7 @@ impl Summary {
     }
 
     fn count(plan: &Plan, shard: Shard, runs: &BTreeMap<Slot, &Record>) -> Self {
-        let mut planned = vec![0; plan.parts.len()];
-        plan.slots(shard).for_each(|slot| planned[slot.part] += 1);
+        let planned: Vec<u64> = plan.runs_by_cell(shard).collect();
         let row = |part: &super::Part| Row { cell: part.cell.clone(), counts: Counts::default() };
         let mut cells: Vec<Row> = plan.parts.iter().map(row).collect();
         let mut counts = Counts::default();
@@ -237,6 +233,17 @@ impl Summary {
 /// The record of each run that a plan has, in order.
 pub fn runs_of<'a>(plan: &Plan, records: &'a [Record]) -> Vec<&'a Record> {
     chosen(plan, records).into_values().collect()
+}
+
+/// Returns the record of each run of `shard` that has one, in the order of the plan.
+pub fn runs_of_shard<'a>(plan: &Plan, shard: Shard, records: &'a [Record]) -> Vec<&'a Record> {
+    chosen_in(plan, shard, records).into_values().collect()
+}
+
+fn chosen_in<'a>(plan: &Plan, shard: Shard, records: &'a [Record]) -> BTreeMap<Slot, &'a Record> {
+    let mut runs = chosen(plan, records);
+    runs.retain(|slot, _| plan.assigns(shard, *slot));
+    runs
 }
 
 /// The record of each run. Where there are several, a violation stands, and else the last verdict.

@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::campaign::{
-    Cell, Ending, Log, LogError, Plan, Record, Shard, Signature, Slot, runs_of,
+    Cell, Ending, Log, LogError, Plan, Record, Shard, Signature, Slot, runs_of_shard,
 };
 use rashomon_harness::comparison::plan::Manner;
 use rashomon_harness::plan::Plan as RunPlan;
@@ -101,14 +101,13 @@ impl<'a> Crew<'a> {
     ) -> (Vec<Record>, Result<(), LogError>) {
         let board = Board::begin(plan, shard, self.directory);
         let key = |slot: &Slot| (&plan.parts[slot.part].cell, slot.seed, slot.round);
-        let done: BTreeMap<(&Cell, u64, u32), &Record> = runs_of(plan, &known)
+        // Other shards may have left their records in the same directory.
+        let done: BTreeMap<(&Cell, u64, u32), &Record> = runs_of_shard(plan, shard, &known)
             .into_iter()
             .filter(|record| record.ending.is_verdict())
             .map(|record| ((&record.cell, record.seed, record.round), record))
             .collect();
-        // Other shards may have left theirs in the same directory.
-        let own = plan.slots(shard).filter_map(|slot| done.get(&key(&slot)).copied());
-        own.for_each(|record| board.known(record));
+        done.values().for_each(|record| board.known(record));
         let is_violated = known.iter().any(|record| record.ending == Ending::Violation);
         self.found.store(is_violated, Ordering::Relaxed);
         let slots = plan.slots(shard).filter(|slot| !done.contains_key(&key(slot)));

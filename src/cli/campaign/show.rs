@@ -33,7 +33,7 @@ struct State {
 impl Board {
     /// Says what is about to be done.
     pub(super) fn begin(plan: &Plan, shard: Shard, directory: &Path) -> Self {
-        let planned = plan.slots(shard).count() as u64;
+        let planned = plan.runs_in(shard);
         let part = if shard == Shard::WHOLE { String::new() } else { format!(", shard {shard}") };
         let seeds = match plan.first == plan.last {
             true => format!("seed {}", plan.first),
