@@ -33,6 +33,9 @@ use crate::fault::{Fault, UnknownNode};
 use crate::nodes::Node;
 use crate::text::{Cursor, Moment, ParseError, display_time, text_form};
 
+/// The number of steps up to which `every` may fill a schedule.
+const STEPS_MAX: usize = 1_000_000;
+
 /// A fault and its time.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Step {
@@ -186,7 +189,7 @@ impl Schedule {
                 "every" => {
                     cursor.advance();
                     let draw = ChaCha8Rng::seed_from_u64(seed.unwrap_or(0) ^ steps.len() as u64);
-                    steps.extend(every(cursor, draw)?);
+                    steps.extend(every(cursor, draw, STEPS_MAX.saturating_sub(steps.len()))?);
                 }
                 _ if seed.is_none() => return Err(cursor.error("`at`, `every` or `seed`")),
                 _ => return Err(cursor.error("`at` or `every`")),
@@ -221,7 +224,12 @@ fn admit(nodes: &mut BTreeSet<Node>, fault: &Fault) -> Result<(), UnknownNode> {
 }
 
 /// Reads what follows `every`: a period with its variation, the first time, the end, and the fault.
-fn every(cursor: &mut Cursor<'_>, mut draw: ChaCha8Rng) -> Result<Vec<Step>, ParseError> {
+/// It may be repeated `room` times.
+fn every(
+    cursor: &mut Cursor<'_>,
+    mut draw: ChaCha8Rng,
+    room: usize,
+) -> Result<Vec<Step>, ParseError> {
     const PERIOD: &str = "a time, or two as in `5s±2s`, the second not longer than the first";
     let time = |text: &str| text.parse().ok().map(|Moment(time)| time);
     let (period, jitter) = cursor.word(PERIOD, |word| match word.split_once('±') {
@@ -234,6 +242,9 @@ fn every(cursor: &mut Cursor<'_>, mut draw: ChaCha8Rng) -> Result<Vec<Step>, Par
     }
     let from = if cursor.take("from") { Some(cursor.time()?) } else { None };
     cursor.word("`until` and a time", |word| (word == "until").then_some(()))?;
+    let too_many = cursor.error(&format!(
+        "an earlier end or a longer period (a schedule has at most {STEPS_MAX} repetitions)"
+    ));
     let until = cursor.time()?;
     let fault = Fault::parse(cursor)?;
     let first = from.filter(|at| *at <= until).map(|at| Step::at(at, fault.clone()));
@@ -245,6 +256,9 @@ fn every(cursor: &mut Cursor<'_>, mut draw: ChaCha8Rng) -> Result<Vec<Step>, Par
         let span = least + jitter.mul_f64(2.0 * draw.random::<f64>());
         let span = Duration::from_millis((span.as_millis() as u64).max(1));
         let Some(next) = at.checked_add(span).filter(|next| *next <= until) else { break };
+        if steps.len() >= room {
+            return Err(too_many);
+        }
         at = next;
         steps.push(Step::at(at, fault.clone()));
     }

@@ -20,6 +20,7 @@ mod faults;
 mod galera;
 #[cfg(target_os = "linux")]
 mod hosted;
+mod limit;
 pub mod maelstrom;
 mod monitor;
 #[cfg(target_os = "linux")]

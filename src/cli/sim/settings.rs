@@ -97,6 +97,9 @@ impl FromStr for Nemesis {
 /// The longest simulated run.
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(3600);
 
+/// A simulated run keeps all its operations in memory.
+const OPERATIONS_MAX: f64 = 10e6;
+
 /// How long clients work by default.
 const TIME_LIMIT: &str = "20s";
 
@@ -131,6 +134,11 @@ impl SettingsArguments {
         let workload = profile.workload(self.workload.0).map_err(|error| error.to_string())?;
         if !(Duration::from_secs(1)..=TIME_LIMIT_MAX).contains(&self.time_limit) {
             return Err("--time-limit must be from a second to an hour".into());
+        }
+        if self.rate.is_some_and(|rate| rate * self.time_limit.as_secs_f64() > OPERATIONS_MAX) {
+            return Err(format!(
+                "a simulated run has at most {OPERATIONS_MAX} operations; lower --rate or --time-limit"
+            ));
         }
         if self.schedule.is_some() && self.nemesis.swarm {
             return Err("--schedule says what strikes: swarm has nothing to draw".into());

@@ -25,7 +25,7 @@ use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::task::JoinSet;
 
@@ -33,6 +33,7 @@ use super::command::Shell;
 use super::outcome::done;
 use super::rehearsal::KEY;
 use crate::api::{Connection, Place, Places, TIMEOUT, mismatch};
+use crate::limit;
 use crate::process_group::ProcessGroup;
 
 /// How much longer the first answer of a program may take: it has to start, on a busy machine.
@@ -87,7 +88,7 @@ struct Program {
     _group: ProcessGroup,
     _child: Child,
     input: ChildStdin,
-    output: Lines<BufReader<ChildStdout>>,
+    output: limit::Lines<ChildStdout>,
     has_answered: bool,
 }
 
@@ -130,7 +131,7 @@ impl Programs {
         let mut child = command.spawn()?;
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
-        let output = BufReader::new(output).lines();
+        let output = limit::lines(output);
         Ok(Program {
             _group: ProcessGroup::of(&child),
             _child: child,
@@ -178,6 +179,9 @@ impl Programs {
         let line = format!("{}\n", request(operation, self.number));
         let answer = match tokio::time::timeout(limit, program.ask(&line)).await {
             Ok(Ok(Some(answer))) => answer,
+            Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
+                return Err(format!("{COMPLAINT}printed what cannot be read: {error}"));
+            }
             Ok(Ok(None) | Err(_)) => {
                 let said = crate::api::last_line(&self.errors)
                     .map_or(String::new(), |it| format!(": {it}"));

@@ -22,6 +22,7 @@ use super::file::{File, Request};
 use super::outcome::done;
 use super::template::of_operation;
 use crate::api::{Connection, Place, Places, TIMEOUT};
+use crate::limit::MESSAGE_MAX;
 
 /// How long it may take to connect to a node.
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
@@ -31,6 +32,15 @@ const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 pub(super) struct Http {
     client: reqwest::Client,
     file: Arc<File>,
+}
+
+/// Why a request has no usable answer.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ExchangeError {
+    #[error(transparent)]
+    Http(#[from] reqwest::Error),
+    #[error("the answer is longer than {} MiB", MESSAGE_MAX >> 20)]
+    TooLong,
 }
 
 impl Http {
@@ -47,7 +57,7 @@ impl Http {
         (method, target): (&Method, String),
         body: Option<String>,
         within: Duration,
-    ) -> reqwest::Result<(Answer, Option<String>)> {
+    ) -> Result<(Answer, Option<String>), ExchangeError> {
         let url = match target.starts_with('/') {
             true => format!("http://{}{target}", place.address),
             false => target,
@@ -59,10 +69,16 @@ impl Http {
         for (name, value) in &self.file.headers {
             request = request.header(name, value);
         }
-        let answer = request.send().await?;
+        let mut answer = request.send().await?;
         let (status, headers) = (answer.status(), answer.headers().clone());
         let location = headers.get(LOCATION).and_then(|it| it.to_str().ok()).map(str::to_owned);
-        let body = answer.bytes().await?;
+        let mut body = Vec::new();
+        while let Some(chunk) = answer.chunk().await? {
+            if body.len() + chunk.len() > MESSAGE_MAX {
+                return Err(ExchangeError::TooLong);
+            }
+            body.extend_from_slice(&chunk);
+        }
         let answer = Answer::new(status.as_u16(), &String::from_utf8_lossy(&body));
         Ok((answer, location.filter(|_| is_elsewhere(status))))
     }
@@ -182,15 +198,13 @@ impl Requests {
         let name = |name: &str| of_operation(&place, operation, (version, self.number), name);
         let line = (&request.request.method, request.request.target.fill(name));
         let body = request.body.as_ref().map(|body| body.fill(name));
-        self.http.exchange(place, line, body, within).await.map_err(|error| {
-            if error.is_connect() {
-                // Without a connection nothing can have arrived.
+        self.http.exchange(place, line, body, within).await.map_err(|error| match error {
+            // Without a connection nothing can have arrived.
+            ExchangeError::Http(error) if error.is_connect() => {
                 Attempt::Elsewhere { leader: None, why: "no connection".into() }
-            } else if error.is_timeout() {
-                Attempt::Unsure(TIMEOUT.into())
-            } else {
-                Attempt::Unsure(error.to_string())
             }
+            ExchangeError::Http(error) if error.is_timeout() => Attempt::Unsure(TIMEOUT.into()),
+            error => Attempt::Unsure(error.to_string()),
         })
     }
 

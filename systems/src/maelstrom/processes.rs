@@ -11,7 +11,7 @@ use rashomon_checker::verdict::Finding;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::{CleanupJournal, Holding, Identity, Node};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -175,22 +175,29 @@ impl Speaker {
         output: ChildStdout,
         inbox: mpsc::UnboundedReceiver<Message>,
     ) {
-        let mut lines = BufReader::new(output).lines();
+        let mut lines = crate::limit::lines(output);
         let listening = async {
-            while let Ok(Some(line)) = lines.next_line().await {
+            while let Some(line) = lines.next_line().await? {
                 if let Err(what) = self.take(&line) {
                     self.offences.note(&self.name, what);
                 }
             }
+            Ok::<(), std::io::Error>(())
         };
         let mut listening = std::pin::pin!(listening);
         // That the inbox was closed says that the node is to end.
-        let is_to_end = tokio::select! {
-            () = write(input, inbox) => true,
-            () = &mut listening => false,
+        let heard = tokio::select! {
+            () = write(input, inbox) => None,
+            heard = &mut listening => Some(heard),
         };
-        if is_to_end {
-            listening.await;
+        let (is_to_end, heard) = match heard {
+            Some(heard) => (false, heard),
+            None => (true, listening.await),
+        };
+        if let Err(error) = heard {
+            let what =
+                format!("wrote something to its standard output that is no message: {error}");
+            return self.offences.note(&self.name, what);
         }
         if let (Ok(status), false) = (child.wait().await, is_to_end) {
             self.offences.note_exit(&self.name, status, &self.log);

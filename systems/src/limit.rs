@@ -1,0 +1,61 @@
+//! Bounds what one message from a program under test may cost in memory.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader, ReadBuf};
+
+/// The size of the largest line or HTTP body, in bytes.
+pub(crate) const MESSAGE_MAX: usize = 64 << 20;
+
+/// The lines of a program's output.
+pub(crate) type Lines<R> = tokio::io::Lines<BufReader<LineLimit<R>>>;
+
+/// Returns the lines of `output`. A line over [`MESSAGE_MAX`] is an error of the kind `InvalidData`.
+pub(crate) fn lines<R: AsyncRead + Unpin>(output: R) -> Lines<R> {
+    BufReader::new(LineLimit { output, length: 0 }).lines()
+}
+
+/// A reader that fails once a line is too long.
+pub(crate) struct LineLimit<R> {
+    output: R,
+    /// The bytes read since the last line break.
+    length: usize,
+}
+
+impl<R: AsyncRead + Unpin> AsyncRead for LineLimit<R> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.length > MESSAGE_MAX {
+            let why = format!("a line is longer than {} MiB", MESSAGE_MAX >> 20);
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, why)));
+        }
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut self.output).poll_read(context, buffer))?;
+        let new = &buffer.filled()[before..];
+        self.length = match new.iter().rposition(|byte| *byte == b'\n') {
+            Some(position) => new.len() - position - 1,
+            None => self.length + new.len(),
+        };
+        Poll::Ready(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_endless_line_is_an_error_after_the_lines_before_it() {
+        let mut lines = lines(b"one\n".chain(tokio::io::repeat(b'x')));
+        assert_eq!(lines.next_line().await.unwrap().as_deref(), Some("one"));
+        let error = lines.next_line().await.unwrap_err();
+        assert_eq!(error.to_string(), "a line is longer than 64 MiB");
+    }
+}
