@@ -32,6 +32,7 @@ pub mod run;
 pub mod script;
 pub mod streams;
 pub mod system;
+pub mod text_file;
 pub mod workload;
 
 pub use rashomon_checker::verdict::{guarantees, isolation, subject};

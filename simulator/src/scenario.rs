@@ -4,7 +4,6 @@
 //! then on the scenario decides everything. What it still leaves to chance, such as how long each
 //! message takes, is drawn from its own seed.
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -236,7 +235,8 @@ impl Scenario {
     /// When it cannot be read or makes no sense.
     pub fn read(path: &Path) -> Result<Self, ScenarioError> {
         let at = || path.to_owned();
-        let text = fs::read_to_string(path).map_err(|error| ScenarioError::Read(at(), error))?;
+        let text = rashomon_harness::text_file::read(path)
+            .map_err(|error| ScenarioError::Read(at(), error))?;
         let scenario: Scenario =
             toml::from_str(&text).map_err(|error| ScenarioError::Form(at(), Box::new(error)))?;
         scenario.check().map_err(|wrong| ScenarioError::Sense(at(), wrong))?;

@@ -100,7 +100,7 @@ pub(super) fn schedule(text: &str) -> Result<Schedule, String> {
     if ["at ", "every ", "seed "].iter().any(|word| text.trim_start().starts_with(word)) {
         return text.parse().map_err(|error: ParseError| error.to_string());
     }
-    let steps = std::fs::read_to_string(text).map_err(|error| {
+    let steps = rashomon_harness::text_file::read(text.as_ref()).map_err(|error| {
         format!("cannot read the file {text}: {error}; steps begin with `at`, as in `at 2s heal`")
     })?;
     steps.parse().map_err(|error: ParseError| format!("{text}: {error}"))

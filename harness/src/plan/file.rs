@@ -112,6 +112,7 @@ impl Claims {
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> {
-    let text = fs::read_to_string(path).map_err(|error| PlanFileError::Io(path.into(), error))?;
+    let text =
+        crate::text_file::read(path).map_err(|error| PlanFileError::Io(path.into(), error))?;
     toml::from_str(&text).map_err(|error| PlanFileError::Syntax(path.into(), error.to_string()))
 }

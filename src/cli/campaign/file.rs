@@ -1,9 +1,9 @@
 //! `rashomon.toml`: the options of `rashomon campaign` by their names. There is no second form to be learnt:
 //! every line is read as the option would be on the command line.
 
-use std::fs;
 use std::path::Path;
 
+use rashomon_harness::text_file;
 use toml::de::{DeTable, DeValue};
 
 use super::{CampaignArguments, Failure};
@@ -12,14 +12,16 @@ use crate::cli::{Command, first_line, parse};
 /// Reads the options of a file.
 pub(super) fn read(file: &Path) -> Result<CampaignArguments, Failure> {
     let name = file.display();
-    let text = fs::read_to_string(file).map_err(|error| format!("cannot read {name}: {error}"))?;
+    let text = text_file::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
     let table = DeTable::parse(&text).map_err(|error| format!("{name}: {error}"))?;
     let mut words = vec!["campaign".to_owned()];
     for (key, value) in table.get_ref() {
         let line = text[..key.span().start].matches('\n').count() + 1;
-        let option = option(key.get_ref(), value.get_ref()).ok_or_else(|| {
-            format!("{name}:{line}: write a text, a number, true, or a list of them")
-        })?;
+        // Scenarios and plans spell their keys with underscores.
+        let option =
+            option(&key.get_ref().replace('_', "-"), value.get_ref()).ok_or_else(|| {
+                format!("{name}:{line}: write a text, a number, true, or a list of them")
+            })?;
         // Each by itself, so that a mistake has a line.
         let alone = ["campaign".to_owned()].into_iter().chain(option.iter().cloned());
         if let Err(error) = parse(alone) {
@@ -53,6 +55,8 @@ fn option(key: &str, value: &DeValue<'_>) -> Option<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn file(text: &str) -> Result<CampaignArguments, String> {

@@ -230,7 +230,7 @@ impl File {
     /// When it cannot be read, or makes no sense.
     pub(super) fn read(path: &Path, settings: &[(String, String)]) -> Result<Self, String> {
         let name = path.display();
-        let text = std::fs::read_to_string(path).map_err(|error| {
+        let text = rashomon_harness::text_file::read(path).map_err(|error| {
             format!("cannot read {name}: {error}; `rashomon init store.toml` writes one")
         })?;
         let file = Self::parse(&text, settings);
