@@ -37,6 +37,8 @@ pub(crate) fn collection_operations(name: &str) -> &'static [&'static str] {
             "subscribe",
             "commit",
             "read",
+            "crash",
+            "debug-topic-partitions",
         ],
         "watch" => &["watch", "put"],
         "lease-ttl" => &["grant", "renew", "revoke", "alive"],

@@ -7,39 +7,42 @@
 //! {"process":1,"type":"ok","f":"poll","value":[[17,"m1"],[18,"m2"]]}
 //! ```
 //!
-//! The acknowledgement of a `send` names the offset; without one the message alone is known. Topics and
-//! partitions are keys; a `poll` without a key answers `{"k":[[17,"m1"]]}`. The transactions of Jepsen's `kafka`
-//! workload are understood too: `[[send k m]]` that becomes `[[send k [offset m]]]`, and `[[poll]]` that becomes
-//! `[[poll {k [[offset m] …]}]]`.
-//!
-//! | operation | what it says |
-//! |---|---|
-//! | `assign`, `subscribe` | the consumer moves, and reads on from anywhere, or from where the answer says: `{"k":17}` |
-//! | `commit` | the consumer has processed all up to these offsets: `{"k":17}` |
-//! | `read` | the whole log of a key, from its beginning: all that was acknowledged before must be in it |
-//!
-//! What can go wrong has Jepsen's meaning (`jepsen.tests.kafka`): an acknowledged message is *lost* if consumers
-//! read what lies before it and what lies behind it, and never it. A log never loses what somebody has read, and a
-//! consumer must not begin behind what nobody has read. That commits are forgotten is only told: then messages are
-//! processed twice, and none is missed.
+//! Topics and partitions are keys. The transactions of Jepsen's `kafka` workload are accepted too.
+//! `docs/logs.md` lists the operations and defines each property.
 
 mod filing;
+mod indeterminate;
 mod losses;
+mod shapes;
 
 use rustc_hash::FxHashMap;
 
 use super::{CollectionError, Property, Tally, told};
 use crate::history::{History, OpId, Operation, Value};
-use filing::{Consumer, Log, Read, Sent, Start, Whole};
-use losses::{Passage, missing};
+use filing::{Log, Logs, Read, Run, Sent, Start};
+use indeterminate::IndeterminatePolls;
+use losses::{Delivery, Losses};
 
 pub(super) const SENDS: &[&str] = &["send", "publish", "produce"];
 pub(super) const POLLS: &[&str] = &["poll", "fetch", "consume"];
 
+/// Whether operations are transactions of `send` and `poll` steps, which no other workload has.
+pub(super) fn has_transactions(history: &History) -> bool {
+    // The first transaction decides, so that a long history of another workload is not decoded.
+    let is_relevant = |operation: &Operation<'_>| {
+        matches!(operation.f(), "txn" | "send" | "poll")
+            && operation.input().as_list().is_some_and(|steps| !steps.is_empty())
+    };
+    history.operations().find(is_relevant).is_some_and(|it| shapes::steps(&it.input()).is_some())
+}
+
 pub(super) fn judge(history: &History) -> Result<Vec<Property>, CollectionError> {
-    let logs = filing::logs(history)?;
+    let logs = Logs::of(history)?;
+    let is_timed = history.operations().all(|operation| operation.call_time().is_some());
+    let keyless_polls = IndeterminatePolls::new(&logs.indeterminate_polls, is_timed);
     let mut tallies = Tallies {
         lost: Tally::new("no-lost-messages", true),
+        unread: 0,
         nowhere: Tally::new("no-messages-from-nowhere", true),
         same: Tally::new("one-message-per-offset", true),
         twice: Tally::new("no-duplicates", true),
@@ -47,23 +50,30 @@ pub(super) fn judge(history: &History) -> Result<Vec<Property>, CollectionError>
         skipped: Tally::new("nothing-skipped", true),
         forgotten: Tally::new("no-forgotten-commits", false),
     };
-    for (key, log) in &logs {
-        let case = Case::new(Some(key).filter(|key| !key.is_nil()), log);
+    for (key, log) in &logs.by_name {
+        let own_polls = IndeterminatePolls::new(&log.indeterminate_polls, is_timed);
+        let key = Some(key).filter(|key| !key.is_nil());
+        let case = Case::new(key, log, [&own_polls, &keyless_polls]);
         tallies.offsets(&case);
         tallies.sources(&case);
         tallies.losses(&case);
         tallies.producers(&case);
-        log.consumers.iter().for_each(|consumer| tallies.consumer(&case, consumer));
+        log.runs.iter().for_each(|run| tallies.run(&case, run));
         tallies.starts(&case);
     }
-    let Tallies { lost, nowhere, same, twice, order, skipped, forgotten } = tallies;
-    // What may be the reason for others comes first: where two messages share an offset, one seems lost.
+    let Tallies { mut lost, unread, nowhere, same, twice, order, skipped, forgotten } = tallies;
+    if let Some(why) = lost.unknown.as_mut().filter(|_| unread > 1) {
+        *why += &format!("; {} more like this", unread - 1);
+    }
+    // Causes come before their effects: if two messages share an offset, one of them looks lost.
     Ok([nowhere, same, twice, order, lost, skipped, forgotten].map(Tally::finish).into())
 }
 
-/// What was counted, over all logs.
+/// The tally of each property, over all logs.
 struct Tallies {
     lost: Tally,
+    /// The number of acknowledged messages that no consumer reached.
+    unread: u64,
     nowhere: Tally,
     same: Tally,
     twice: Tally,
@@ -72,20 +82,27 @@ struct Tallies {
     forgotten: Tally,
 }
 
-/// A log, and what follows from all that is known of it.
+/// One log, with indexes over its operations.
 struct Case<'a, 'h> {
     key: Option<&'a Value>,
     log: &'a Log<'h>,
-    /// Which message is known to lie at an offset, and who said so; sorted by offset.
+    /// Each distinct offset and message, with an operation that reported them; sorted by offset.
     offsets: Vec<(i64, &'a Value, Operation<'h>)>,
-    /// Of each message the read that was the first to end.
+    /// The read of each message that completed first.
     first: FxHashMap<&'a Value, &'a Read<'h>>,
+    /// For each message, the positions of its sends in [`Log::sent`]. Retries make several.
+    sends: FxHashMap<&'a Value, Vec<usize>>,
+    indeterminate_polls: [&'a IndeterminatePolls; 2],
 }
 
 impl<'a, 'h> Case<'a, 'h> {
-    fn new(key: Option<&'a Value>, log: &'a Log<'h>) -> Self {
+    fn new(
+        key: Option<&'a Value>,
+        log: &'a Log<'h>,
+        indeterminate_polls: [&'a IndeterminatePolls; 2],
+    ) -> Self {
         let sent = log.sent.iter();
-        let sent = sent.filter_map(|(message, sent)| Some((sent.offset?, message, sent.by)));
+        let sent = sent.filter_map(|sent| Some((sent.offset?, &sent.message, sent.by)));
         let read = log.reads().map(|read| (read.offset, &read.message, read.by));
         let mut offsets: Vec<_> = sent.chain(read).collect();
         offsets.sort_by(|one, other| (one.0, one.1).cmp(&(other.0, other.1)));
@@ -97,22 +114,36 @@ impl<'a, 'h> Case<'a, 'h> {
                 *known = read;
             }
         }
-        Case { key, log, offsets, first }
+        let mut sends: FxHashMap<&Value, Vec<usize>> = FxHashMap::default();
+        for (index, sent) in log.sent.iter().enumerate() {
+            sends.entry(&sent.message).or_default().push(index);
+        }
+        Case { key, log, offsets, first, sends, indeterminate_polls }
     }
 
-    /// The messages that clients sent, or may have sent, each with the read that was the first to show it.
-    fn sent(&self) -> impl Iterator<Item = (&'a Value, &'a Sent<'h>, Option<&'a Read<'h>>)> {
-        self.log
-            .sent
-            .iter()
-            .map(|(message, sent)| (message, sent, self.first.get(message).copied()))
+    /// Returns the positions in [`Log::sent`] of the sends of `message`.
+    fn sends(&self, message: &Value) -> &[usize] {
+        self.sends.get(message).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the send of `message` that was invoked first, not counting failed ones.
+    fn first_send(&self, message: &Value) -> Option<&'a Sent<'h>> {
+        let sends = self.sends(message).iter().map(|index| &self.log.sent[*index]);
+        sends.min_by_key(|sent| sent.by.call())
+    }
+
+    /// Whether an indeterminate poll that began before the rank `before` may have returned `message`.
+    fn may_have_been_polled(&self, message: &Value, before: u32) -> bool {
+        self.first_send(message).is_some_and(|sent| {
+            self.indeterminate_polls.iter().any(|polls| polls.may_have_read(sent.by, before))
+        })
     }
 }
 
-/// What is told of a broken property, with the operations that prove it.
+/// The description of a violation, and the operations that prove it.
 type Proof = (String, Vec<OpId>);
 
-/// What one did, and what another did.
+/// Describes two operations, joined by `between`.
 fn both(
     (one, first): (Operation<'_>, String),
     between: &str,
@@ -123,7 +154,7 @@ fn both(
 }
 
 impl Tallies {
-    /// Which message lies where: at an offset one, and each at one offset.
+    /// Checks that each offset holds one message, and each message has at most one offset per send.
     fn offsets(&mut self, case: &Case<'_, '_>) {
         for pair in case.offsets.windows(2) {
             let [(offset, one, by), (next, other, also)] = pair else { continue };
@@ -135,37 +166,34 @@ impl Tallies {
                 });
             }
         }
-        let mut places: FxHashMap<&Value, (i64, Operation<'_>)> = FxHashMap::default();
+        let mut places: FxHashMap<&Value, (i64, Operation<'_>, usize)> = FxHashMap::default();
         for (offset, message, by) in &case.offsets {
             self.twice.tested += 1;
-            let (first, also) = *places.entry(message).or_insert((*offset, *by));
-            if first != *offset {
+            let (first, also, copies) = places.entry(message).or_insert((*offset, *by, 0));
+            *copies += 1;
+            if *copies > case.sends(message).len().max(1) {
                 self.twice.broken(case.key, || {
                     let one = format!("had {message} at offset {first}");
-                    both((also, one), ", and ", (*by, format!("had it at offset {offset}")))
+                    both((*also, one), ", and ", (*by, format!("had it at offset {offset}")))
                 });
             }
         }
     }
 
-    /// What was read must have been sent, and before.
+    /// Checks that each message was sent before it was read.
     fn sources(&mut self, case: &Case<'_, '_>) {
-        // The order of a hash map must not choose what is told.
+        // Iterate over the reads, so that hash order does not choose the counterexample.
         for read in case.log.reads().filter(|read| std::ptr::eq(case.first[&read.message], *read)) {
             self.nowhere.tested += 1;
             let (message, by) = (&read.message, read.by);
             let did = format!("read {message}");
-            match (case.log.sent.get(message), case.log.refused.get(message)) {
+            match (case.first_send(message), case.log.failed.get(message)) {
                 (Some(sent), _) if sent.by.call() < by.ret() => {}
                 (Some(sent), _) => self.nowhere.broken(case.key, || {
                     both((by, did), ", before ", (sent.by, "sent it".to_owned()))
                 }),
-                (None, Some(refused)) => self.nowhere.broken(case.key, || {
-                    both(
-                        (by, did),
-                        ", but ",
-                        (*refused, "was told that it was not sent".to_owned()),
-                    )
+                (None, Some(failed)) => self.nowhere.broken(case.key, || {
+                    both((by, did), ", but ", (*failed, "was told that it was not sent".to_owned()))
                 }),
                 (None, None) => self
                     .nowhere
@@ -174,29 +202,39 @@ impl Tallies {
         }
     }
 
+    /// Checks that each acknowledged message was delivered.
     fn losses(&mut self, case: &Case<'_, '_>) {
-        let passage = Passage::new(case);
-        let wholes: Vec<Whole<'_, '_>> =
-            case.log.consumers.iter().filter_map(Consumer::whole).collect();
-        for (message, sent, first) in case.sent() {
-            let lost = missing(&wholes, message, sent, first)
-                .or_else(|| passage.as_ref()?.passed(message, sent, first));
-            self.lost.tested += u64::from(first.is_some() || lost.is_some());
-            if let Some(lost) = lost {
-                self.lost.broken(case.key, || lost);
+        let losses = Losses::new(case);
+        for sent in &case.log.sent {
+            match losses.delivery(sent) {
+                Delivery::Delivered => self.lost.tested += 1,
+                Delivery::Lost(proof) => self.lost.broken(case.key, || proof),
+                Delivery::Excused => {}
+                Delivery::Unread => {
+                    self.unread += 1;
+                    self.lost.unknown.get_or_insert_with(|| {
+                        let key = case.key.map(|key| format!("key {}: ", key.name()));
+                        let (key, sent) =
+                            (key.unwrap_or_default(), told(sent.by, &sent.described()));
+                        format!("{key}{sent}, but no consumer read that far")
+                    });
+                }
             }
         }
     }
 
-    /// What one client sent lies in the order in which it was sent.
+    /// Checks that the offsets of each process's messages follow the order of its sends.
     fn producers(&mut self, case: &Case<'_, '_>) {
-        let mut latest: FxHashMap<u64, (i64, &Value, Operation<'_>)> = FxHashMap::default();
+        let mut latest: FxHashMap<u64, (i64, usize)> = FxHashMap::default();
         for (offset, message, _) in &case.offsets {
-            let Some(by) = case.log.sent.get(*message).map(|sent| sent.by) else { continue };
-            let below = latest.insert(by.process(), (*offset, message, by));
-            let Some((lower, later, then)) = below else { continue };
+            // A message that was sent several times cannot be attributed to one send.
+            let &[index] = case.sends(message) else { continue };
+            let by = case.log.sent[index].by;
+            let below = latest.insert(by.process(), (*offset, index));
+            let Some((lower, other)) = below else { continue };
             self.order.tested += 1;
-            if by.call() < then.call() {
+            if index < other && lower < *offset {
+                let Sent { by: then, message: later, .. } = &case.log.sent[other];
                 self.order.broken(case.key, || {
                     let first = told(by, &format!("sent {message} at offset {offset}"));
                     let place = then.return_place().unwrap_or(then.call_place());
@@ -207,19 +245,19 @@ impl Tallies {
         }
     }
 
-    /// What one consumer read: forwards, and without leaving anything out.
-    fn consumer(&mut self, case: &Case<'_, '_>, consumer: &Consumer<'_>) {
-        let begun = match consumer.start {
+    /// Checks that a run moves forwards and skips nothing.
+    fn run(&mut self, case: &Case<'_, '_>, run: &Run<'_>) {
+        let begun = match run.start {
             Start::Anywhere => None,
             Start::At(offset, by) => {
                 Some((offset.saturating_sub(1), by, format!("was to begin at {offset}")))
             }
             Start::Whole(by) => Some((i64::MIN, by, "read the whole log".to_owned())),
         };
-        if let (Some((last, by, did)), Some(first)) = (begun, consumer.read.first()) {
+        if let (Some((last, by, did)), Some(first)) = (begun, run.read.first()) {
             self.gap(case, (last, by), first, || told(by, &did) + ", and began with");
         }
-        for pair in consumer.read.windows(2) {
+        for pair in run.read.windows(2) {
             let [before, after] = pair else { continue };
             self.order.tested += 1;
             let first = || told(before.by, &format!("read offset {}", before.offset)) + " and then";
@@ -231,6 +269,10 @@ impl Tallies {
             if after.offset == before.offset && after.message != before.message {
                 continue;
             }
+            // Histories do not keep `:seek-to-beginning?`, so any `assign` may have had it.
+            if after.follows_assign && after.offset == case.offsets[0].0 {
+                continue;
+            }
             self.order.broken(case.key, || {
                 let then = format!("offset {} ({})", after.offset, after.by.call_place());
                 (format!("{} {then}", first()), vec![before.by.id(), after.by.id()])
@@ -238,7 +280,7 @@ impl Tallies {
         }
     }
 
-    /// Between the last offset that a consumer was at and the next one that it read, nothing may lie.
+    /// Checks that no known message lies between the offset `last` and the record `next`.
     fn gap(
         &mut self,
         case: &Case<'_, '_>,
@@ -257,13 +299,15 @@ impl Tallies {
         }
     }
 
-    /// Where consumers were told to begin: behind nothing that nobody has read, and not before what was committed.
+    /// Checks the offsets that `assign` returned: not past an unread message, and not before a commit.
     fn starts(&mut self, case: &Case<'_, '_>) {
-        for consumer in &case.log.consumers {
-            let Start::At(start, by) = consumer.start else { continue };
+        for run in &case.log.runs {
+            let Start::At(start, by) = run.start else { continue };
             self.skipped.tested += 1;
-            let is_unread =
-                |message: &Value| case.first.get(message).is_none_or(|it| it.by.ret() > by.ret());
+            let is_unread = |message: &Value| {
+                case.first.get(message).is_none_or(|it| it.by.ret() > by.ret())
+                    && !case.may_have_been_polled(message, by.ret())
+            };
             let mut below = case.offsets.iter().take_while(|(offset, ..)| *offset < start);
             if let Some((offset, message, known)) = below.find(|(_, it, _)| is_unread(it)) {
                 self.skipped.broken(case.key, || {

@@ -150,7 +150,9 @@ impl Collection {
             Some(Collection::UniqueIds)
         } else if has_only("echo") {
             Some(Collection::Echo)
-        } else if has_only("log") && uses.has(log::SENDS) && uses.has(log::POLLS) {
+        } else if has_only("log")
+            && (uses.has(log::SENDS) && uses.has(log::POLLS) || log::has_transactions(history))
+        {
             Some(Collection::Log)
         } else if has_only("watch") && uses.has(&["watch"]) {
             Some(Collection::Watch)

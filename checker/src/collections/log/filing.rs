@@ -1,241 +1,245 @@
-//! Files what the operations of a history say under the logs that they are about.
+//! Groups the operations of a history by log, and splits each process's reads into contiguous runs.
 
 use indexmap::IndexMap;
-use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::super::{CollectionError, happened, wrong};
+use super::shapes::{self, Step};
+use super::{POLLS, SENDS};
 use crate::history::{History, Operation, Outcome, Value};
 
-/// A message that somebody sent.
+/// A send that was acknowledged or is indeterminate.
 #[derive(Clone, Debug)]
 pub(super) struct Sent<'h> {
     pub(super) by: Operation<'h>,
     pub(super) offset: Option<i64>,
+    pub(super) message: Value,
 }
 
 impl Sent<'_> {
     /// `sent 5 at offset 7`.
-    pub(super) fn described(&self, message: &Value) -> String {
+    pub(super) fn described(&self) -> String {
         let at = self.offset.map_or(String::new(), |offset| format!(" at offset {offset}"));
-        format!("sent {message}{at}")
+        format!("sent {}{at}", self.message)
     }
 }
 
-/// A message that somebody read.
+/// A record that a successful operation returned.
 #[derive(Clone, Debug)]
 pub(super) struct Read<'h> {
     pub(super) by: Operation<'h>,
     pub(super) offset: i64,
     pub(super) message: Value,
+    /// Whether it is the first record after an `assign`, which may have sought the beginning of the log.
+    pub(super) follows_assign: bool,
 }
 
-/// What somebody read one after the other, without moving in between.
+/// Records that one process read in sequence, and that must be contiguous in the log.
 #[derive(Debug)]
-pub(super) struct Consumer<'h> {
+pub(super) struct Run<'h> {
     pub(super) start: Start<'h>,
     pub(super) read: Vec<Read<'h>>,
 }
 
-/// Where a consumer began.
+/// Where a run starts.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Start<'h> {
-    /// Nobody knows.
+    /// The history does not record it.
     Anywhere,
-    /// It was told to begin at this offset.
+    /// At the offset that an `assign` returned.
     At(i64, Operation<'h>),
-    /// It read the whole log.
+    /// At the beginning: the operation read the whole log.
     Whole(Operation<'h>),
 }
 
-/// Who read a whole log, and what was in it.
-pub(super) type Whole<'a, 'h> = (Operation<'h>, FxHashSet<&'a Value>);
-
-impl<'h> Consumer<'h> {
-    /// What it read, if that was the whole log.
-    pub(super) fn whole(&self) -> Option<Whole<'_, 'h>> {
-        let Start::Whole(by) = self.start else { return None };
-        Some((by, self.read.iter().map(|read| &read.message).collect()))
-    }
-
-    /// From here on it has read everything.
-    pub(super) fn begins(&self) -> Option<i64> {
-        match self.start {
-            Start::Anywhere => self.read.iter().map(|read| read.offset).min(),
-            Start::At(offset, _) => Some(offset),
-            Start::Whole(_) => Some(i64::MIN),
-        }
-    }
-}
-
-/// One log: a topic's partition, a stream.
+/// The operations on one log, such as a partition or a stream.
 #[derive(Debug, Default)]
 pub(super) struct Log<'h> {
-    /// What was sent, or may have been.
-    pub(super) sent: IndexMap<Value, Sent<'h>, FxBuildHasher>,
-    /// What certainly was not sent.
-    pub(super) refused: FxHashMap<Value, Operation<'h>>,
-    pub(super) consumers: Vec<Consumer<'h>>,
-    /// Up to where messages were processed.
+    /// In the order of invocation, and within a transaction in the order of its steps.
+    pub(super) sent: Vec<Sent<'h>>,
+    /// The first failed send of each message.
+    pub(super) failed: FxHashMap<Value, Operation<'h>>,
+    pub(super) runs: Vec<Run<'h>>,
     pub(super) commits: Vec<(i64, Operation<'h>)>,
-    /// Which consumer a process is at the moment.
-    current: FxHashMap<u64, usize>,
-}
-
-pub(super) type Logs<'h> = IndexMap<Value, Log<'h>, FxBuildHasher>;
-
-/// Files all operations.
-pub(super) fn logs(history: &History) -> Result<Logs<'_>, CollectionError> {
-    let mut logs = Logs::default();
-    for operation in history.operations() {
-        take(operation, &mut logs)?;
-    }
-    Ok(logs)
-}
-
-fn take<'h>(operation: Operation<'h>, logs: &mut Logs<'h>) -> Result<(), CollectionError> {
-    let key = operation.key().unwrap_or_default();
-    let answer = if happened(&operation) { operation.output() } else { operation.input() };
-    match (operation.f(), &answer) {
-        ("assign" | "subscribe", _) => assign(operation, &answer, logs),
-        ("commit", Value::Map(offsets)) if happened(&operation) => {
-            for (key, offset) in offsets.iter() {
-                let offset = whole(operation, offset)?;
-                logs.entry(key.clone()).or_default().commits.push((offset, operation));
-            }
-            Ok(())
-        }
-        _ if steps(&answer).is_some() => {
-            for step in steps(&answer).unwrap_or_default() {
-                match step.as_list().unwrap_or_default() {
-                    [f, key, message] if f.as_text() == Some("send") => {
-                        logs.entry(key.clone()).or_default().send(operation, message);
-                    }
-                    [_, messages] if happened(&operation) => poll(operation, messages, logs)?,
-                    _ => {}
-                }
-            }
-            Ok(())
-        }
-        (f, _) if super::SENDS.contains(&f) => {
-            let is_told = happened(&operation) && !answer.is_nil();
-            let sent = if is_told { answer } else { operation.input() };
-            logs.entry(key).or_default().send(operation, &sent);
-            Ok(())
-        }
-        _ if !happened(&operation) || answer.is_nil() => Ok(()),
-        ("read", _) => {
-            let log = logs.entry(key).or_default();
-            let consumer = log.begin(Start::Whole(operation));
-            log.read(consumer, operation, &answer)
-        }
-        (_, Value::Map(_)) => poll(operation, &answer, logs),
-        _ => logs.entry(key).or_default().poll(operation, &answer),
-    }
-}
-
-/// A consumer moves, to where the answer says.
-fn assign<'h>(
-    operation: Operation<'h>,
-    answer: &Value,
-    logs: &mut Logs<'h>,
-) -> Result<(), CollectionError> {
-    for log in logs.values_mut() {
-        log.current.remove(&operation.process());
-    }
-    let Value::Map(offsets) = answer else { return Ok(()) };
-    for (key, offset) in offsets.iter().filter(|_| happened(&operation)) {
-        let start = Start::At(whole(operation, offset)?, operation);
-        let log = logs.entry(key.clone()).or_default();
-        let consumer = log.begin(start);
-        log.current.insert(operation.process(), consumer);
-    }
-    Ok(())
-}
-
-/// Files what a poll of several logs read.
-fn poll<'h>(
-    operation: Operation<'h>,
-    messages: &Value,
-    logs: &mut Logs<'h>,
-) -> Result<(), CollectionError> {
-    let Value::Map(messages) = messages else { return Ok(()) };
-    for (key, messages) in messages.iter() {
-        logs.entry(key.clone()).or_default().poll(operation, messages)?;
-    }
-    Ok(())
+    /// Indeterminate polls of this log alone.
+    pub(super) indeterminate_polls: Vec<Operation<'h>>,
 }
 
 impl<'h> Log<'h> {
-    /// All that was read, of one consumer after the other.
+    /// Returns every record that was read, run by run.
     pub(super) fn reads(&self) -> impl Iterator<Item = &Read<'h>> {
-        self.consumers.iter().flat_map(|consumer| &consumer.read)
+        self.runs.iter().flat_map(|run| &run.read)
     }
 
-    fn send(&mut self, operation: Operation<'h>, sent: &Value) {
-        if operation.outcome() == Outcome::Fail {
-            self.refused.entry(sent.clone()).or_insert(operation);
-            return;
+    /// Adds an empty run and returns a cursor at it.
+    fn begin(&mut self, start: Start<'h>) -> Cursor {
+        self.runs.push(Run { start, read: Vec::new() });
+        Cursor { run: self.runs.len() - 1, follows_assign: false }
+    }
+
+    fn extend(&mut self, cursor: &mut Cursor, by: Operation<'h>, records: Vec<(i64, &Value)>) {
+        for (offset, message) in records {
+            let follows_assign = std::mem::take(&mut cursor.follows_assign);
+            let read = Read { by, offset, message: message.clone(), follows_assign };
+            self.runs[cursor.run].read.push(read);
         }
-        let known = pair(sent).filter(|_| happened(&operation));
-        let (offset, message) =
-            known.map_or((None, sent), |(offset, message)| (Some(offset), message));
-        self.sent.entry(message.clone()).or_insert(Sent { by: operation, offset });
+    }
+}
+
+/// The run that a process's next poll of a log continues.
+#[derive(Debug)]
+struct Cursor {
+    run: usize,
+    follows_assign: bool,
+}
+
+/// The consumer side of a process.
+#[derive(Debug, Default)]
+struct Consumer {
+    /// Whether it is in a consumer group, where a rebalance may move it before any poll.
+    is_subscribed: bool,
+    cursors: FxHashMap<Value, Cursor>,
+}
+
+/// All logs of a history.
+#[derive(Debug, Default)]
+pub(super) struct Logs<'h> {
+    pub(super) by_name: IndexMap<Value, Log<'h>, FxBuildHasher>,
+    /// Indeterminate polls that may have read any log.
+    pub(super) indeterminate_polls: Vec<Operation<'h>>,
+    consumers: FxHashMap<u64, Consumer>,
+}
+
+impl<'h> Logs<'h> {
+    pub(super) fn of(history: &'h History) -> Result<Self, CollectionError> {
+        let mut logs = Logs::default();
+        history.operations().try_for_each(|operation| logs.add(operation))?;
+        Ok(logs)
     }
 
-    /// One more consumer.
-    fn begin(&mut self, start: Start<'h>) -> usize {
-        self.consumers.push(Consumer { start, read: Vec::new() });
-        self.consumers.len() - 1
+    fn log(&mut self, name: Value) -> &mut Log<'h> {
+        self.by_name.entry(name).or_default()
     }
 
-    fn poll(&mut self, operation: Operation<'h>, messages: &Value) -> Result<(), CollectionError> {
-        let process = operation.process();
-        let current = self.current.get(&process).copied();
-        let consumer = current.unwrap_or_else(|| self.begin(Start::Anywhere));
-        self.current.insert(process, consumer);
-        self.read(consumer, operation, messages)
-    }
-
-    fn read(
-        &mut self,
-        consumer: usize,
-        operation: Operation<'h>,
-        messages: &Value,
-    ) -> Result<(), CollectionError> {
-        let malformed = || {
-            let f = operation.f();
-            let what =
-                format!("a {f} needs a list of [offset message], but the value is {messages}");
-            wrong(operation, what)
-        };
-        for message in messages.as_list().ok_or_else(malformed)? {
-            let (offset, message) = pair(message).ok_or_else(malformed)?;
-            let read = Read { by: operation, offset, message: message.clone() };
-            self.consumers[consumer].read.push(read);
+    fn add(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
+        let is_ok = happened(&operation);
+        match operation.f() {
+            "assign" | "subscribe" if is_ok => self.assign(operation)?,
+            "commit" if is_ok => {
+                for (name, offset) in shapes::offsets(operation)? {
+                    self.log(name).commits.push((offset, operation));
+                }
+            }
+            "crash" if is_ok => drop(self.consumers.remove(&operation.process())),
+            "read" if is_ok => {
+                for (name, records) in shapes::by_log(operation, &operation.output()) {
+                    let log = self.log(name);
+                    let mut cursor = log.begin(Start::Whole(operation));
+                    log.extend(&mut cursor, operation, shapes::records(operation, records)?);
+                }
+            }
+            f if f == "txn" || SENDS.contains(&f) || POLLS.contains(&f) => {
+                self.transfer(operation)?;
+            }
+            _ => {}
         }
         Ok(())
     }
-}
 
-/// The steps of a transaction, if it is one.
-fn steps(value: &Value) -> Option<&[Value]> {
-    let is_step = |step: &Value| {
-        let f = step.as_list().and_then(|step| step.first()).and_then(Value::as_text);
-        matches!(f, Some("send" | "poll"))
-    };
-    value.as_list().filter(|steps| !steps.is_empty() && steps.iter().all(is_step))
-}
-
-/// An offset and its message.
-fn pair(value: &Value) -> Option<(i64, &Value)> {
-    match value.as_list() {
-        Some([offset, message]) => offset.as_int().map(|offset| (offset, message)),
-        _ => None,
+    /// Adds a send, a poll or a transaction of them.
+    fn transfer(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
+        let input = operation.input();
+        let output = if happened(&operation) { operation.output() } else { Value::Nil };
+        let invoked = shapes::steps(&input);
+        if let Some(steps) = shapes::steps(&output).as_ref().or(invoked.as_ref()) {
+            return self.transaction(operation, invoked.as_deref().unwrap_or_default(), steps);
+        }
+        let name = shapes::log_name(operation, None);
+        match operation.f() {
+            "txn" => {
+                let is_empty = |value: &&Value| value.is_nil() || value.as_list() == Some(&[]);
+                if let Some(value) = [&input, &output].into_iter().find(|it| !is_empty(it)) {
+                    let what = "a txn needs a list of [send key message] and [poll]";
+                    return Err(wrong(operation, format!("{what}, but the value is {value}")));
+                }
+            }
+            f if SENDS.contains(&f) => self.send(operation, name, &input, &output),
+            _ if operation.outcome() != Outcome::Info => self.poll(operation, &output)?,
+            _ if name.is_nil() => self.indeterminate_polls.push(operation),
+            _ => self.log(name).indeterminate_polls.push(operation),
+        }
+        Ok(())
     }
-}
 
-/// An offset, which must be a whole number.
-fn whole(operation: Operation<'_>, offset: &Value) -> Result<i64, CollectionError> {
-    let f = operation.f();
-    offset.as_int().ok_or_else(|| wrong(operation, format!("{f} needs offsets, not {offset}")))
+    /// Adds `steps`, which come from the completion if it was successful, and else from the invocation.
+    fn transaction(
+        &mut self,
+        operation: Operation<'h>,
+        invoked: &[Step<'_>],
+        steps: &[Step<'_>],
+    ) -> Result<(), CollectionError> {
+        for (index, step) in steps.iter().enumerate() {
+            match (*step, operation.outcome()) {
+                (Step::Send(key, answer), _) => {
+                    let sent = match invoked.get(index) {
+                        Some(Step::Send(_, sent)) => sent,
+                        _ => &Value::Nil,
+                    };
+                    self.send(operation, shapes::log_name(operation, Some(key)), sent, answer);
+                }
+                (Step::Poll(Some(answer)), Outcome::Ok) => self.poll(operation, answer)?,
+                (Step::Poll(_), Outcome::Info) => self.indeterminate_polls.push(operation),
+                (Step::Poll(_), _) => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, by: Operation<'h>, name: Value, sent: &Value, answer: &Value) {
+        let (offset, message) = shapes::acknowledged(sent, answer);
+        let log = self.log(name);
+        if by.outcome() == Outcome::Fail {
+            log.failed.entry(message.clone()).or_insert(by);
+        } else {
+            log.sent.push(Sent { by, offset, message: message.clone() });
+        }
+    }
+
+    fn poll(&mut self, operation: Operation<'h>, answer: &Value) -> Result<(), CollectionError> {
+        let consumer = self.consumers.entry(operation.process()).or_default();
+        for (name, records) in shapes::by_log(operation, answer) {
+            let records = shapes::records(operation, records)?;
+            let log = self.by_name.entry(name.clone()).or_default();
+            let cursor = consumer.cursors.entry(name).or_insert_with(|| log.begin(Start::Anywhere));
+            log.extend(cursor, operation, records);
+        }
+        if consumer.is_subscribed {
+            consumer.cursors.clear();
+        }
+        Ok(())
+    }
+
+    /// Applies a successful `assign` or `subscribe`. Only an `assign` keeps positions, in the logs that it names.
+    fn assign(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
+        let consumer = self.consumers.entry(operation.process()).or_default();
+        consumer.is_subscribed = operation.f() == "subscribe";
+        let mut previous = std::mem::take(&mut consumer.cursors);
+        if !consumer.is_subscribed {
+            let names: Vec<Value> = match operation.input() {
+                Value::List(keys) => {
+                    keys.iter().map(|key| shapes::log_name(operation, Some(key))).collect()
+                }
+                Value::Nil if operation.key().is_some() => vec![shapes::log_name(operation, None)],
+                _ => Vec::new(),
+            };
+            for (name, cursor) in names.iter().filter_map(|name| previous.remove_entry(name)) {
+                consumer.cursors.insert(name, Cursor { follows_assign: true, ..cursor });
+            }
+        }
+        for (name, offset) in shapes::offsets(operation)? {
+            let log = self.by_name.entry(name.clone()).or_default();
+            consumer.cursors.insert(name, log.begin(Start::At(offset, operation)));
+        }
+        Ok(())
+    }
 }

@@ -1,0 +1,42 @@
+//! Decides whether an indeterminate poll may have consumed a message.
+//!
+//! A history keeps no result for such a poll. Its client may have received records and committed their
+//! offsets, so the next consumer is right to start after them.
+
+use crate::history::Operation;
+
+/// A set of indeterminate or unfinished polls.
+pub(super) struct IndeterminatePolls {
+    /// Sorted by the rank of the invocation: that rank, and the latest end of this poll and all before it.
+    polls: Vec<(u32, u64)>,
+    /// Whether ends are times. Otherwise they are event numbers; an `info` completion has no rank.
+    is_timed: bool,
+}
+
+impl IndeterminatePolls {
+    pub(super) fn new(polls: &[Operation<'_>], is_timed: bool) -> Self {
+        let end = |poll: &Operation<'_>| match is_timed {
+            true => poll.return_time(),
+            false => poll.return_place().map(|place| u64::from(place.event)),
+        };
+        let mut polls: Vec<_> =
+            polls.iter().map(|poll| (poll.call(), end(poll).unwrap_or(u64::MAX))).collect();
+        polls.sort_unstable();
+        let mut latest = 0;
+        for (_, end) in &mut polls {
+            latest = latest.max(*end);
+            *end = latest;
+        }
+        IndeterminatePolls { polls, is_timed }
+    }
+
+    /// Whether a poll began before the rank `before` and had not ended when `send` was invoked.
+    pub(super) fn may_have_read(&self, send: Operation<'_>, before: u32) -> bool {
+        let sent = match self.is_timed {
+            true => send.call_time().unwrap_or(0),
+            false => u64::from(send.call_place().event),
+        };
+        let begun = self.polls.partition_point(|(call, _)| *call < before);
+        self.polls[..begun].last().is_some_and(|(_, end)| *end >= sent)
+    }
+}

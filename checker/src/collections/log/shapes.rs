@@ -1,0 +1,103 @@
+//! Decodes the values of log operations: transaction steps, acknowledgements, records and keys.
+
+use super::super::{CollectionError, wrong};
+use crate::history::{Operation, Value};
+
+/// One step of a transaction in Jepsen's notation.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Step<'v> {
+    /// `[send key value]`. The value is a message in an invocation and an acknowledgement in a completion.
+    Send(&'v Value, &'v Value),
+    /// `[poll]` in an invocation, `[poll {key records}]` in a completion.
+    Poll(Option<&'v Value>),
+}
+
+/// Returns the steps of `value`, or `None` if it is not a non-empty list of steps.
+pub(super) fn steps(value: &Value) -> Option<Vec<Step<'_>>> {
+    let steps = value.as_list().filter(|steps| !steps.is_empty())?;
+    steps.iter().map(step).collect()
+}
+
+fn step(value: &Value) -> Option<Step<'_>> {
+    let (f, arguments) = value.as_list()?.split_first()?;
+    match (f.as_text()?, arguments) {
+        ("send", [key, value]) => Some(Step::Send(key, value)),
+        ("poll", [] | [_]) => Some(Step::Poll(arguments.first())),
+        _ => None,
+    }
+}
+
+/// Returns the offset, if known, and the message of a send of `sent` that was acknowledged with `answer`.
+pub(super) fn acknowledged<'v>(sent: &'v Value, answer: &'v Value) -> (Option<i64>, &'v Value) {
+    // An echo comes first, because a message may itself look like an offset or a pair.
+    if answer == sent {
+        return (None, sent);
+    }
+    match (answer, answer.as_list()) {
+        (_, Some([offset @ (Value::Int(_) | Value::Nil), message])) => {
+            (offset.as_int(), if message.is_nil() { sent } else { message })
+        }
+        _ if sent.is_nil() => (None, answer),
+        (Value::Map(fields), _) => {
+            let offset = fields.iter().find(|(name, _)| name.as_text() == Some("offset"));
+            (offset.and_then(|(_, offset)| offset.as_int()), sent)
+        }
+        _ => (answer.as_int(), sent),
+    }
+}
+
+/// Decodes the `[[offset message] …]` that `operation` returned. `nil` is an empty list.
+pub(super) fn records<'v>(
+    operation: Operation<'_>,
+    value: &'v Value,
+) -> Result<Vec<(i64, &'v Value)>, CollectionError> {
+    if value.is_nil() {
+        return Ok(Vec::new());
+    }
+    let record = |record: &'v Value| match record.as_list()? {
+        [offset, message] => Some((offset.as_int()?, message)),
+        _ => None,
+    };
+    value.as_list().and_then(|list| list.iter().map(record).collect()).ok_or_else(|| {
+        let f = operation.f();
+        let what = format!("a {f} needs a list of [offset message], but the value is {value}");
+        wrong(operation, what)
+    })
+}
+
+/// Returns the name of the log that `operation` addresses. `inner` is a key inside its value.
+///
+/// Names are text, so the key `4` equals the JSON object key `"4"`. An event key that differs from `inner`
+/// is a namespace. The only log of a history without keys is `Nil`.
+pub(super) fn log_name(operation: Operation<'_>, inner: Option<&Value>) -> Value {
+    match (operation.key().map(|key| key.name()), inner.map(Value::name)) {
+        (Some(outer), Some(inner)) if outer != inner => Value::text(format!("{outer}/{inner}")),
+        (Some(name), _) | (None, Some(name)) => Value::text(name),
+        (None, None) => Value::Nil,
+    }
+}
+
+/// Splits `value` by log: a map has an entry for each log, and anything else belongs to the event's key.
+pub(super) fn by_log<'v>(operation: Operation<'_>, value: &'v Value) -> Vec<(Value, &'v Value)> {
+    match value {
+        Value::Nil => Vec::new(),
+        Value::Map(entries) => {
+            entries.iter().map(|(key, value)| (log_name(operation, Some(key)), value)).collect()
+        }
+        _ => vec![(log_name(operation, None), value)],
+    }
+}
+
+/// Decodes the offsets in the result of an `assign` or a `commit`, by log.
+pub(super) fn offsets(operation: Operation<'_>) -> Result<Vec<(Value, i64)>, CollectionError> {
+    let answer = operation.output();
+    let is_keyed_offset = operation.key().is_some() && answer.as_int().is_some();
+    if !is_keyed_offset && !matches!(answer, Value::Map(_)) {
+        return Ok(Vec::new());
+    }
+    let decode = |(name, offset): (Value, &Value)| match offset.as_int() {
+        Some(offset) => Ok((name, offset)),
+        None => Err(wrong(operation, format!("{} needs offsets, not {offset}", operation.f()))),
+    };
+    by_log(operation, &answer).into_iter().map(decode).collect()
+}
