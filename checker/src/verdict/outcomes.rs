@@ -88,8 +88,11 @@ impl Outcomes {
     }
 
     /// Returns a finding for each function that was tried often and never succeeded.
+    ///
+    /// Jepsen's `crash` and `debug-topic-partitions` are exempt: they are not expected to succeed.
     pub fn always_failed(&self) -> impl Iterator<Item = Finding> {
         let failed = self.0.iter().filter(|(_, it)| it.ok == 0 && it.tried >= Self::OFTEN);
+        let failed = failed.filter(|(f, _)| !["crash", "debug-topic-partitions"].contains(&&***f));
         failed.map(|(f, counts)| {
             let remark = most_common_error([counts]);
             let message = format!("no {f} succeeded in {} attempts{remark}", counts.tried);
