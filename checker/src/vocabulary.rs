@@ -20,7 +20,7 @@ pub(crate) const COLLECTIONS: [&str; 9] = [
 pub(crate) fn collection_operations(name: &str) -> &'static [&'static str] {
     match name {
         "bank" => &["read", "transfer"],
-        "set-full" => &["add", "read"],
+        "set-full" => &["add", "broadcast", "read"],
         "total-queue" => &["enqueue", "dequeue", "drain"],
         "unique-ids" => &["generate"],
         "echo" => &["echo"],

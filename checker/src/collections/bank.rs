@@ -8,10 +8,21 @@
 //! ```
 //!
 //! Whatever is moved, all reads have the same total: snapshot isolation promises that much. This is
-//! Jepsen's `bank`.
+//! Jepsen's `bank`. Each key is a bank of its own.
 
-use super::{CollectionError, Property, Tally, happened, told, wrong};
-use crate::history::{History, OpId, Operation, Value};
+use super::integer::integer;
+use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
+use crate::history::{History, Operation, Value};
+
+/// The result of a read.
+#[derive(Default)]
+struct Balances {
+    total: i128,
+    /// The first account whose balance is `nil`.
+    missing: Option<String>,
+    /// The first account whose balance is negative, and that balance.
+    overdrawn: Option<(String, i128)>,
+}
 
 pub(super) fn judge(
     history: &History,
@@ -20,67 +31,90 @@ pub(super) fn judge(
 ) -> Result<Vec<Property>, CollectionError> {
     let mut totals = Tally::new("constant-total", true);
     let mut negative = Tally::new("no-negative-balances", true);
-    let mut first: Option<(i128, OpId)> = None;
-    for read in
-        history.operations().filter(|operation| operation.f() == "read" && happened(operation))
-    {
-        let balances = balances(read)?;
-        let sum: i128 = balances.iter().map(|(_, balance)| i128::from(*balance)).sum();
-        negative.tested += 1;
-        if let Some((account, balance)) = balances.iter().find(|(_, balance)| *balance < 0) {
-            negative.broken(None, || {
-                let what = format!("read a balance of {balance} in account {account}");
-                (told(read, &what), vec![read.id()])
-            });
-        }
-        match (total, first) {
-            (Some(total), _) => {
-                totals.tested += 1;
-                if sum != i128::from(total) {
-                    totals.broken(None, || {
-                        let what = format!("read a total of {sum} instead of {total}");
-                        (told(read, &what), vec![read.id()])
-                    });
+    let mut malformed = None;
+    for (key, operations) in by_key(history) {
+        let key = key.as_ref();
+        // The total that every read must have, and the read that it comes from unless it was given.
+        let mut expected = total.map(|total| (i128::from(total), None));
+        for read in operations.into_iter().filter(|it| it.f() == "read" && happened(it)) {
+            let balances = match Balances::of(read) {
+                Ok(balances) => balances,
+                Err(error) => {
+                    malformed.get_or_insert(error);
+                    continue;
                 }
+            };
+            let proof = |what: String| (told(read, &what), vec![read.id()]);
+            negative.tested += 1;
+            if let Some((account, balance)) = balances.overdrawn.filter(|_| !may_be_negative) {
+                negative.broken(key, || {
+                    proof(format!("read a balance of {balance} in account {account}"))
+                });
             }
-            (None, None) => first = Some((sum, read.id())),
-            (None, Some((total, earlier))) => {
-                totals.tested += 1;
-                if sum != total {
-                    totals.broken(None, || {
-                        let other = told(history.operation(earlier), &format!("read {total}"));
-                        let what = format!("read a total of {sum}");
-                        (format!("{}, but {other}", told(read, &what)), vec![earlier, read.id()])
-                    });
-                }
+            if let Some(account) = balances.missing {
+                totals
+                    .broken(key, || proof(format!("read nil as the balance of account {account}")));
+                continue;
+            }
+            let sum = balances.total;
+            let Some((total, source)) = expected else {
+                expected = Some((sum, Some(read)));
+                continue;
+            };
+            totals.tested += 1;
+            if sum != total {
+                totals.broken(key, || match source {
+                    None => proof(format!("read a total of {sum} instead of {total}")),
+                    Some(earlier) => {
+                        let this = told(read, &format!("read a total of {sum}"));
+                        let other = told(earlier, &format!("read {total}"));
+                        (format!("{this}, but {other}"), vec![earlier.id(), read.id()])
+                    }
+                });
             }
         }
+    }
+    // A malformed read must not mask a violation that the other reads prove.
+    if let Some(error) = malformed.filter(|_| totals.broken + negative.broken == 0) {
+        return Err(error);
     }
     let properties = [Some(totals), (!may_be_negative).then_some(negative)];
     Ok(properties.into_iter().flatten().map(Tally::finish).collect())
 }
 
-/// The balances of a read by account: a map, or a list of all.
-fn balances(read: Operation<'_>) -> Result<Vec<(String, i64)>, CollectionError> {
-    let answer = read.output();
-    let accounts: Vec<(String, &Value)> = match &answer {
-        Value::Map(pairs) => pairs.iter().map(|(account, it)| (account.name(), it)).collect(),
-        Value::List(items) => {
-            (0..).zip(items.iter()).map(|(n, it): (u32, _)| (n.to_string(), it)).collect()
+impl Balances {
+    /// Parses the result of `read`: a map from accounts to balances, or a list of balances.
+    fn of(read: Operation<'_>) -> Result<Self, CollectionError> {
+        let answer = read.output();
+        let accounts: Vec<(String, &Value)> = match &answer {
+            Value::Map(pairs) => pairs.iter().map(|(account, it)| (account.name(), it)).collect(),
+            Value::List(items) => {
+                items.iter().enumerate().map(|(account, it)| (account.to_string(), it)).collect()
+            }
+            _ => {
+                let what =
+                    format!("a read needs all balances by account, but the value is {answer}");
+                return Err(wrong(read, what));
+            }
+        };
+        let mut balances = Balances::default();
+        for (account, value) in accounts {
+            if value.is_nil() {
+                balances.missing.get_or_insert(account);
+                continue;
+            }
+            let balance = integer(value).map_err(|why| {
+                wrong(read, format!("the balance of account {account} is {value}, {why}"))
+            })?;
+            balances.total = balances.total.checked_add(balance).ok_or_else(|| {
+                wrong(read, "the total is outside the range of a signed 128-bit integer".to_owned())
+            })?;
+            if balance < 0 {
+                balances.overdrawn.get_or_insert((account, balance));
+            }
         }
-        _ => {
-            let what = format!("a read needs all balances by account, but the value is {answer}");
-            return Err(wrong(read, what));
-        }
-    };
-    let balance = |(account, balance): (String, &Value)| match balance.as_int() {
-        Some(balance) => Ok((account, balance)),
-        None => {
-            let what = format!("the balance of account {account} is {balance}, no whole number");
-            Err(wrong(read, what))
-        }
-    };
-    accounts.into_iter().map(balance).collect()
+        Ok(balances)
+    }
 }
 
 #[cfg(test)]

@@ -5,23 +5,34 @@
 //! {"process":0,"type":"ok","f":"echo","value":7}
 //! ```
 //!
-//! This is Maelstrom's `echo`, and the first challenge of Gossip Glomers.
+//! This is Maelstrom's `echo`, and the first challenge of Gossip Glomers. Maelstrom records the whole reply, so
+//! the result may also be a map with the payload under `echo`.
 
 use super::{Property, Tally, happened, told};
-use crate::history::History;
+use crate::history::{History, Value};
 
 pub(super) fn judge(history: &History) -> Vec<Property> {
     let mut same = Tally::new("same-echo", true);
     for operation in history.operations().filter(happened) {
         same.tested += 1;
-        if operation.input_id() != operation.output_id() {
-            same.broken(None, || {
-                let (sent, came) = (operation.input(), operation.output());
+        if operation.input_id() == operation.output_id() {
+            continue;
+        }
+        let (sent, reply) = (operation.input(), operation.output());
+        let came = payload(&reply).unwrap_or(&reply);
+        if *came != sent {
+            same.broken(operation.key().as_ref(), || {
                 (told(operation, &format!("sent {sent} and got {came} back")), vec![operation.id()])
             });
         }
     }
     vec![same.finish()]
+}
+
+/// Returns the `echo` field of a reply body.
+fn payload(reply: &Value) -> Option<&Value> {
+    let Value::Map(fields) = reply else { return None };
+    fields.iter().find(|(name, _)| name.as_text() == Some("echo")).map(|(_, payload)| payload)
 }
 
 #[cfg(test)]

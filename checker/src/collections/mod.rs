@@ -9,6 +9,7 @@
 
 mod bank;
 mod echo;
+mod integer;
 mod lease;
 mod log;
 mod monotonic;
@@ -40,7 +41,7 @@ pub enum Collection {
         /// Whether an account may be overdrawn.
         negative: bool,
     },
-    /// A set that is read as a whole: `add`, `read`.
+    /// A set that is read as a whole: `add` (or `broadcast`), `read`.
     SetFull {
         /// Whether what was added must be seen at once.
         linearizable: bool,
@@ -144,6 +145,8 @@ impl Collection {
         let has_only = |name: &str| uses.has_only(Collection::operations(name));
         if has_only("bank") && uses.has(&["transfer"]) {
             Some(Collection::Bank { total: None, negative: false })
+        } else if has_only("set-full") && uses.has(&["broadcast"]) {
+            Some(Collection::SetFull { linearizable: false })
         } else if has_only("total-queue") && uses.has(&["drain"]) {
             Some(Collection::TotalQueue { once: false })
         } else if has_only("unique-ids") {

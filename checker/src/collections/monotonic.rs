@@ -12,6 +12,7 @@
 
 use rustc_hash::FxHashMap;
 
+use super::integer::integer;
 use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
 use crate::history::{History, Operation, Value, ValueId};
 
@@ -24,12 +25,12 @@ pub(super) fn judge(history: &History, session: bool) -> Result<Vec<Property>, C
         for &operation in
             operations.iter().filter(|it| happened(it) && it.output_id() != ValueId::NIL)
         {
-            let answer = operation.output().as_int().ok_or_else(|| {
-                wrong(operation, format!("the value is {}, no whole number", operation.output()))
-            })?;
+            let value = operation.output();
+            let answer = integer(&value)
+                .map_err(|why| wrong(operation, format!("the value is {value}, {why}")))?;
             answers.push((operation, answer));
         }
-        let mut last: FxHashMap<u64, (Operation<'_>, i64)> = FxHashMap::default();
+        let mut last: FxHashMap<u64, (Operation<'_>, i128)> = FxHashMap::default();
         for &(operation, answer) in &answers {
             if let Some(&before) = last.get(&operation.process()) {
                 compare(&mut own, key, before, (operation, answer));
@@ -40,7 +41,7 @@ pub(super) fn judge(history: &History, session: bool) -> Result<Vec<Property>, C
         ended.sort_by_key(|(operation, _)| operation.ret());
         answers.sort_by_key(|(operation, _)| operation.call());
         let mut ended = ended.into_iter().peekable();
-        let mut highest: Option<(Operation<'_>, i64)> = None;
+        let mut highest: Option<(Operation<'_>, i128)> = None;
         for answer in answers {
             while let Some(before) = ended.next_if(|(before, _)| before.ret() < answer.0.call()) {
                 highest = highest.filter(|(_, highest)| *highest >= before.1).or(Some(before));
@@ -56,8 +57,8 @@ pub(super) fn judge(history: &History, session: bool) -> Result<Vec<Property>, C
 fn compare(
     tally: &mut Tally,
     key: Option<&Value>,
-    (before, higher): (Operation<'_>, i64),
-    (after, lower): (Operation<'_>, i64),
+    (before, higher): (Operation<'_>, i128),
+    (after, lower): (Operation<'_>, i128),
 ) {
     tally.tested += 1;
     if lower < higher {

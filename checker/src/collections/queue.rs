@@ -22,13 +22,32 @@ use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 
 /// What became of the messages with one value.
 #[derive(Debug, Default)]
-struct Messages {
-    attempted: usize,
-    acknowledged: Vec<OpId>,
-    taken: Vec<OpId>,
+struct Messages<'h> {
+    /// The enqueues that did not fail, ordered by invocation.
+    attempted: Vec<Operation<'h>>,
+    /// The operations that returned the value, once for each copy, ordered by completion.
+    taken: Vec<Operation<'h>>,
 }
 
-type All = IndexMap<ValueId, Messages, FxBuildHasher>;
+impl Messages<'_> {
+    /// Returns the position of the first delivery that outnumbers the enqueues that had begun by its end.
+    fn first_surplus(&self) -> Option<usize> {
+        (0..self.taken.len()).find(|&position| {
+            self.attempted.get(position).is_none_or(|put| self.taken[position].ret() < put.call())
+        })
+    }
+
+    /// Returns the acknowledged enqueues that are left after matching each with a delivery that ended after it began.
+    fn missing(&self) -> impl Iterator<Item = OpId> {
+        let mut taken = self.taken.iter();
+        let acknowledged = self.attempted.iter().filter(|put| happened(put));
+        acknowledged
+            .filter(move |put| !taken.any(|take| put.call() < take.ret()))
+            .map(|put| put.id())
+    }
+}
+
+type All<'h> = IndexMap<ValueId, Messages<'h>, FxBuildHasher>;
 
 pub(super) fn judge(history: &History, once: bool) -> Result<Vec<Property>, CollectionError> {
     let mut lost = Tally::new("no-lost-messages", true);
@@ -40,29 +59,30 @@ pub(super) fn judge(history: &History, once: bool) -> Result<Vec<Property>, Coll
         let tell = |id: &OpId, what: String| told(history.operation(*id), &what);
         for (id, messages) in gather(history, &operations)? {
             let message = || history.values().get(id);
-            let taken = messages.taken.len();
-            if messages.attempted == 0 {
-                // None were taken out if somebody only failed to put one in.
-                if let Some(first) = messages.taken.first() {
-                    nowhere.broken(key, || {
-                        let what = format!("took out {}, which nobody put in", message());
-                        (tell(first, what), messages.taken.clone())
-                    });
-                }
-                continue;
+            let Messages { attempted, taken } = &messages;
+            let took = || told(taken[0], &format!("took out {}", message()));
+            let takers = || taken.iter().map(|it| it.id()).collect();
+            nowhere.tested += u64::from(!taken.is_empty());
+            twice.tested += u64::from(!taken.is_empty());
+            lost.tested += u64::from(was_emptied && attempted.iter().any(happened));
+            match (messages.first_surplus(), attempted.first()) {
+                (None, _) => {}
+                (Some(_), None) => nowhere.broken(key, || {
+                    let what = format!("took out {}, which nobody put in", message());
+                    (told(taken[0], &what), takers())
+                }),
+                (Some(0), Some(put)) => nowhere.broken(key, || {
+                    let (client, place) = (put.client(), put.call_place());
+                    let sentence =
+                        format!("{} before {client} began to put it in ({place})", took());
+                    (sentence, vec![taken[0].id(), put.id()])
+                }),
+                (Some(surplus), Some(_)) => twice.broken(key, || {
+                    let again = told(taken[surplus], "took it out again");
+                    (format!("{}, and {again}", took()), takers())
+                }),
             }
-            nowhere.tested += taken.min(1) as u64;
-            twice.tested += taken.min(1) as u64;
-            lost.tested += u64::from(was_emptied && !messages.acknowledged.is_empty());
-            if taken > messages.attempted {
-                twice.broken(key, || {
-                    let first = tell(&messages.taken[0], format!("took out {}", message()));
-                    let again =
-                        tell(&messages.taken[messages.attempted], "took it out again".into());
-                    (format!("{first}, and {again}"), messages.taken.clone())
-                });
-            }
-            missing.extend(messages.acknowledged.iter().skip(taken));
+            missing.extend(messages.missing());
         }
         let put = |id: &OpId| tell(id, format!("put in {}", history.operation(*id).input()));
         let unseen = was_emptied.then(|| unseen(&operations));
@@ -105,20 +125,16 @@ fn judge_missing(
     lost.unknown.get_or_insert_with(|| format!("{}, {why}", put(first)));
 }
 
-fn gather(history: &History, operations: &[Operation<'_>]) -> Result<All, CollectionError> {
+fn gather<'h>(history: &History, operations: &[Operation<'h>]) -> Result<All<'h>, CollectionError> {
     let mut all = All::default();
     for &operation in operations {
         match (operation.f(), operation.outcome(), operation.output_id()) {
-            ("enqueue", outcome, _) => {
-                let messages = all.entry(operation.input_id()).or_default();
-                messages.attempted += usize::from(outcome != Outcome::Fail);
-                if outcome == Outcome::Ok {
-                    messages.acknowledged.push(operation.id());
-                }
+            ("enqueue", Outcome::Ok | Outcome::Info, _) => {
+                all.entry(operation.input_id()).or_default().attempted.push(operation);
             }
             (_, Outcome::Info | Outcome::Fail, _) | (_, _, ValueId::NIL) => {}
             ("dequeue", Outcome::Ok, message) => {
-                all.entry(message).or_default().taken.push(operation.id());
+                all.entry(message).or_default().taken.push(operation);
             }
             (_, Outcome::Ok, messages) => {
                 let messages = history.values().items(messages).ok_or_else(|| {
@@ -129,10 +145,14 @@ fn gather(history: &History, operations: &[Operation<'_>]) -> Result<All, Collec
                     )
                 })?;
                 for message in messages {
-                    all.entry(*message).or_default().taken.push(operation.id());
+                    all.entry(*message).or_default().taken.push(operation);
                 }
             }
         }
+    }
+    for messages in all.values_mut() {
+        messages.attempted.sort_by_key(|put| put.call());
+        messages.taken.sort_by_key(|take| take.ret());
     }
     Ok(all)
 }

@@ -9,7 +9,7 @@
 //!
 //! An element is known once its `add` was acknowledged or a read has shown it. It is *lost* if a read
 //! that began later misses it and no read after that one has it, and *stale* if one missed it and a
-//! later one has it. The definitions are those of Jepsen's `set-full`.
+//! later one has it. The definitions are those of Jepsen's `set-full`. Maelstrom's `broadcast` is an `add`.
 
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
@@ -20,7 +20,7 @@ use crate::history::{History, Operation, Outcome, ValueId};
 /// What is known of an element.
 #[derive(Clone, Copy, Debug)]
 struct Element<'h> {
-    /// The first attempt to add it that did not fail.
+    /// The attempt to add it that began first, of those that did not fail.
     added: Option<Operation<'h>>,
     /// The operation that first showed that it is there.
     known: Option<Operation<'h>>,
@@ -59,12 +59,20 @@ pub(super) fn judge(
         for (id, element) in follow(&operations, &reads) {
             let name = || history.values().get(id);
             let Some(known) = element.known else { continue };
-            if element.added.is_none() {
+            let Some(added) = element.added else {
                 nowhere.broken(key, || {
                     let what = format!("read {}, which nobody added", name());
                     (told(known, &what), vec![known.id()])
                 });
                 continue;
+            };
+            if known.ret() < added.call() {
+                nowhere.broken(key, || {
+                    let read = told(known, &format!("read {}", name()));
+                    let (client, place) = (added.client(), added.call_place());
+                    let sentence = format!("{read} before {client} began to add it ({place})");
+                    (sentence, vec![known.id(), added.id()])
+                });
             }
             nowhere.tested += u64::from(element.present.is_some());
             let missed = element.absent.filter(|read| known.ret() < read.call());
@@ -78,7 +86,7 @@ pub(super) fn judge(
             let Some(missed) = missed else { continue };
             let tally = if seen_since(missed) { &mut stale } else { &mut lost };
             tally.broken(key, || {
-                let did = if known.f() == "add" { "added" } else { "had read" };
+                let did = if is_add(&known) { "added" } else { "had read" };
                 let before = told(known, &format!("{did} {}", name()));
                 (
                     format!("{before}, but {}", told(missed, "did not read it")),
@@ -88,6 +96,10 @@ pub(super) fn judge(
         }
     }
     Ok(vec![lost.finish(), nowhere.finish(), twice.finish(), stale.finish()])
+}
+
+fn is_add(operation: &Operation<'_>) -> bool {
+    matches!(operation.f(), "add" | "broadcast")
 }
 
 fn elements<'h>(
@@ -121,9 +133,11 @@ fn follow<'h>(operations: &[Operation<'h>], reads: &[(Operation<'h>, &[ValueId])
             *known = Some(operation);
         }
     };
-    for add in operations.iter().filter(|it| it.f() == "add" && it.outcome() != Outcome::Fail) {
+    for add in operations.iter().filter(|it| is_add(it) && it.outcome() != Outcome::Fail) {
         let element = elements.entry(add.input_id()).or_insert(unknown);
-        element.added.get_or_insert(*add);
+        if element.added.is_none_or(|first| add.call() < first.call()) {
+            element.added = Some(*add);
+        }
         if happened(add) {
             earlier(&mut element.known, *add);
         }

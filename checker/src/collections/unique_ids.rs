@@ -5,25 +5,30 @@
 //! {"process":0,"type":"ok","f":"generate","value":"n1-17"}
 //! ```
 //!
-//! This is Jepsen's `unique-ids`, and the second challenge of Gossip Glomers.
+//! This is Jepsen's `unique-ids`, and the second challenge of Gossip Glomers. Each key is a generator of
+//! its own.
 
 use rustc_hash::FxHashMap;
 
-use super::{Property, Tally, happened, told};
+use super::{Property, Tally, by_key, happened, told};
 use crate::history::{History, OpId, ValueId};
 
 pub(super) fn judge(history: &History) -> Vec<Property> {
     let mut unique = Tally::new("unique", true);
-    let mut owners: FxHashMap<ValueId, OpId> = FxHashMap::default();
-    for operation in history.operations().filter(happened) {
-        unique.tested += 1;
-        let first = *owners.entry(operation.output_id()).or_insert(operation.id());
-        if first != operation.id() {
-            unique.broken(None, || {
-                let had = told(history.operation(first), &format!("got {}", operation.output()));
-                let got = told(operation, "got it again");
-                (format!("{had}, and {got}"), vec![first, operation.id()])
-            });
+    for (key, operations) in by_key(history) {
+        let mut owners: FxHashMap<ValueId, OpId> = FxHashMap::default();
+        for operation in operations.into_iter().filter(happened) {
+            // The first identifier has nothing to collide with.
+            unique.tested += u64::from(!owners.is_empty());
+            let first = *owners.entry(operation.output_id()).or_insert(operation.id());
+            if first != operation.id() {
+                unique.broken(key.as_ref(), || {
+                    let had =
+                        told(history.operation(first), &format!("got {}", operation.output()));
+                    let got = told(operation, "got it again");
+                    (format!("{had}, and {got}"), vec![first, operation.id()])
+                });
+            }
         }
     }
     vec![unique.finish()]
