@@ -9,28 +9,40 @@
 //! messages that came. An event is the revision, the key, and the new value, `null` for a deletion. A
 //! message without events says that all up to its `revision` has been sent. What was asked for is a `key`,
 //! a `prefix`, or nothing for all keys; without `revision` the watch may begin anywhere. A number alone
-//! is the revision from which all keys are watched.
+//! is the revision from which all keys are watched, or only the operation's key if it has one.
 //!
 //! The history may also have the writes, all of them then: a `put` of a value to a key returns `[revision, value]`.
+//! Deletions need not be recorded, because stores also delete keys by themselves. A `put` of `null` records one.
 //!
 //! The properties are those that etcd promises (its documentation, "Watch API guarantees"): ordered, unique,
 //! atomic, reliable, resumable, bookmarkable. What one watch has seen, all others on the same keys must see.
 
+mod sources;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{CollectionError, Property, Tally, happened, told, wrong};
-use crate::history::{History, Operation, Outcome, Value};
+use crate::history::{History, Operation, Value};
 
 /// When something changed, and what.
 type Change = (i64, String);
+
+/// A change that was acknowledged or delivered.
+struct Known<'a> {
+    value: &'a Value,
+    /// The first operation that reported the change.
+    first: Operation<'a>,
+    /// Another operation that reported it, if there is one.
+    second: Option<Operation<'a>>,
+}
 
 /// A watch as it was answered.
 struct Watch<'a> {
     operation: Operation<'a>,
     key: Option<String>,
     prefix: String,
-    /// From here on it hears everything; 0 if that is not known.
-    from: i64,
+    /// The requested start revision.
+    from: Option<i64>,
     messages: Vec<Message>,
 }
 
@@ -47,10 +59,14 @@ pub(super) fn judge(history: &History) -> Result<Vec<Property>, CollectionError>
     let made: Vec<_> = puts.iter().copied().filter(happened).map(made).collect::<Result<_, _>>()?;
     let seen = watches.iter().flat_map(|watch| watch.events().map(|it| (it, watch.operation)));
     let mut tallies = Tallies::new();
-    let mut known: BTreeMap<&Change, (&Value, Operation<'_>)> = BTreeMap::new();
+    let mut known: BTreeMap<&Change, Known<'_>> = BTreeMap::new();
     for ((change, value), by) in made.iter().map(|(event, put)| (event, *put)).chain(seen) {
-        let (before, other) = *known.entry(change).or_insert((value, by));
-        tallies.same.tested += 1;
+        let entry = known.entry(change).or_insert(Known { value, first: by, second: None });
+        let (before, other) = (entry.value, entry.first);
+        if other.id() != by.id() {
+            entry.second.get_or_insert(by);
+            tallies.same.tested += 1;
+        }
         if before != value {
             tallies.same.broken(None, || {
                 let of = |it: Operation<'_>, value| {
@@ -66,9 +82,10 @@ pub(super) fn judge(history: &History) -> Result<Vec<Property>, CollectionError>
         watch.judge_alone(&mut tallies);
         watch.judge_beside(&known, &mut tallies.whole);
     }
-    let Tallies { ordered, unique, atomic, bookmarks, whole, same } = tallies;
-    let sources = (!puts.is_empty()).then(|| sources(&puts, &watches));
-    let all = [ordered, unique, atomic, bookmarks, whole, same].into_iter().chain(sources);
+    let Tallies { ordered, unique, atomic, bookmarks, requested, whole, same } = tallies;
+    let sources = (!puts.is_empty()).then(|| sources::check(&puts, &made, &watches));
+    let all =
+        [ordered, unique, atomic, bookmarks, requested, whole, same].into_iter().chain(sources);
     Ok(all.map(Tally::finish).collect())
 }
 
@@ -86,30 +103,12 @@ fn made(put: Operation<'_>) -> Result<((Change, Value), Operation<'_>), Collecti
     }
 }
 
-/// Every event is a write that may have happened.
-fn sources(puts: &[Operation<'_>], watches: &[Watch<'_>]) -> Tally {
-    let mut tally = Tally::new("no-events-from-nowhere", true);
-    let possible = puts.iter().filter(|put| put.outcome() != Outcome::Fail);
-    let written: BTreeSet<(String, Value)> =
-        possible.filter_map(|put| Some((put.key()?.name(), put.input()))).collect();
-    for watch in watches {
-        for ((revision, key), value) in watch.events() {
-            tally.tested += 1;
-            if !written.contains(&(key.clone(), value.clone())) {
-                let did =
-                    format!("saw {value} in {key} at revision {revision}, which nobody put there");
-                tally.broken(None, || (told(watch.operation, &did), vec![watch.operation.id()]));
-            }
-        }
-    }
-    tally
-}
-
 struct Tallies {
     ordered: Tally,
     unique: Tally,
     atomic: Tally,
     bookmarks: Tally,
+    requested: Tally,
     whole: Tally,
     same: Tally,
 }
@@ -122,6 +121,7 @@ impl Tallies {
             unique: of("no-duplicates"),
             atomic: of("revisions-whole"),
             bookmarks: of("nothing-late"),
+            requested: of("only-requested"),
             whole: of("nothing-skipped"),
             same: of("same-events"),
         }
@@ -132,8 +132,11 @@ impl<'a> Watch<'a> {
     fn of(operation: Operation<'a>) -> Result<Self, CollectionError> {
         let asked = operation.input();
         let text = |name| member(&asked, name).map(Value::name);
-        let from = member(&asked, "revision").unwrap_or(&asked).as_int().unwrap_or(0);
-        let (key, prefix) = (text("key"), text("prefix").unwrap_or_default());
+        let from = member(&asked, "revision").unwrap_or(&asked).as_int().filter(|from| *from > 0);
+        let (key, prefix) = match (text("key"), text("prefix")) {
+            (None, None) => (operation.key().map(|key| key.name()), String::new()),
+            (key, prefix) => (key, prefix.unwrap_or_default()),
+        };
         let answer = operation.output();
         let messages = answer.as_list().map(|messages| messages.iter().map(message).collect());
         let messages: Option<Vec<Message>> = messages.flatten();
@@ -156,7 +159,7 @@ impl<'a> Watch<'a> {
     /// What one watch shows by itself.
     fn judge_alone(&self, tallies: &mut Tallies) {
         let proof = |did: String| (told(self.operation, &did), vec![self.operation.id()]);
-        let (mut last, mut sent) = (0, 0);
+        let (mut last, mut sent) = (i64::MIN, 0);
         let mut seen: BTreeSet<&Change> = BTreeSet::new();
         for message in &self.messages {
             let first = message.events.first().map(|((revision, _), _)| *revision);
@@ -170,6 +173,14 @@ impl<'a> Watch<'a> {
             for (change, _) in &message.events {
                 let (revision, key) = change;
                 let event = format!("got the change of {key} at revision {revision}");
+                tallies.requested.tested += 1;
+                if !self.hears_of(key) {
+                    let what = format!("{event}, although it did not watch that key");
+                    tallies.requested.broken(None, || proof(what));
+                } else if let Some(from) = self.from.filter(|from| revision < from) {
+                    let what = format!("{event}, although it watched from revision {from}");
+                    tallies.requested.broken(None, || proof(what));
+                }
                 tallies.ordered.tested += 1;
                 if *revision < last {
                     tallies
@@ -196,20 +207,26 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// What it should have seen, since others did.
-    fn judge_beside(&self, known: &BTreeMap<&Change, (&Value, Operation<'_>)>, tally: &mut Tally) {
+    /// Checks that the watch got every change in its range that another operation reported.
+    fn judge_beside(&self, known: &BTreeMap<&Change, Known<'_>>, tally: &mut Tally) {
         let own: BTreeSet<&Change> = self.events().map(|(change, _)| change).collect();
-        let first = own.first().map_or(i64::MAX, |change| change.0);
-        let from = if self.from > 0 { self.from } else { first };
-        let sent = self.messages.iter().filter(|it| it.events.is_empty()).map(|it| it.revision);
-        let to = own.last().map(|change| change.0).into_iter().chain(sent).max().unwrap_or(0);
-        for (change, (_, other)) in known.range::<Change, _>((from, String::new())..) {
+        let progress = self.messages.iter().filter(|it| it.events.is_empty() && it.revision > 0);
+        let progress = progress.map(|message| message.revision);
+        // Without a start revision, the watch has begun by its first event or just after its first progress message.
+        let after_progress = progress.clone().map(|revision| revision.saturating_add(1));
+        let begun = own.first().map(|change| change.0).into_iter().chain(after_progress).min();
+        let to = own.last().map(|change| change.0).into_iter().chain(progress).max();
+        let Some((from, to)) = self.from.or(begun).zip(to) else { return };
+        for (change, Known { first, second, .. }) in
+            known.range::<Change, _>((from, String::new())..)
+        {
             if change.0 > to {
                 break;
             }
-            if !self.hears_of(&change.1) {
-                continue;
-            }
+            // A change that only this watch reported could not have been found missing.
+            let other =
+                if first.id() == self.operation.id() { second.as_ref() } else { Some(first) };
+            let Some(other) = other.filter(|_| self.hears_of(&change.1)) else { continue };
             tally.tested += 1;
             if !own.contains(change) {
                 tally.broken(None, || {
@@ -273,7 +290,7 @@ mod tests {
         let later = ("{:prefix \"b\" :revision 3}", "{:events [[3 :b 1]]}");
         let (broken, held) = judged("watch", &watches(&[ALL, only_a, later]));
         assert_eq!(broken, [""; 0]);
-        assert_eq!(held.len(), 5, "{held:?}");
+        assert_eq!(held.len(), 6, "{held:?}");
     }
 
     #[test]

@@ -1,0 +1,95 @@
+//! Matches the events that watches received with the puts that caused them.
+
+use std::collections::BTreeMap;
+
+use super::{Change, Watch};
+use crate::collections::{Tally, told};
+use crate::history::{Operation, Outcome, Value};
+
+/// The puts of one value to one key.
+#[derive(Default)]
+struct Puts<'h> {
+    /// The puts whose revision is known, from their result or from an event.
+    placed: BTreeMap<i64, Operation<'h>>,
+    /// The indeterminate puts that explain no event yet, the one that began first at the end.
+    unused: Vec<Operation<'h>>,
+    /// A put that explains some event, and the revision of that event.
+    used: Option<(i64, Operation<'h>)>,
+}
+
+/// Checks that every change other than a deletion has a put of its own, which began before the watch ended.
+/// `made` has the changes of the acknowledged `puts`.
+pub(super) fn check<'h>(
+    puts: &[Operation<'h>],
+    made: &[((Change, Value), Operation<'h>)],
+    watches: &[Watch<'h>],
+) -> Tally {
+    let mut sources: BTreeMap<(String, Value), Puts<'h>> = BTreeMap::new();
+    for (((revision, key), value), put) in made {
+        let source = sources.entry((key.clone(), value.clone())).or_default();
+        let first = source.placed.entry(*revision).or_insert(*put);
+        if put.call() < first.call() {
+            *first = *put;
+        }
+        source.used.get_or_insert((*revision, *put));
+    }
+    let mut indeterminate: Vec<_> =
+        puts.iter().filter(|it| it.outcome() == Outcome::Info).collect();
+    indeterminate.sort_by_key(|put| put.call());
+    for put in indeterminate.into_iter().rev() {
+        if let Some(key) = put.key() {
+            sources.entry((key.name(), put.input())).or_default().unused.push(*put);
+        }
+    }
+
+    // The watch that ends first has the fewest puts to choose from, so it chooses first.
+    let mut watches: Vec<_> = watches.iter().collect();
+    watches.sort_by_key(|watch| watch.operation.ret());
+    let mut tally = Tally::new("no-events-from-nowhere", true);
+    for watch in watches {
+        let reader = watch.operation;
+        for ((revision, key), value) in watch.events().filter(|(_, value)| !value.is_nil()) {
+            tally.tested += 1;
+            let source = sources.entry((key.clone(), value.clone())).or_default();
+            if source.explains(*revision, reader) {
+                continue;
+            }
+            tally.broken(None, || {
+                let saw = format!("saw {value} in {key} at revision {revision}");
+                let late = source.placed.get(revision).or(source.unused.last());
+                match (late, source.used) {
+                    (Some(put), _) => {
+                        let (saw, client, place) =
+                            (told(reader, &saw), put.client(), put.call_place());
+                        let sentence = format!("{saw} before {client} began to put it ({place})");
+                        (sentence, vec![reader.id(), put.id()])
+                    }
+                    (None, Some((other, put))) => {
+                        let put_it = told(put, "put it");
+                        let sentence =
+                            format!("{}, but {put_it} at revision {other}", told(reader, &saw));
+                        (sentence, vec![put.id(), reader.id()])
+                    }
+                    (None, None) => {
+                        (told(reader, &format!("{saw}, which nobody put there")), vec![reader.id()])
+                    }
+                }
+            });
+        }
+    }
+    tally
+}
+
+impl<'h> Puts<'h> {
+    /// Returns whether a put explains the event at `revision` that `reader` got. If no put has that revision yet,
+    /// assigns it to an indeterminate one.
+    fn explains(&mut self, revision: i64, reader: Operation<'h>) -> bool {
+        if let Some(put) = self.placed.get(&revision) {
+            return put.call() < reader.ret();
+        }
+        let Some(put) = self.unused.pop_if(|put| put.call() < reader.ret()) else { return false };
+        self.placed.insert(revision, put);
+        self.used.get_or_insert((revision, put));
+        true
+    }
+}
