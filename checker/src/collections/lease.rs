@@ -9,105 +9,208 @@
 //!
 //! `grant` and `renew` have the time to live in milliseconds. It counts from their invocation, which is all that a
 //! holder can rely on (Gray and Cheriton, "Leases", SOSP 1989). A lease may last longer: etcd starts all of them
-//! anew with each leader.
+//! anew with each leader. A renewal replaces the time to live, also by a shorter one, and so does a shorter time in
+//! the result.
 
 use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
-use crate::history::{History, Operation, Outcome, Value};
+use crate::history::{History, NEVER, Operation, Outcome, Value};
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// What was done with one lease.
+/// A grant or renewal that did not fail.
+#[derive(Clone, Copy)]
+struct Promise<'h> {
+    operation: Operation<'h>,
+    /// The time of the invocation, in nanoseconds.
+    began: u64,
+    /// The time to live, in milliseconds.
+    ttl: u64,
+}
+
+/// The operations on one lease.
 #[derive(Default)]
 struct Lease<'h> {
-    grant: Option<Operation<'h>>,
-    /// The latest time that it was promised to live until, and the grant or renewal that says so.
-    promise: Option<(u64, Operation<'h>)>,
-    /// The revocations that may have happened.
+    grant: Option<Promise<'h>>,
+    failed_grant: Option<Operation<'h>>,
+    renewals: Vec<Promise<'h>>,
+    /// The revocations that did not fail.
     revocations: Vec<Operation<'h>>,
-    /// Who found it alive, and who found it gone.
+    /// The operations that prove that the lease was alive: acknowledged renewals, and reads of `true`.
     alive: Vec<Operation<'h>>,
+    /// The reads of `false`.
     gone: Vec<Operation<'h>>,
 }
 
 pub(super) fn judge(history: &History) -> Result<Vec<Property>, CollectionError> {
     let mut early = Tally::new("no-early-expiry", true);
     let mut revived = Tally::new("no-revived-leases", true);
+    let shortest = history.operations().filter_map(shortened_ttl).min();
     for (key, operations) in by_key(history) {
-        let mut lease = Lease::default();
-        operations.into_iter().try_for_each(|operation| lease.add(operation))?;
-        // A grant of unknown outcome may happen at any time, so its lease may be missing at any time.
-        let Some(grant) = lease.grant.filter(happened) else { continue };
-        lease.gone.retain(|read| grant.ret() < read.call());
-        lease.lasts(key.as_ref(), &mut early);
-        lease.stays_gone(key.as_ref(), grant, &mut revived);
+        let (key, mut lease) = (key.as_ref(), Lease::default());
+        operations.into_iter().try_for_each(|operation| lease.add(operation, shortest))?;
+        lease.check_granted(key, &mut revived);
+        // Until something proves that the lease exists, its grant may still be on the way.
+        let grant = lease.grant.map(|grant| grant.operation).filter(happened);
+        let Some(exists) = grant.iter().chain(&lease.alive).map(|it| it.ret()).min() else {
+            continue;
+        };
+        lease.gone.retain(|read| exists < read.call());
+        lease.check_lasts(key, exists, &mut early);
+        lease.check_stays_gone(key, exists, &mut revived);
     }
     Ok(vec![early.finish(), revived.finish()])
 }
 
+fn milliseconds(value: &Value) -> Option<u64> {
+    value.as_int()?.try_into().ok()
+}
+
+/// Returns the time to live in the result of a grant or renewal, if it is shorter than the requested one.
+fn shortened_ttl(operation: Operation<'_>) -> Option<u64> {
+    if !happened(&operation) || !matches!(operation.f(), "grant" | "renew") {
+        return None;
+    }
+    let requested = milliseconds(&operation.input())?;
+    milliseconds(&operation.output()).filter(|granted| *granted < requested)
+}
+
 impl<'h> Lease<'h> {
-    fn add(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
+    /// Records `operation`. If it is indeterminate, the store may have cut its time to live to `shortest`.
+    fn add(
+        &mut self,
+        operation: Operation<'h>,
+        shortest: Option<u64>,
+    ) -> Result<(), CollectionError> {
         let wrong = |what: &str| wrong(operation, what.to_owned());
-        let f = operation.f();
-        if operation.outcome() == Outcome::Fail {
-            return Ok(());
-        }
-        if f == "grant" && self.grant.replace(operation).is_some() {
-            return Err(wrong("this lease was granted before: give each lease a key of its own"));
-        }
-        if f == "revoke" {
-            self.revocations.push(operation);
-        }
-        if f == "revoke" || !happened(&operation) {
-            return Ok(());
-        }
-        let times = operation.call_time().zip(operation.return_time());
-        let (began, _) =
-            times.ok_or_else(|| wrong("events of leases need a `time`, in nanoseconds"))?;
-        match (f, operation.input(), operation.output()) {
-            ("alive", _, Value::Bool(true)) => self.alive.push(operation),
-            ("alive", _, Value::Bool(false)) => self.gone.push(operation),
-            ("alive", ..) => return Err(wrong("`alive` returns true or false")),
-            (_, Value::Int(ttl @ 0..), _) => {
-                let until = began.saturating_add(MILLISECOND.saturating_mul(ttl as u64));
-                self.promise = self.promise.filter(|it| it.0 >= until).or(Some((until, operation)));
+        let untimed = || wrong("events of leases need a `time`, in nanoseconds");
+        match (operation.f(), operation.outcome()) {
+            ("grant", Outcome::Fail) => self.failed_grant = Some(operation),
+            (_, Outcome::Fail) | ("alive", Outcome::Info) => {}
+            ("revoke", _) => self.revocations.push(operation),
+            ("alive", Outcome::Ok) => {
+                operation.call_time().and(operation.return_time()).ok_or_else(untimed)?;
+                match operation.output() {
+                    Value::Bool(true) => self.alive.push(operation),
+                    Value::Bool(false) => self.gone.push(operation),
+                    _ => return Err(wrong("`alive` returns true or false")),
+                }
             }
-            _ => return Err(wrong("the value must be the time to live, in milliseconds")),
+            (f, outcome) => {
+                let began = operation.call_time().ok_or_else(untimed)?;
+                let requested = milliseconds(&operation.input())
+                    .ok_or_else(|| wrong("the value must be the time to live, in milliseconds"))?;
+                let limit =
+                    if outcome == Outcome::Ok { shortened_ttl(operation) } else { shortest };
+                let ttl = limit.map_or(requested, |limit| limit.min(requested));
+                let promise = Promise { operation, began, ttl };
+                if f == "renew" {
+                    self.renewals.push(promise);
+                    self.alive.extend(Some(operation).filter(happened));
+                } else if self.grant.replace(promise).is_some() {
+                    return Err(wrong(
+                        "this lease was granted before: give each lease a key of its own",
+                    ));
+                }
+            }
         }
         Ok(())
     }
 
-    /// Nobody finds it gone before its time, unless it was revoked.
-    fn lasts(&self, key: Option<&Value>, tally: &mut Tally) {
-        let Some((until, promise)) = self.promise else { return };
-        let revoked = self.revocations.iter().map(|it| it.call()).min().unwrap_or(u32::MAX);
+    /// Checks that the lease is not alive before its grant began, or although its grant failed. A lease without
+    /// any grant is older than the history.
+    fn check_granted(&self, key: Option<&Value>, tally: &mut Tally) {
+        let Some(&first) = self.alive.iter().min_by_key(|it| it.ret()) else { return };
+        match (self.grant.map(|grant| grant.operation), self.failed_grant) {
+            (Some(grant), _) if first.ret() < grant.call() => tally.broken(key, || {
+                let (client, place) = (grant.client(), grant.call_place());
+                let sentence =
+                    format!("{} before {client} asked for it ({place})", found_alive(first));
+                (sentence, vec![first.id(), grant.id()])
+            }),
+            (None, Some(grant)) => tally.broken(key, || {
+                let failed = told(grant, "was told that the grant failed");
+                (format!("{}, but {failed}", found_alive(first)), vec![grant.id(), first.id()])
+            }),
+            _ => {}
+        }
+    }
+
+    /// Returns the earliest time at which the lease may expire, given the operations invoked before rank `end`,
+    /// and the grant or renewal that allows it.
+    fn deadline(&self, end: u32) -> Option<(u64, Promise<'h>)> {
+        let renewals = || self.renewals.iter().filter(|it| it.operation.call() < end);
+        let acknowledged = || renewals().filter(|it| happened(&it.operation));
+        let latest =
+            self.grant.iter().chain(acknowledged()).max_by_key(|it| it.operation.call())?;
+        // The promise in force is the last to take effect: any that had not ended when `latest` began. It took
+        // effect after both had begun. The grant precedes every renewal.
+        let grant = self.grant.iter().filter(|_| acknowledged().next().is_none());
+        let last =
+            grant.chain(renewals()).filter(|it| latest.operation.call() < it.operation.ret());
+        let until = |it: &Promise<'_>| {
+            it.began.max(latest.began).saturating_add(it.ttl.saturating_mul(MILLISECOND))
+        };
+        last.map(|it| (until(it), *it)).min_by_key(|(until, it)| (*until, !happened(&it.operation)))
+    }
+
+    /// Checks that no read finds the lease gone before its deadline, unless it may have been revoked. `exists` is
+    /// the rank from which the lease is known to have been granted.
+    fn check_lasts(&self, key: Option<&Value>, exists: u32, tally: &mut Tally) {
+        // Whatever explains the first read of `false` explains the later ones.
+        let first_gone = self.gone.iter().min_by_key(|read| read.ret());
+        let Some((until, promise)) = self.deadline(first_gone.map_or(NEVER, |read| read.ret()))
+        else {
+            return;
+        };
+        // A revocation had no effect if it may have preceded the grant and the lease was alive afterwards.
+        let grant = self.grant.map(|grant| grant.operation);
+        let last_alive = grant.iter().chain(&self.alive).map(|it| it.call()).max();
+        let effective =
+            self.revocations.iter().filter(|it| exists < it.call() || last_alive < Some(it.ret()));
+        let revoked = effective.map(|it| it.call()).min().unwrap_or(NEVER);
         let left = |read: &Operation<'_>| until.saturating_sub(read.return_time().unwrap_or(until));
         let is_in_time = |read: &&Operation<'_>| left(read) > 0 && read.ret() < revoked;
-        tally.tested += self.alive.iter().filter(is_in_time).count() as u64;
-        if let Some(read) = self.gone.iter().find(is_in_time) {
+        let reads = self.alive.iter().filter(|it| it.f() == "alive" && exists < it.call());
+        tally.tested += reads.filter(is_in_time).count() as u64;
+        if let Some(read) = first_gone.filter(is_in_time) {
             tally.broken(key, || {
+                let Promise { operation, ttl, .. } = promise;
                 let early = left(read).div_ceil(MILLISECOND);
                 let found = told(*read, &format!("found the lease gone {early} ms early"));
-                let verb = if promise.f() == "grant" { "was granted" } else { "renewed" };
-                let promised = told(promise, &format!("{verb} it for {} ms", promise.input()));
-                (format!("{found}: {promised}"), vec![promise.id(), read.id()])
+                let verb = match (operation.f(), happened(&operation)) {
+                    ("grant", true) => "was granted",
+                    ("grant", false) => "asked for",
+                    (_, true) => "renewed",
+                    (_, false) => "may have renewed",
+                };
+                let promised = told(operation, &format!("{verb} it for {ttl} ms"));
+                (format!("{found}: {promised}"), vec![operation.id(), read.id()])
             });
         }
     }
 
-    /// Nobody finds it alive after it was revoked, or found gone.
-    fn stays_gone(&self, key: Option<&Value>, grant: Operation<'h>, tally: &mut Tally) {
-        let revoked = self.revocations.iter().filter(|it| happened(it) && grant.ret() < it.call());
+    /// Checks that the lease is neither found alive nor renewed after it was revoked or found gone.
+    fn check_stays_gone(&self, key: Option<&Value>, exists: u32, tally: &mut Tally) {
+        let revoked = self.revocations.iter().filter(|it| happened(it) && exists < it.call());
         let Some(end) = revoked.chain(&self.gone).min_by_key(|it| it.ret()) else { return };
         let is_later = |read: &&Operation<'_>| end.ret() < read.call();
         tally.tested += self.gone.iter().filter(is_later).count() as u64;
-        if let Some(read) = self.alive.iter().find(is_later) {
+        if let Some(alive) = self.alive.iter().find(is_later) {
             tally.broken(key, || {
                 let did = if end.f() == "revoke" { "revoked it" } else { "found it gone" };
-                let (found, ended) = (told(*read, "found the lease alive"), told(*end, did));
-                (format!("{found} after {ended}"), vec![end.id(), read.id()])
+                let sentence = format!("{} after {}", found_alive(*alive), told(*end, did));
+                (sentence, vec![end.id(), alive.id()])
             });
         }
     }
+}
+
+/// Describes an operation that proves that the lease was alive.
+fn found_alive(operation: Operation<'_>) -> String {
+    told(
+        operation,
+        if operation.f() == "renew" { "renewed the lease" } else { "found the lease alive" },
+    )
 }
 
 #[cfg(test)]
