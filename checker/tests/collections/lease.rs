@@ -1,0 +1,140 @@
+//! `lease-ttl`.
+
+use rashomon_checker::history::Value;
+
+use crate::support::*;
+
+/// The longest time to live that the simulated store grants, in milliseconds.
+const LONGEST: i64 = 70;
+
+fn system(sim: &mut Sim) {
+    // The first result shows that this store shortens leases.
+    sim.record("grant", Some("first"), 200.into(), LONGEST.into(), End::Ok);
+    sim.now += 50;
+    sim.keys(|sim, key| {
+        let (grant_at, mut until) = (sim.below(2), None);
+        for step in 0..8 {
+            let (mut end, takes_effect) = sim.step();
+            let requested = [15, 50, 200][sim.below(3) as usize];
+            let (ttl, now) = (requested.min(LONGEST), sim.now);
+            let is_alive = until.is_some_and(|until| now < until) != sim.bug(0.1);
+            let f = match sim.below(8) {
+                _ if step == grant_at => "grant",
+                0..3 => "renew",
+                3 => "revoke",
+                _ => "alive",
+            };
+            let (input, output) = match f {
+                "alive" => (Value::Nil, Value::Bool(is_alive)),
+                "revoke" => {
+                    until = until.filter(|_| !takes_effect);
+                    (Value::Nil, Value::Nil)
+                }
+                _ => {
+                    if f == "renew" && !is_alive {
+                        end = End::Fail;
+                    } else if takes_effect {
+                        until = Some(now + ttl as u64);
+                    }
+                    (requested.into(), ttl.into())
+                }
+            };
+            sim.record(f, key, input, output, end);
+        }
+    });
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    NotGranted,
+    /// `since` is the latest invocation of a grant or renewal that has taken effect.
+    Alive {
+        since: u64,
+        until: u64,
+    },
+    Gone,
+}
+
+fn apply(state: State, op: &Op) -> Option<State> {
+    let promise = |since: u64| {
+        let (since, ttl) = (since.max(op.call), op.output.as_int().expect("a time to live"));
+        State::Alive { since, until: since + ttl as u64 * MS }
+    };
+    match (op.f, state) {
+        ("grant", State::NotGranted) => Some(promise(0)),
+        ("renew", State::Alive { since, .. }) => Some(promise(since)),
+        ("revoke", State::Alive { .. }) => Some(State::Gone),
+        ("revoke", _) => Some(state),
+        ("alive", _) => {
+            (op.output == Value::Bool(matches!(state, State::Alive { .. }))).then_some(state)
+        }
+        _ => None,
+    }
+}
+
+/// Tries every order of the operations and the expiry. Indeterminate operations may be left out.
+fn is_explained(state: State, now: u64, rest: &[&Op]) -> bool {
+    let due = rest.iter().filter(|op| op.end == End::Ok).map(|op| op.ret).min();
+    let Some(due) = due else { return true };
+    if now > due {
+        return false;
+    }
+    let is_next = |i: usize| {
+        let others = [&rest[..i], &rest[i + 1..]].concat();
+        apply(state, rest[i]).is_some_and(|next| is_explained(next, now.max(rest[i].call), &others))
+    };
+    (0..rest.len()).any(is_next)
+        || matches!(state, State::Alive { until, .. } if is_explained(State::Gone, now.max(until), rest))
+}
+
+fn oracle(ops: &[Op]) -> Names {
+    let possible: Vec<&Op> = ops.iter().filter(|op| op.end != End::Fail).collect();
+    names([("some property", !is_explained(State::NotGranted, 0, &possible))])
+}
+
+#[test]
+fn a_correct_store_is_valid() {
+    assert_correct("lease-ttl", system);
+}
+
+#[test]
+fn agrees_with_the_oracle() {
+    assert_broken("lease-ttl", system, &["no-early-expiry", "no-revived-leases"], |ops, found| {
+        found.is_empty() == per_key(ops, oracle).is_empty()
+    });
+}
+
+const GRANT: (&str, &str, &str, &str) = ("grant", "l", "5000", "5000");
+const RENEW: (&str, &str, &str, &str) = ("renew", "l", "5000", "5000");
+const ALIVE: (&str, &str, &str, &str) = ("alive", "l", "null", "true");
+const GONE: (&str, &str, &str, &str) = ("alive", "l", "null", "false");
+
+#[test]
+fn a_revoked_lease_is_not_renewed() {
+    let history = lines(&[GRANT, ALIVE, ("revoke", "l", "null", "null"), GONE, RENEW]);
+    assert_violation(&check(None, &history), "no-revived-leases");
+}
+
+#[test]
+fn a_lease_is_checked_once_something_proves_that_it_exists() {
+    let in_doubt = |proof| {
+        lines(&[GRANT, proof, GONE]).replacen(r#""ok""#, r#""info""#, 1).replacen(
+            r#""process":0"#,
+            r#""process":1"#,
+            2,
+        )
+    };
+    assert_violation(&check(None, &in_doubt(RENEW)), "no-early-expiry");
+    assert_violation(&check(None, &in_doubt(ALIVE)), "no-early-expiry");
+    assert_untested(&check(None, &in_doubt(GONE)));
+    assert_violation(&check(Some("lease-ttl"), &lines(&[RENEW, GONE])), "no-early-expiry");
+    assert_valid(&check(Some("lease-ttl"), &lines(&[RENEW, ALIVE])));
+}
+
+#[test]
+fn a_shorter_renewal_or_result_shortens_the_lease() {
+    for renewal in [("renew", "l", "4", "4"), ("renew", "l", "5000", "4")] {
+        assert_valid(&check(None, &lines(&[GRANT, renewal, ALIVE, GONE])));
+        assert_violation(&check(None, &lines(&[GRANT, renewal, GONE])), "renewed it for 4 ms");
+    }
+}

@@ -1,0 +1,90 @@
+//! `total-queue`.
+
+use rashomon_checker::history::Value;
+
+use crate::support::*;
+
+const PROPERTIES: [&str; 3] = ["no-lost-messages", "no-messages-from-nowhere", "no-duplicates"];
+/// Few values, so that some are enqueued more than once.
+const VALUES: i64 = 3;
+
+fn system(sim: &mut Sim) {
+    sim.keys(|sim, key| {
+        let mut queue: Vec<Value> = Vec::new();
+        for _ in 0..7 {
+            let ((end, takes_effect), message) = (sim.step(), Value::Int(sim.below(VALUES)));
+            if sim.below(2) == 0 {
+                if takes_effect && !sim.bug(0.15) {
+                    queue.push(message.clone());
+                }
+                sim.record("enqueue", key, message.clone(), message, end);
+            } else {
+                let taken =
+                    if sim.bug(0.15) { Some(message) } else { queue.pop_if(|_| takes_effect) };
+                sim.record("dequeue", key, Value::Nil, taken.into(), end);
+            }
+        }
+        if sim.below(4) > 0 {
+            sim.now += 20;
+            let (end, _) = sim.step();
+            sim.record("drain", key, Value::Nil, Value::list(queue), end);
+        }
+    });
+}
+
+fn was_emptied(ops: &[Op]) -> bool {
+    let is_last = |last: &Op| ops.iter().all(|op| !op.is_ok("enqueue") || op.precedes(last));
+    let needs_drain =
+        ops.iter().any(|op| op.f == "drain" || op.f == "dequeue" && op.end == End::Fail);
+    let is_empty = |op: &Op| !needs_drain && op.is_ok("dequeue") && op.output.is_nil();
+    ops.iter().any(|op| is_last(op) && (op.is_ok("drain") || is_empty(op)))
+}
+
+/// Tries every way to pair deliveries with enqueues.
+fn oracle(ops: &[Op]) -> Names {
+    let (mut found, mut missing) = (Names::new(), 0);
+    for message in (0..VALUES).map(Value::Int) {
+        let mut takes: Vec<&Op> =
+            ops.iter().filter(|op| op.is_ok("dequeue") && op.output == message).collect();
+        for drain in ops.iter().filter(|op| op.is_ok("drain")) {
+            takes.extend(drain.items().iter().filter(|it| **it == message).map(|_| drain));
+        }
+        let pairs = |puts: &[&Op]| {
+            most_pairs(takes.len(), puts.len(), &|take, put| !takes[take].precedes(puts[put]))
+        };
+        let mut puts: Vec<&Op> =
+            ops.iter().filter(|op| op.is_possible("enqueue") && op.input == message).collect();
+        if takes.iter().any(|take| puts.iter().all(|put| take.precedes(put))) {
+            found.insert("no-messages-from-nowhere");
+        } else if pairs(&puts) < takes.len() {
+            found.insert("no-duplicates");
+        }
+        puts.retain(|put| put.end == End::Ok);
+        missing += puts.len() - pairs(&puts);
+    }
+    let indeterminate = |f| ops.iter().filter(|op| op.is_possible(f) && !op.is_ok(f)).count();
+    if was_emptied(ops) && indeterminate("drain") == 0 && missing > indeterminate("dequeue") {
+        found.insert("no-lost-messages");
+    }
+    found
+}
+
+#[test]
+fn a_correct_queue_is_valid() {
+    assert_correct("total-queue(once)", system);
+}
+
+#[test]
+fn agrees_with_the_oracle() {
+    assert_broken("total-queue", system, &PROPERTIES, |ops, found| *found == per_key(ops, oracle));
+}
+
+#[test]
+fn a_message_is_not_delivered_before_its_enqueue_began() {
+    let history = lines(&[
+        ("dequeue", "", "null", "1"),
+        ("enqueue", "", "1", "1"),
+        ("drain", "", "null", "[1]"),
+    ]);
+    assert_violation(&check(None, &history), "before process 0 began to put it in");
+}

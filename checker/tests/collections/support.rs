@@ -1,0 +1,257 @@
+//! Simulated operations, and the comparisons that all collections share.
+
+use std::collections::BTreeSet;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rashomon_checker::collections::Collection;
+use rashomon_checker::consistency::Finding;
+use rashomon_checker::history::{Event, EventType, History, Process, Value};
+use rashomon_checker::{Report, Spec, VerdictWord};
+
+/// A millisecond in nanoseconds.
+pub(crate) const MS: u64 = 1_000_000;
+const SEEDS: u64 = 1_500;
+/// The properties that may be violated on a prefix of a correct history.
+const IN_THE_END: [&str; 2] = ["no-lost-elements", "no-lost-messages"];
+
+/// The names of violated properties.
+pub(crate) type Names = BTreeSet<&'static str>;
+
+/// How an operation ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum End {
+    Ok,
+    Fail,
+    Info,
+    Unfinished,
+}
+
+/// An operation. Times are in nanoseconds, and no two events of a history have the same.
+#[derive(Clone, Debug)]
+pub(crate) struct Op {
+    pub(crate) f: &'static str,
+    pub(crate) key: Option<&'static str>,
+    pub(crate) input: Value,
+    pub(crate) output: Value,
+    pub(crate) end: End,
+    pub(crate) call: u64,
+    pub(crate) ret: u64,
+}
+
+impl Op {
+    pub(crate) fn is_ok(&self, f: &str) -> bool {
+        self.f == f && self.end == End::Ok
+    }
+
+    pub(crate) fn is_possible(&self, f: &str) -> bool {
+        self.f == f && self.end != End::Fail
+    }
+
+    pub(crate) fn precedes(&self, other: &Op) -> bool {
+        self.end == End::Ok && self.ret < other.call
+    }
+
+    pub(crate) fn items(&self) -> &[Value] {
+        self.output.as_list().unwrap_or_default()
+    }
+}
+
+/// Records operations that take effect one after another, while their requests and responses overlap.
+pub(crate) struct Sim {
+    pub(crate) rng: ChaCha8Rng,
+    pub(crate) ops: Vec<Op>,
+    /// The time at which the next operation takes effect, in milliseconds.
+    pub(crate) now: u64,
+    is_broken: bool,
+}
+
+impl Sim {
+    /// Returns whether a bug occurs now, which it never does in a correct system.
+    pub(crate) fn bug(&mut self, probability: f64) -> bool {
+        self.is_broken && self.rng.random_bool(probability)
+    }
+
+    pub(crate) fn below(&mut self, bound: i64) -> i64 {
+        self.rng.random_range(0..bound)
+    }
+
+    /// Advances the clock. Returns how the next operation ends, and whether it takes effect.
+    pub(crate) fn step(&mut self) -> (End, bool) {
+        self.now += self.rng.random_range(1..20);
+        match self.below(12) {
+            0 => (End::Fail, self.bug(0.3)),
+            1 => (End::Info, self.rng.random_bool(0.5)),
+            2 => (End::Unfinished, self.rng.random_bool(0.5)),
+            _ => (End::Ok, true),
+        }
+    }
+
+    pub(crate) fn record(
+        &mut self,
+        f: &'static str,
+        key: Option<&'static str>,
+        input: Value,
+        output: Value,
+        end: End,
+    ) {
+        let unique = 2 * self.ops.len() as u64;
+        let call = (self.now - self.rng.random_range(1..25)) * MS + unique;
+        let ret = (self.now + self.rng.random_range(1..25)) * MS + unique + 1;
+        self.ops.push(Op { f, key, input, output, end, call, ret });
+    }
+
+    /// Runs `object` for one or two keys, over the same period.
+    pub(crate) fn keys(&mut self, object: impl Fn(&mut Sim, Option<&'static str>)) {
+        let start = self.now;
+        if self.rng.random_bool(0.7) {
+            return object(self, None);
+        }
+        for key in ["a", "b"] {
+            self.now = start;
+            object(self, Some(key));
+        }
+    }
+}
+
+/// Applies `oracle` to the operations of each key.
+pub(crate) fn per_key(ops: &[Op], oracle: impl Fn(&[Op]) -> Names) -> Names {
+    let keys: BTreeSet<_> = ops.iter().map(|op| op.key).collect();
+    let of = |key| ops.iter().filter(|op| op.key == key).cloned().collect::<Vec<_>>();
+    keys.into_iter().flat_map(|key| oracle(&of(key))).collect()
+}
+
+/// Returns the names whose condition is true.
+pub(crate) fn names<const N: usize>(conditions: [(&'static str, bool); N]) -> Names {
+    conditions.into_iter().filter(|(_, is)| *is).map(|(name, _)| name).collect()
+}
+
+/// Tries every way to pair items `0..left` with distinct items of `0..right`, and returns the most pairs.
+pub(crate) fn most_pairs(left: usize, right: usize, fits: &dyn Fn(usize, usize) -> bool) -> usize {
+    fn search(left: usize, free: &[usize], fits: &dyn Fn(usize, usize) -> bool) -> usize {
+        let Some(item) = left.checked_sub(1) else { return 0 };
+        let paired = free.iter().filter(|other| fits(item, **other)).map(|other| {
+            let rest: Vec<usize> = free.iter().copied().filter(|it| it != other).collect();
+            1 + search(item, &rest, fits)
+        });
+        paired.fold(search(item, free, fits), usize::max)
+    }
+    search(left, &(0..right).collect::<Vec<_>>(), fits)
+}
+
+fn events(ops: &[Op]) -> Vec<Event> {
+    let mut events = Vec::new();
+    for (process, op) in (0..).zip(ops) {
+        let event = |kind, time, value: &Value| Event {
+            index: 0,
+            time: Some(time),
+            process: Process::Client(process),
+            kind,
+            f: op.f.into(),
+            key: op.key.map(Value::text),
+            value: value.clone(),
+            node: None,
+            error: (kind == EventType::Fail).then(|| Value::text("unavailable")),
+            line: 0,
+        };
+        events.push(event(EventType::Invoke, op.call, &op.input));
+        events.extend(match op.end {
+            End::Ok => Some(event(EventType::Ok, op.ret, &op.output)),
+            End::Fail => Some(event(EventType::Fail, op.ret, &op.input)),
+            End::Info => Some(event(EventType::Info, op.ret, &op.input)),
+            End::Unfinished => None,
+        });
+    }
+    events.sort_by_key(|event| event.time);
+    events
+}
+
+fn violated(collection: &Collection, events: &[Event]) -> Names {
+    let history = History::from_events(events).expect("a history");
+    let properties = collection.judge(&history).expect("operations of the collection").into_iter();
+    properties.filter(|it| matches!(it.finding, Finding::Violated(_))).map(|it| it.name).collect()
+}
+
+fn simulated(seed: u64, is_broken: bool, system: impl Fn(&mut Sim)) -> Vec<Op> {
+    let rng = ChaCha8Rng::seed_from_u64(seed);
+    let mut sim = Sim { rng, ops: Vec::new(), now: 1_000, is_broken };
+    system(&mut sim);
+    sim.ops
+}
+
+/// Asserts that the correct `system` violates nothing, and that no prefix of its history does.
+pub(crate) fn assert_correct(model: &str, system: impl Fn(&mut Sim)) {
+    let collection = model.parse().expect("a collection");
+    for seed in 0..SEEDS / 5 {
+        let ops = simulated(seed, false, &system);
+        let events = events(&ops);
+        for length in 1..=events.len() {
+            let mut found = violated(&collection, &events[..length]);
+            found.retain(|name| length == events.len() || !IN_THE_END.contains(name));
+            assert_eq!(found, Names::new(), "seed {seed}, {length} events: {ops:#?}");
+        }
+    }
+}
+
+/// Asserts that `agrees` accepts the violations found in each history of the broken `system`, that many histories
+/// are valid, and that each of `properties` is violated in several.
+pub(crate) fn assert_broken(
+    model: &str,
+    system: impl Fn(&mut Sim),
+    properties: &[&str],
+    agrees: impl Fn(&[Op], &Names) -> bool,
+) {
+    let collection = model.parse().expect("a collection");
+    let check = |seed| {
+        let ops = simulated(seed, true, &system);
+        let found = violated(&collection, &events(&ops));
+        assert!(agrees(&ops, &found), "seed {seed}: the checker found {found:?} in {ops:#?}");
+        found
+    };
+    let results: Vec<Names> = (0..SEEDS).map(check).collect();
+    assert!(results.iter().filter(|found| found.is_empty()).count() >= 100, "few valid histories");
+    for name in properties {
+        let count = results.iter().filter(|found| found.contains(name)).count();
+        assert!(count >= 10, "{name} was violated only {count} times");
+    }
+}
+
+/// Checks `text` as `rashomon check` does. The model is detected unless it is given.
+pub(crate) fn check(model: Option<&str>, text: &str) -> Report {
+    let spec = Spec::new().model(model.map(|model| model.parse().expect("a model")));
+    spec.check_reader(text.as_bytes(), "history").unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// Returns sequential acknowledged operations as JSON lines. Each has a function, a key, an input and an output.
+pub(crate) fn lines(ops: &[(&str, &str, &str, &str)]) -> String {
+    let mut text = String::new();
+    for (step, (f, key, input, output)) in (0..).zip(ops) {
+        let key = if key.is_empty() { String::new() } else { format!(r#""key":"{key}","#) };
+        for (time, kind, value) in
+            [(2 * step * MS, "invoke", input), ((2 * step + 1) * MS, "ok", output)]
+        {
+            text += &format!(
+                r#"{{"time":{time},"process":0,"type":"{kind}","f":"{f}",{key}"value":{value}}}"#
+            );
+            text.push('\n');
+        }
+    }
+    text
+}
+
+#[track_caller]
+pub(crate) fn assert_valid(report: &Report) {
+    assert_eq!(report.verdict(), VerdictWord::Valid, "{}", report.why());
+}
+
+#[track_caller]
+pub(crate) fn assert_untested(report: &Report) {
+    assert_eq!(report.verdict(), VerdictWord::Unknown, "{}", report.why());
+    assert!(report.why().contains("tested"), "{}", report.why());
+}
+
+#[track_caller]
+pub(crate) fn assert_violation(report: &Report, words: &str) {
+    assert_eq!(report.verdict(), VerdictWord::Violation, "{}", report.why());
+    assert!(report.why().contains(words), "{}", report.why());
+}

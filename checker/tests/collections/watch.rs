@@ -1,0 +1,204 @@
+//! `watch`.
+
+use rashomon_checker::history::Value;
+
+use crate::support::*;
+
+const PROPERTIES: [&str; 8] = [
+    "in-order",
+    "no-duplicates",
+    "revisions-whole",
+    "nothing-late",
+    "only-requested",
+    "nothing-skipped",
+    "same-events",
+    "no-events-from-nowhere",
+];
+const KEYS: [&str; 3] = ["a1", "a2", "b"];
+
+/// A revision, a key and a value.
+type Event = (i64, String, Value);
+
+fn system(sim: &mut Sim) {
+    let mut log: Vec<Event> = Vec::new();
+    for step in 0..9 {
+        let ((end, takes_effect), key) = (sim.step(), KEYS[sim.below(3) as usize]);
+        let next = log.last().map_or(1, |event| event.0 + 1);
+        match sim.below(6) {
+            0..2 if step > 0 => watch(sim, &log, end),
+            // A lease expires, which deletes two keys in one revision.
+            2 if step > 0 => log.extend(["a1", "b"].map(|key| (next, key.to_owned(), Value::Nil))),
+            _ => {
+                let value = Value::Int(sim.below(2));
+                log.extend(takes_effect.then(|| (next, key.to_owned(), value.clone())));
+                if sim.bug(0.08) {
+                    log.push((next + 1, key.to_owned(), value.clone()));
+                }
+                sim.record("put", Some(key), value.clone(), Value::list([next.into(), value]), end);
+            }
+        }
+    }
+}
+
+fn watch(sim: &mut Sim, log: &[Event], end: End) {
+    let latest = log.last().map_or(0, |event| event.0);
+    let start = 1 + sim.below(latest / 2 + 1);
+    let (field, name) = [("prefix", ""), ("prefix", "a"), ("key", "b")][sim.below(3) as usize];
+    let revision = Value::from((sim.below(3) > 0).then_some(start));
+    let request = Value::map([(field.into(), name.into()), ("revision".into(), revision)]);
+    let mut messages = Vec::new();
+    let progress = |revision: i64| Value::map([("revision".into(), revision.into())]);
+    for revision in start - i64::from(sim.bug(0.1))..=latest {
+        let mut events = Vec::new();
+        for (_, key, value) in log.iter().filter(|event| event.0 == revision) {
+            if key.starts_with(name) != sim.bug(0.06) {
+                let value = if sim.bug(0.04) { sim.below(2).into() } else { value.clone() };
+                let event = Value::list([revision.into(), Value::text(key), value]);
+                events.extend(sim.bug(0.03).then(|| event.clone()));
+                events.push(event);
+            }
+        }
+        let size = if sim.bug(0.1) { 1 } else { usize::MAX };
+        messages.extend(
+            events.chunks(size).map(|it| Value::map([("events".into(), Value::list(it.to_vec()))])),
+        );
+        if sim.below(3) == 0 {
+            messages.push(progress(revision + i64::from(sim.bug(0.1))));
+        }
+    }
+    if sim.bug(0.05) {
+        messages.reverse();
+    }
+    sim.record("watch", None, request, Value::list(messages), end);
+}
+
+fn field<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
+    let Value::Map(fields) = value else { return None };
+    fields.iter().find(|(it, _)| it.as_text() == Some(name)).map(|(_, value)| value)
+}
+
+fn revision(value: &Value) -> Option<i64> {
+    field(value, "revision")?.as_int()
+}
+
+/// Returns the events that a put made or a watch got, each with the number of its message.
+fn events(op: &Op) -> Vec<(usize, Event)> {
+    if op.f == "put" {
+        let (revision, key) = (op.items()[0].as_int().expect("a revision"), op.key.expect("a key"));
+        return vec![(0, (revision, key.to_owned(), op.input.clone()))];
+    }
+    let mut all = Vec::new();
+    for (number, message) in op.items().iter().enumerate() {
+        for event in field(message, "events").and_then(Value::as_list).unwrap_or_default() {
+            let Some([Value::Int(revision), key, value]) = event.as_list() else {
+                panic!("{event}")
+            };
+            all.push((number, (*revision, key.name(), value.clone())));
+        }
+    }
+    all
+}
+
+fn check_watch(watch: &Op, known: &[Event]) -> Names {
+    let (got, start) = (events(watch), revision(&watch.input));
+    let is_watched = |key: &str| match field(&watch.input, "key") {
+        Some(own) => own.name() == key,
+        None => key.starts_with(&field(&watch.input, "prefix").expect("a prefix").name()),
+    };
+    let pairs = || {
+        (0..got.len()).flat_map(|j| (0..j).map(move |i| (i, j))).map(|(i, j)| (&got[i], &got[j]))
+    };
+    let progress =
+        |before: usize| watch.items()[..before].iter().filter_map(revision).filter(|it| *it > 0);
+    let all_progress = || progress(watch.items().len());
+    let is_due = |(at, key, _): &&Event| {
+        let has_begun = match start {
+            Some(start) => start <= *at,
+            None => got.iter().any(|(_, it)| it.0 <= *at) || all_progress().any(|it| it < *at),
+        };
+        let has_passed =
+            got.iter().any(|(_, it)| it.0 >= *at) || all_progress().any(|it| it >= *at);
+        is_watched(key) && has_begun && has_passed
+    };
+    let has = |event: &Event| got.iter().any(|(_, it)| (it.0, &it.1) == (event.0, &event.1));
+    names([
+        ("in-order", pairs().any(|((_, a), (_, b))| a.0 > b.0)),
+        ("no-duplicates", pairs().any(|((_, a), (_, b))| (a.0, &a.1) == (b.0, &b.1))),
+        ("revisions-whole", got.windows(2).any(|it| it[0].0 != it[1].0 && it[0].1.0 == it[1].1.0)),
+        ("nothing-late", got.iter().any(|(number, it)| progress(*number).any(|sent| it.0 <= sent))),
+        ("only-requested", got.iter().any(|(_, it)| !is_watched(&it.1) || Some(it.0) < start)),
+        ("nothing-skipped", !known.iter().filter(is_due).all(has)),
+    ])
+}
+
+fn oracle(ops: &[Op]) -> Names {
+    let of = |op: &Op| events(op).into_iter().map(|(_, event)| event);
+    let known: Vec<Event> = ops.iter().filter(|op| op.end == End::Ok).flat_map(of).collect();
+    let watches = || ops.iter().filter(|op| op.is_ok("watch"));
+    let mut found: Names = watches().flat_map(|watch| check_watch(watch, &known)).collect();
+
+    let mut seen: Vec<Event> = watches().flat_map(of).filter(|it| !it.2.is_nil()).collect();
+    seen.sort();
+    seen.dedup();
+    let puts: Vec<&Op> = ops.iter().filter(|op| op.is_possible("put")).collect();
+    let fits = |event: usize, put: usize| {
+        let (event, put) = (&seen[event], puts[put]);
+        // A revision that was acknowledged belongs to that put.
+        let made = |put: &Op| put.end == End::Ok && of(put).any(|it| it == *event);
+        let is_free = put.end != End::Ok && !puts.iter().any(|put| made(put));
+        let is_early =
+            watches().any(|watch| watch.precedes(put) && of(watch).any(|it| it == *event));
+        put.key == Some(&event.1) && put.input == event.2 && (made(put) || is_free) && !is_early
+    };
+    let differ = |a: &Event, b: &Event| (a.0, &a.1) == (b.0, &b.1) && a.2 != b.2;
+    found.extend(names([
+        ("same-events", known.iter().any(|a| known.iter().any(|b| differ(a, b)))),
+        ("no-events-from-nowhere", most_pairs(seen.len(), puts.len(), &fits) < seen.len()),
+    ]));
+    found
+}
+
+#[test]
+fn a_correct_store_is_valid() {
+    assert_correct("watch", system);
+}
+
+#[test]
+fn agrees_with_the_oracle() {
+    assert_broken("watch", system, &PROPERTIES, |ops, found| *found == oracle(ops));
+}
+
+/// Checks a put of 5 to `k` at revision 2, followed by a watch.
+fn watched(key: &str, request: &str, messages: &str) -> rashomon_checker::Report {
+    check(None, &lines(&[("put", "k", "5", "[2,5]"), ("watch", key, request, messages)]))
+}
+
+const PUT: &str = r#"[{"events":[[2,"k",5]]}]"#;
+
+#[test]
+fn a_watch_gets_only_what_it_asked_for() {
+    assert_violation(&watched("", r#"{"revision":90}"#, PUT), "watched from revision 90");
+    assert_violation(&watched("", r#"{"prefix":"cfg/"}"#, PUT), "did not watch that key");
+    assert_violation(&watched("other", "2", PUT), "did not watch that key");
+    assert_valid(&watched("k", "2", PUT));
+}
+
+#[test]
+fn a_put_has_one_revision_and_a_deletion_needs_no_operation() {
+    assert_violation(&watched("", "2", r#"[{"events":[[2,"k",5],[3,"k",5]]}]"#), "at revision 2");
+    assert_valid(&watched("", "2", r#"[{"events":[[2,"k",5],[3,"k",null]]}]"#));
+}
+
+#[test]
+fn a_progress_message_shows_that_a_watch_has_begun() {
+    assert_violation(&watched("", "{}", r#"[{"revision":1},{"revision":3}]"#), "nothing-skipped");
+    assert_untested(&watched("", "{}", r#"[{"revision":2},{"revision":3}]"#));
+}
+
+#[test]
+fn gaps_are_tested_only_against_another_operation() {
+    assert_untested(&watched("", "2", "[]"));
+    let watch = ("watch", "", "2", PUT);
+    assert_untested(&check(None, &lines(&[watch])));
+    assert_valid(&check(None, &lines(&[watch, watch])));
+}
