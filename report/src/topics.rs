@@ -175,6 +175,8 @@ table! {
         "A watch gets all changes of one revision in one message."
     "nothing-late":
         "A watch gets no change of a revision after it was told that all up to there was sent."
+    "only-requested":
+        "A watch gets no change of a key that it did not ask for, and none from before the revision at which it began."
     "same-events":
         "All watches and the writer agree on what changed at a revision."
     "no-events-from-nowhere":

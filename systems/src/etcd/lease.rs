@@ -31,6 +31,12 @@ impl Call<'_> {
                 if number::<i64>(&result["TTL"]).is_none_or(|ttl| ttl <= 0) {
                     return Err(Attempt::Refused("there is no such lease".into()));
                 }
+                // A grant is complete only once its key is attached. A local read needs no quorum.
+                let found =
+                    self.ask("kv/range", json!({ "key": key, "serializable": true })).await?;
+                if !found["kvs"][0].is_object() {
+                    return Err(Attempt::Unsure("the lease has no key on this node".into()));
+                }
             }
             "revoke" => _ = self.ask("lease/revoke", json!({ "ID": id })).await?,
             _ => {
