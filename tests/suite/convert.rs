@@ -72,9 +72,9 @@ fn what_a_format_cannot_hold_is_told() {
 fn what_goes_wrong_leaves_no_file() {
     let bench = Bench::new();
     bench.write("good.jsonl", HISTORY);
-    bench.write("bad.jsonl", HISTORY.to_owned() + "?\n");
+    bench.write("bad.jsonl", HISTORY.to_owned() + "{?\n");
     let cases: [(&[&str], &str); 6] = [
-        (&["bad.jsonl", "out.rash"], "bad.jsonl:6:1: not jsonl: expected `{`, found '?'"),
+        (&["bad.jsonl", "out.rash"], "bad.jsonl:6:2: not jsonl: expected a string, found '?'"),
         (&["none.jsonl", "out.rash"], "none.jsonl: cannot be read"),
         (&["good.jsonl", "out"], "the name of out tells no format; give one with --format"),
         (&["good.jsonl", "out", "--format", "jepsen-log"], "cannot write out.partial"),

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use super::batch::{Batch, Row, Tables};
-use super::error::{Blame, Position, Problem, Warning};
+use super::error::{Blame, Position, Problem, Skipped, Warning};
 use super::event::{Event, EventType};
 use super::intern::ValueId;
 use super::keys::Keys;
 use super::operation::History;
 use super::pairing::{HistoryError, Pairing};
 use super::share::{Dealing, Share};
+use super::unused::Unused;
 
 /// What rows become.
 pub(super) trait Sink: Send {
@@ -134,11 +135,14 @@ pub(super) struct Assembly<S> {
     keys: Keys,
     lacks_index: bool,
     cut_off: Option<u32>,
+    last_line: u32,
     is_empty: bool,
     has_clients: bool,
     has_unkeyed: bool,
     /// The first row of somebody who does something.
     acting: Option<Row>,
+    skipped: Skipped,
+    unused: Unused,
     clients: Vec<(u64, Arc<str>)>,
 }
 
@@ -151,6 +155,20 @@ pub(super) struct Assembled<W> {
     /// The names of clients, by process.
     pub(super) clients: Vec<(u64, Arc<str>)>,
     pub(super) warnings: Vec<Warning>,
+    pub(super) unused: Unused,
+    /// Warnings about a damaged end of the file.
+    pub(super) damage: Vec<String>,
+    last_line: u32,
+}
+
+impl<W> Assembled<W> {
+    /// Returns the warnings, with a damaged end reported as a cut-off line after the last event.
+    pub(super) fn all_warnings(&self) -> Vec<Warning> {
+        let is_reported = self.warnings.iter().any(|it| matches!(it, Warning::CutOff { .. }));
+        let line = self.last_line.saturating_add(1);
+        let end = (!self.damage.is_empty() && !is_reported).then_some(Warning::CutOff { line });
+        self.warnings.iter().cloned().chain(end).collect()
+    }
 }
 
 impl<S: Sink> Assembly<S> {
@@ -161,28 +179,35 @@ impl<S: Sink> Assembly<S> {
             keys,
             lacks_index: false,
             cut_off: None,
+            last_line: 0,
             is_empty: true,
             has_clients: false,
             has_unkeyed: false,
             acting: None,
+            skipped: Skipped::default(),
+            unused: Unused::default(),
             clients: Vec::new(),
         }
     }
 
     /// Takes the next part of the file.
     pub(super) fn take(&mut self, batch: Batch) {
-        let Batch { mut rows, tables, lacks_index, cut_off, clients } = batch;
+        let Batch { mut rows, tables, lacks_index, cut_off, clients, skipped, unused } = batch;
+        self.skipped.absorb(skipped);
+        self.unused.absorb(&unused);
         self.clients.extend(clients);
         self.tables.absorb(tables, &mut rows);
         rows.iter().for_each(|row| self.look_at(row));
         self.lacks_index |= lacks_index;
         self.cut_off = cut_off;
         self.keys.settle(&mut rows, &self.tables);
+        self.unused.observe(&rows, &self.tables);
         self.sink.take(&rows, &self.tables);
     }
 
     fn look_at(&mut self, row: &Row) {
         self.is_empty = false;
+        self.last_line = row.line;
         if row.client().is_some() {
             self.has_clients = true;
             self.has_unkeyed |= row.key == ValueId::NIL;
@@ -201,6 +226,7 @@ impl<S: Sink> Assembly<S> {
             let position = (line > 0).then_some(Position { line, column: None });
             (position, Problem::Keys(message))
         })?;
+        self.unused.observe(&held, &self.tables);
         self.sink.take(&held, &self.tables);
         let cut_off = self.cut_off.map(|line| Warning::CutOff { line });
         let acting = self.acting.filter(|_| !self.has_clients).map(|row| Warning::NoClients {
@@ -211,7 +237,10 @@ impl<S: Sink> Assembly<S> {
             whole: self.sink.finish(self.tables, self.lacks_index),
             clients: self.clients,
             is_keyed: self.has_clients && !self.has_unkeyed,
-            warnings: cut_off.into_iter().chain(acting).collect(),
+            warnings: [self.skipped.warning(), cut_off, acting].into_iter().flatten().collect(),
+            unused: self.unused,
+            damage: Vec::new(),
+            last_line: self.last_line,
         })
     }
 }

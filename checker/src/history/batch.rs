@@ -6,8 +6,11 @@
 
 use std::sync::Arc;
 
+use super::draft::Draft;
+use super::error::Skipped;
 use super::event::{Event, EventType, Process};
 use super::intern::{NameId, NameTable, Translation, ValueId, ValueTable};
+use super::unused::Unused;
 
 /// Who acted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,6 +130,9 @@ pub(super) struct Batch {
     pub(super) cut_off: Option<u32>,
     /// The names of clients, by process.
     pub(super) clients: Vec<(u64, Arc<str>)>,
+    /// The lines that are no events.
+    pub(super) skipped: Skipped,
+    pub(super) unused: Unused,
 }
 
 impl Batch {
@@ -137,7 +143,20 @@ impl Batch {
             lacks_index: false,
             cut_off: None,
             clients: Vec::new(),
+            skipped: Skipped::default(),
+            unused: Unused::default(),
         }
+    }
+
+    /// Adds the event on `line`, or says why `draft` is none.
+    pub(super) fn push_draft(&mut self, mut draft: Draft, line: u32) -> Result<(), String> {
+        let unused = std::mem::take(&mut draft.unused);
+        let event = draft.finish(line)?;
+        if matches!(event.0.process, Process::Client(_)) {
+            unused.iter().for_each(|name| self.unused.add(name, line));
+        }
+        self.push(event);
+        Ok(())
     }
 
     /// Adds an event, and whether it has an index of its own.

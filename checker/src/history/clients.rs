@@ -118,12 +118,6 @@ fn integer(number: u64) -> Value {
     i64::try_from(number).map_or_else(|_| Value::Number(number.to_string().into()), Value::Int)
 }
 
-/// Whether a file begins with events that do not say whose they are.
-pub(super) fn are_missing(head: &[u8]) -> bool {
-    let has = |word: &[u8]| memchr::memmem::find(head, word).is_some();
-    has(b"invoke") && !has(b"process")
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::{History, Loaded, Mapping, ReadOptions, load_mapped, load_reader};

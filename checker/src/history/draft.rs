@@ -1,12 +1,25 @@
 //! An event while its fields are being read, whatever their order and syntax.
 //!
 //! The fields are Jepsen's (`:index :time :process :type :f :value :error`) and two of our own,
-//! `key` and `node`; anything else a recorder wrote down is left alone.
+//! `key` and `node`; their names may be in any letter case. Other fields are noted as unused.
 
 use std::sync::Arc;
 
 use super::event::{Event, EventType, Process};
+use super::mapping::Field;
+use super::number::canonical;
 use super::value::Value;
+
+/// The functions of the built-in models. Other names keep their case, for custom models.
+const FUNCTIONS: &str = "read write cas get put set append delete add remove txn enqueue dequeue \
+                         drain push pop acquire release lock unlock transfer generate send poll \
+                         assign subscribe watch grant renew revoke echo broadcast increment init";
+
+/// Returns the lower-case name of a built-in function that `name` spells in another case.
+pub(super) fn known_function(name: &str) -> Option<&'static str> {
+    let has_capital = name.bytes().any(|byte| byte.is_ascii_uppercase());
+    has_capital.then(|| FUNCTIONS.split(' ').find(|known| known.eq_ignore_ascii_case(name)))?
+}
 
 /// The fields met so far.
 #[derive(Debug, Default)]
@@ -20,6 +33,10 @@ pub(super) struct Draft {
     value: Option<Value>,
     node: Option<Arc<str>>,
     error: Option<Value>,
+    /// Fields whose names are in another case. They count if the exact name is missing.
+    variants: Vec<(Field, Value)>,
+    /// The names of other fields that hold something.
+    pub(super) unused: Vec<String>,
 }
 
 impl Draft {
@@ -35,7 +52,14 @@ impl Draft {
             "value" => replace(&mut self.value, Some(value)),
             "node" => replace(&mut self.node, present(value).map(name_of)),
             "error" => replace(&mut self.error, present(value)),
-            _ => false,
+            _ => {
+                match Field::of_event(name) {
+                    Some(field) => self.variants.push((field, value)),
+                    None if value.is_nil() => {}
+                    None => self.unused.push(name.to_owned()),
+                }
+                false
+            }
         };
         if met_before {
             return Err(format!("it has two fields named {name}"));
@@ -43,9 +67,29 @@ impl Draft {
         Ok(())
     }
 
+    fn has(&self, field: Field) -> bool {
+        match field {
+            Field::Index => self.index.is_some(),
+            Field::Time => self.time.is_some(),
+            Field::Process => self.process.is_some(),
+            Field::Type => self.kind.is_some(),
+            Field::F => self.f.is_some(),
+            Field::Key => self.key.is_some(),
+            Field::Value => self.value.is_some(),
+            Field::Node => self.node.is_some(),
+            Field::Error => self.error.is_some(),
+            Field::Call | Field::Return | Field::Output => false,
+        }
+    }
+
     /// The event, once all fields were met. Without an index of its own its index is 0, and the
     /// second result is false.
-    pub(super) fn finish(self, line: u32) -> Result<(Event, bool), String> {
+    pub(super) fn finish(mut self, line: u32) -> Result<(Event, bool), String> {
+        for (field, value) in std::mem::take(&mut self.variants) {
+            if !self.has(field) {
+                self.set(field.name(), value)?;
+            }
+        }
         let missing = |name: &str| format!("it has no field {name}");
         // Elle's histories leave it out.
         let transaction =
@@ -67,7 +111,7 @@ impl Draft {
 }
 
 /// Whether a value is a list of operations: `[[append x 1] [r y nil]]`.
-fn is_transaction(value: &Value) -> bool {
+pub(super) fn is_transaction(value: &Value) -> bool {
     let is_step = |step: &Value| matches!(step.as_list(), Some([f, _, _]) if f.as_text().is_some());
     value.as_list().is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
 }
@@ -95,7 +139,7 @@ fn count(name: &str, value: &Value) -> Result<Option<u64>, String> {
 
 fn whole(name: &str, value: &Value) -> String {
     let advice = match name {
-        "time" => "; nanoseconds are expected here, and --map time=time reads seconds as 1.5, too",
+        "time" => "; if the times are seconds or dates, add --map time=time",
         _ => "",
     };
     format!("its {name} is {value}, which is no whole number from 0{advice}")
@@ -105,7 +149,7 @@ fn process(value: &Value) -> Result<Process, String> {
     let number = match value {
         Value::Text(name) => return Ok(Process::Named(Arc::clone(name))),
         Value::Int(number) => u64::try_from(*number).ok(),
-        Value::Number(spelling) => spelling.parse().ok(),
+        Value::Number(_) => canonical(value).to_string().parse().ok(),
         _ => None,
     };
     number.map(Process::Client).ok_or_else(|| {
@@ -114,13 +158,13 @@ fn process(value: &Value) -> Result<Process, String> {
 }
 
 fn kind(value: &Value) -> Result<EventType, String> {
-    let known = value.as_text().and_then(EventType::from_word);
+    let known = value.as_text().and_then(EventType::from_any_case);
     known.ok_or_else(|| format!("its type is {value}, which is none of invoke, ok, fail, info"))
 }
 
 fn function(value: Value) -> Result<Arc<str>, String> {
     match value {
-        Value::Text(name) => Ok(name),
+        Value::Text(name) => Ok(known_function(&name).map_or(name, Arc::from)),
         _ => Err(format!("its f is {value}, which is no name")),
     }
 }

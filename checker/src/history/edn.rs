@@ -6,6 +6,7 @@
 //! sorted lists, and of a tagged literal only the literal is kept.
 
 use super::draft::Draft;
+use super::number::canonical;
 use super::syntax::{Cursor, Fault, Scratch};
 use super::value::Value;
 
@@ -288,7 +289,7 @@ impl<'a, 's> Edn<'a, 's> {
                 self.cursor.at += 1;
                 let base = self.scratch.items.len();
                 self.items(b'}', depth)?;
-                self.scratch.items[base..].sort();
+                self.scratch.items[base..].sort_by_cached_key(canonical);
                 Ok(self.scratch.list(base))
             }
             Some(b'#') => match self.token() {

@@ -134,6 +134,32 @@ impl fmt::Display for Place<'_> {
     }
 }
 
+/// A count of lines that are not events.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Skipped {
+    lines: u32,
+    first: u32,
+}
+
+impl Skipped {
+    pub(super) fn add(&mut self, line: u32) {
+        self.absorb(Skipped { lines: 1, first: line });
+    }
+
+    /// Adds the count of a later part of the file.
+    pub(super) fn absorb(&mut self, later: Skipped) {
+        if self.lines == 0 {
+            self.first = later.first;
+        }
+        self.lines = self.lines.saturating_add(later.lines);
+    }
+
+    pub(super) fn warning(self) -> Option<Warning> {
+        let Skipped { lines, first } = self;
+        (lines > 0).then_some(Warning::Skipped { lines, first })
+    }
+}
+
 /// Something odd about a file that did not stop it from being read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Warning {

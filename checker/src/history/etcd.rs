@@ -8,9 +8,10 @@
 use super::batch::Batch;
 use super::error::Warning;
 use super::event::{Event, EventType, Process};
-use super::foreign::{Record, json, read_records};
+use super::foreign::read_records;
 use super::mapping::{Mapping, member};
-use super::syntax::Fault;
+use super::records::{Notation, Record, split};
+use super::syntax::{Cursor, Fault};
 use super::value::Value;
 
 /// Whether a text begins with a watch.
@@ -28,6 +29,15 @@ pub(super) fn read_operations(text: &str) -> Result<(Batch, Vec<Warning>), Fault
     let mut records = json(text)?;
     records.iter_mut().for_each(|record| record.value = tidy(&record.value));
     read_records(&records, &Mapping::of_etcd())
+}
+
+/// Returns all records. etcd writes its files whole, so one that is cut off is an error.
+fn json(text: &str) -> Result<Vec<Record>, Fault> {
+    let records = split(text, Notation::Json, None)?;
+    match records.cut_off {
+        Some(_) => Err(Cursor { text, at: text.len() }.expected("the rest of a record")),
+        None => Ok(records.all),
+    }
 }
 
 /// A value without fields that are nothing, zero, false or empty.

@@ -68,6 +68,11 @@ impl EventType {
         let all = [EventType::Invoke, EventType::Ok, EventType::Fail, EventType::Info];
         all.into_iter().find(|kind| kind.as_str() == word)
     }
+
+    /// The type with this name in any letter case.
+    pub(super) fn from_any_case(word: &str) -> Option<Self> {
+        Self::from_word(word).or_else(|| Self::from_word(&word.to_ascii_lowercase()))
+    }
 }
 
 /// One line of a history. Serialised, it is a line of our own recordings.

@@ -12,27 +12,35 @@ use rustc_hash::FxHashMap;
 
 use super::batch::Batch;
 use super::clients::Clients;
-use super::draft::Draft;
-use super::edn::Edn;
-use super::error::{Warning, count_newlines};
+use super::draft::{Draft, is_transaction};
+use super::error::Warning;
 use super::event::{Event, EventType, Process};
-use super::format::Format;
-use super::json::Json;
 use super::mapping::{Field, Mapping};
-use super::syntax::{Fault, Scratch};
+use super::records::{Record, Records};
+use super::syntax::Fault;
+use super::time::{has_fraction, nanoseconds};
+use super::unused::Unused;
 use super::value::Value;
 
-/// Reads a whole file.
+/// Reads the records of a file. `is_users` is false for a built-in mapping, whose paths are guesses.
 pub(super) fn read(
-    text: &str,
-    format: Format,
+    mut records: Records,
     mapping: &Mapping,
+    is_users: bool,
 ) -> Result<(Batch, Vec<Warning>), Fault> {
-    let records = match format {
-        Format::Edn | Format::PorcupineKv => edn(text)?,
-        _ => json(text)?,
-    };
-    read_records(&records, mapping)
+    if records.are_foreign(mapping)
+        && let Some(other) = records.first_other
+    {
+        // Nothing is an event, so the error should be about the first record.
+        records.all.insert(records.all.partition_point(|it| it.at < other.at), other);
+    }
+    if let Some(first) = records.all.first().filter(|_| is_users) {
+        let values = records.all.iter().map(|record| &record.value);
+        mapping.check_paths(&values).map_err(|message| Fault::event(first.at, message))?;
+    }
+    let (mut batch, warnings) = read_records(&records.all, mapping)?;
+    (batch.skipped, batch.cut_off) = (records.skipped, records.cut_off);
+    Ok((batch, warnings))
 }
 
 /// Reads records that were parsed already.
@@ -50,7 +58,12 @@ pub(super) fn read_records(
         operations: Vec::new(),
     };
     let mut batch = Batch::with_capacity(records.len());
+    batch.unused.settled = Unused::FIELDS.map(|field| mapping.names(field));
     for record in records {
+        let who = mapping.get(&record.value, Field::Process);
+        if !who.is_some_and(|who| reader.is_named(&who)) {
+            mapping.unused(&record.value, &[], &mut |name| batch.unused.add(name, record.line));
+        }
         if let Some(event) = reader.take(record).map_err(|what| Fault::event(record.at, what))? {
             batch.push(event);
         }
@@ -59,72 +72,6 @@ pub(super) fn read_records(
     events(operations, &mut clients).into_iter().for_each(|event| batch.push((event, false)));
     batch.clients = clients.names.into_iter().collect();
     Ok((batch, if is_anonymous { vec![Warning::Anonymous] } else { Vec::new() }))
-}
-
-/// A record, and where it begins.
-pub(super) struct Record {
-    pub(super) value: Value,
-    pub(super) at: usize,
-    pub(super) line: u32,
-}
-
-/// The records of a text, each with its line.
-struct Records<'a> {
-    text: &'a str,
-    counted: (usize, u32),
-    all: Vec<Record>,
-}
-
-impl<'a> Records<'a> {
-    fn of(text: &'a str) -> Self {
-        Records { text, counted: (0, 1), all: Vec::new() }
-    }
-
-    fn push(&mut self, at: usize, value: Value) {
-        let (before, line) = self.counted;
-        let line = line.saturating_add(count_newlines(&self.text.as_bytes()[before..at]));
-        self.counted = (at, line);
-        self.all.push(Record { value, at, line });
-    }
-}
-
-/// One array of records, or one record after the other.
-pub(super) fn json(text: &str) -> Result<Vec<Record>, Fault> {
-    let mut scratch = Scratch::new();
-    let mut json = Json::new(text, &mut scratch);
-    let mut records = Records::of(text);
-    json.skip_space();
-    if json.cursor.peek() == Some(b'[') {
-        json.items(|json| {
-            let at = json.cursor.at;
-            records.push(at, json.value(1)?);
-            Ok(())
-        })?;
-        json.end()?;
-        return Ok(records.all);
-    }
-    while json.cursor.peek().is_some() {
-        let at = json.cursor.at;
-        records.push(at, json.value(0)?);
-        json.skip_space();
-    }
-    Ok(records.all)
-}
-
-fn edn(text: &str) -> Result<Vec<Record>, Fault> {
-    let mut scratch = Scratch::new();
-    let mut edn = Edn::new(text, &mut scratch);
-    let mut records = Records::of(text);
-    edn.skip(0)?;
-    while edn.cursor.peek().is_some() {
-        let at = edn.cursor.at;
-        match edn.form(0)? {
-            Value::List(items) => items.iter().for_each(|item| records.push(at, item.clone())),
-            record => records.push(at, record),
-        }
-        edn.skip(0)?;
-    }
-    Ok(records.all)
 }
 
 /// A whole operation.
@@ -158,10 +105,21 @@ impl Reader<'_> {
             return Err(format!("a record must be a map, and this is {}", record.value));
         }
         let call = get(Field::Call);
+        if self.mapping.is_empty()
+            && [Field::Process, Field::Type, Field::Call].map(get) == [None, None, None]
+        {
+            return Err("it has no field process".to_owned());
+        }
         let mut draft = Draft::default();
         for field in [Field::F, Field::Key, Field::Value, Field::Node] {
             let value = get(field).unwrap_or_default();
-            draft.set(field.name(), self.word(field, value)?)?;
+            // Elle leaves out the function of a transaction.
+            let is_implied = field == Field::F
+                && value.is_nil()
+                && get(Field::Value).is_some_and(|value| is_transaction(&value));
+            if !is_implied {
+                draft.set(field.name(), self.word(field, value)?)?;
+            }
         }
         let who = get(Field::Process);
         draft.set("process", self.process(who.as_ref(), call.is_some())?)?;
@@ -213,6 +171,7 @@ impl Reader<'_> {
                 Ok(word.as_text().map_or(word.clone(), |word| Value::text(word.to_lowercase())))
             }
             Field::F => match self.mapping.word(value) {
+                name @ Value::Text(_) if self.mapping.is_empty() => Ok(name),
                 Value::Text(name) => Ok(Value::text(name.to_lowercase())),
                 Value::Nil => Err("it has no field f; name it, as in --map f=Input.op".to_owned()),
                 other => Err(format!(
@@ -223,9 +182,15 @@ impl Reader<'_> {
         }
     }
 
+    /// Whether `who` is no client. Only with a mapping are names those of clients.
+    fn is_named(&self, who: &Value) -> bool {
+        who.as_text().is_some_and(|name| name == "nemesis" || self.mapping.is_empty())
+    }
+
     /// Who did it. If no record says that, everybody does one thing only; of an event it is yet to be found out.
     fn process(&mut self, who: Option<&Value>, is_whole: bool) -> Result<Value, String> {
         match who {
+            Some(who) if !is_whole && self.is_named(who) => Ok(who.clone()),
             Some(who) => Ok(self.clients.process(who)),
             None if self.is_anonymous && !is_whole => Ok(integer(0)),
             None if self.is_anonymous => Ok(integer(self.clients.fresh().into())),
@@ -240,45 +205,10 @@ fn integer(number: i128) -> Value {
 
 /// Whether the times of a recording are seconds: some have a fraction. Others may be whole all the same.
 fn are_seconds<'r>(records: impl Iterator<Item = &'r Record>, mapping: &Mapping) -> bool {
-    let has_fraction = |time: Value| match time {
-        Value::Number(spelling) | Value::Text(spelling) => spelling.contains('.'),
-        _ => false,
-    };
     let mut times = records.flat_map(|record| {
         [Field::Time, Field::Call, Field::Return].map(|field| mapping.get(&record.value, field))
     });
-    times.any(|time| time.is_some_and(has_fraction))
-}
-
-/// A time in nanoseconds. It may be written as text.
-fn nanoseconds(time: &Value, in_seconds: bool) -> Result<i128, String> {
-    let known = match time {
-        Value::Int(number) => i128::from(*number).checked_mul(if in_seconds { SECOND } else { 1 }),
-        Value::Number(spelling) | Value::Text(spelling) => parse_time(spelling.trim(), in_seconds),
-        _ => None,
-    };
-    known.ok_or_else(|| {
-        format!(
-            "its time is {time}, which is no number, of nanoseconds or of seconds as 1.5; without times the \
-             order of the events is taken: --map time=none"
-        )
-    })
-}
-
-const SECOND: i128 = 1_000_000_000;
-
-fn parse_time(spelling: &str, in_seconds: bool) -> Option<i128> {
-    let (sign, digits) = spelling.strip_prefix('-').map_or((1, spelling), |digits| (-1, digits));
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
-    if ![whole, fraction].iter().all(|it| it.bytes().all(|it| it.is_ascii_digit())) {
-        return None;
-    }
-    let whole: i128 = whole.parse().ok()?;
-    if !in_seconds {
-        return Some(sign * whole);
-    }
-    let billionths: String = fraction.chars().chain("000000000".chars()).take(9).collect();
-    Some(sign * (whole.checked_mul(SECOND)? + billionths.parse::<i128>().ok()?))
+    times.any(|time| time.as_ref().is_some_and(has_fraction))
 }
 
 /// The events of all operations in the order of their times, invocations before returns.
@@ -345,22 +275,9 @@ impl<'c> Processes<'c> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::records::{Notation, split};
     use super::super::{History, read_bytes};
     use super::*;
-
-    #[test]
-    fn times_are_nanoseconds_or_seconds_also_as_text() {
-        let time = |time: Value, in_seconds| nanoseconds(&time, in_seconds).ok();
-        for text in ["1.5", " 1.5 ", "1.50000000099"] {
-            assert_eq!(time(text.into(), true), Some(1_500_000_000), "{text}");
-        }
-        assert_eq!(time("-0.25".into(), true), Some(-250_000_000));
-        assert_eq!([time(7.into(), false), time("7".into(), false)], [Some(7); 2]);
-        assert_eq!([time(7.into(), true), time("7".into(), true)], [Some(7 * SECOND); 2]);
-        for text in ["", ".", ".5", "noon", "1.5s", "2026-12-17T17:53:00.5Z", "1.-5", "+1"] {
-            assert_eq!(time(text.into(), true), None, "{text}");
-        }
-    }
 
     /// Many programs write two seconds as `2` beside `1.5`.
     #[test]
@@ -375,7 +292,8 @@ mod tests {
 
     fn told(text: &str, map: Option<&str>) -> Vec<String> {
         let map = map.map_or_else(Mapping::of_porcupine, |map| map.parse().expect("a mapping"));
-        let (batch, _) = read(text, Format::Json, &map).expect("records");
+        let records = split(text, Notation::Json, Some(&map)).expect("JSON");
+        let (batch, _) = read(records, &map, false).expect("records");
         let events: Vec<Event> = batch.rows.iter().map(|row| batch.tables.event(row)).collect();
         History::from_events(&events).expect("a history");
         let event = |event: &Event| {

@@ -7,7 +7,10 @@ use std::path::Path;
 use std::str::FromStr;
 
 use super::error::Problem;
+use super::mapping::Mapping;
 use super::packed::unpacked_name;
+use super::records::{self, Notation};
+use super::table::Table;
 use super::{etcd, jepsen, log, rash};
 
 /// The formats a history can come in.
@@ -68,9 +71,9 @@ impl Format {
     }
 
     /// The format that a file's beginning shows, or else its name suggests.
-    pub(super) fn find(head: &[u8], name: &str) -> Result<Self, Problem> {
-        let found =
-            Self::of_content(head).or_else(|| Self::of_path(unpacked_name(Path::new(name))));
+    pub(super) fn find(head: &[u8], name: &str, mapping: &Mapping) -> Result<Self, Problem> {
+        let found = Self::of_content(head, mapping)
+            .or_else(|| Self::of_path(unpacked_name(Path::new(name))));
         found.ok_or_else(|| unknown(head))
     }
 
@@ -83,15 +86,25 @@ impl Format {
         }
     }
 
-    fn of_content(head: &[u8]) -> Option<Self> {
+    fn of_content(head: &[u8], mapping: &Mapping) -> Option<Self> {
         if head.starts_with(&rash::MAGIC) {
             return Some(Format::Rash);
         }
         let head = String::from_utf8_lossy(head);
-        if let Some(is_porcupine) = log::recognise(&head) {
+        // A table has the fields and the meaning of our own format.
+        if Table::find(&head, mapping).is_some() {
+            return Some(Format::Jsonl);
+        }
+        if !head.starts_with("{\"")
+            && let Some(is_porcupine) = log::recognise(&head)
+        {
             return Some(if is_porcupine { Format::PorcupineEtcd } else { Format::JepsenLog });
         }
         let opening: String = jepsen::significant(&head).take(3).collect();
+        let has_events = |notation| {
+            let sample = records::sample(&head, notation, mapping);
+            sample.all.iter().any(|record| records::is_event(&record.value, mapping))
+        };
         match opening.as_bytes() {
             [b'{', b'"', ..] | [b'[', b'{', b'"'] if is_operation(&head) => {
                 Some(Format::Operations)
@@ -99,6 +112,10 @@ impl Format {
             [b'{', b'"', ..] if etcd::is_watch(&head) => Some(Format::EtcdWatch),
             [b'{', b'"', ..] => Some(Format::Jsonl),
             [b'[', b'{', b'"'] => Some(Format::Json),
+            [b'{', b':', ..] | [b'(' | b'[', b'{', b':'] => Some(Format::Edn),
+            _ if has_events(Notation::Json) => Some(Format::Jsonl),
+            _ if has_events(Notation::Edn) => Some(Format::Edn),
+            _ if is_operation(&head) => Some(Format::Operations),
             [b'{' | b'(' | b'[' | b'#', ..] => Some(Format::Edn),
             _ => None,
         }
@@ -108,12 +125,12 @@ impl Format {
     pub fn of_file(path: &Path) -> Option<Self> {
         let mut head = Vec::new();
         File::open(path).ok()?.take(HEAD_BYTES as u64).read_to_end(&mut head).ok()?;
-        Self::find(&head, path.to_str()?).ok()
+        Self::find(&head, path.to_str()?, &Mapping::default()).ok()
     }
 
     /// The format that a file's name suggests.
     pub fn of_path(path: &Path) -> Option<Self> {
-        match path.extension()?.to_str()? {
+        match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
             "jsonl" | "ndjson" => Some(Format::Jsonl),
             "json" => Some(Format::Json),
             "edn" => Some(Format::Edn),
@@ -159,7 +176,7 @@ fn unknown(head: &[u8]) -> Problem {
         Ok(_) => true,
         Err(error) => error.error_len().is_none(),
     };
-    if !is_text || head.contains(&0) {
+    if !is_text || head.iter().any(|byte| *byte < 0x07) {
         Problem::Binary
     } else if head.trim_ascii().is_empty() {
         Problem::Empty

@@ -12,6 +12,7 @@ use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
 use super::Value;
+use super::number::canonical;
 
 /// A value of one [`History`](super::History): equal ids are equal values, and only within it.
 ///
@@ -93,7 +94,10 @@ impl ValueTable {
                 let items = items.iter().map(|item| self.intern(item)).collect();
                 self.insert(Datum::List(items))
             }
-            atom => self.insert(Datum::Atom(atom.clone())),
+            atom => match canonical(atom) {
+                Value::Int(int) => self.intern_int(int),
+                atom => self.insert(Datum::Atom(atom)),
+            },
         }
     }
 
@@ -138,7 +142,10 @@ impl ValueTable {
                 Some(id) => return Some(id),
                 None => Datum::Atom(Value::Int(*int)),
             },
-            atom => Datum::Atom(atom.clone()),
+            atom => match canonical(atom) {
+                int @ Value::Int(_) => return self.find(&int),
+                atom => Datum::Atom(atom),
+            },
         };
         self.data.get_index_of(&datum).map(|index| ValueId(index as u32))
     }

@@ -80,7 +80,8 @@ fn read_block(file: &[u8], block: &Block, start: usize, close: Option<u8>) -> Re
         }
         match edn.event() {
             Ok(draft) => batch
-                .push(draft.finish(line).map_err(|message| shifted(Fault::event(at, message)))?),
+                .push_draft(draft, line)
+                .map_err(|message| shifted(Fault::event(at, message)))?,
             // Also a word that makes no sense may be the beginning of one that does.
             Err(_) if edn.cursor.at == text.len() && block.is_last && close.is_none() => {
                 return cut_off(batch, line, &text[at..], block.range.start + at);

@@ -15,8 +15,10 @@ use super::error::{Blame, Position, Problem, count_newlines};
 use super::event::Event;
 use super::format::Format;
 use super::json::Json;
+use super::mapping::Mapping;
 use super::plain::PlainLines;
 use super::printing::too_deep;
+use super::records::{self, Notation};
 use super::serial;
 use super::syntax::{Fault, FaultKind, MAX_DEPTH, Scratch, text};
 
@@ -69,12 +71,14 @@ fn read_block(piece: &Piece, block: &Block) -> Result<Batch, Fault> {
         let line = &bytes[start..end];
         // A newline ends what cannot be cut off.
         let may_be_cut = newline.is_none();
-        if let Some((row, has_index)) = plain.row(line, number, &mut batch.tables) {
+        if let Some((row, has_index)) =
+            plain.row(line, number, &mut batch.tables, &mut batch.unused)
+        {
             batch.lacks_index |= !has_index;
             batch.rows.push(row);
         } else if !line.trim_ascii_start().is_empty() {
-            match read_line(line, may_be_cut, number, &mut scratch) {
-                Ok(event) => batch.push(event),
+            match read_line(line, may_be_cut, number, &mut scratch, &mut batch) {
+                Ok(()) => {}
                 Err(fault) if may_be_cut && fault.kind == FaultKind::End => {
                     batch.cut_off = Some(number);
                 }
@@ -87,19 +91,35 @@ fn read_block(piece: &Piece, block: &Block) -> Result<Batch, Fault> {
     Ok(batch)
 }
 
-/// The event on a line, and whether it has an index.
+/// Adds the event on a line to `batch`, or counts the line as skipped.
 fn read_line(
     line: &[u8],
     may_be_cut: bool,
     number: u32,
     scratch: &mut Scratch,
-) -> Result<(Event, bool), Fault> {
-    let mut json = Json::new(text(line, may_be_cut)?, scratch);
-    json.skip_space();
-    let start = json.cursor.at;
-    let draft = json.event()?;
-    json.end()?;
-    draft.finish(number).map_err(|message| Fault::event(start, message))
+    batch: &mut Batch,
+) -> Result<(), Fault> {
+    let line = text(line, may_be_cut)?;
+    let mut read = |at: usize, is_alone: bool, batch: &mut Batch| {
+        let mut json = Json::new(line, scratch);
+        json.cursor.at = at;
+        let draft = json.event()?;
+        if is_alone {
+            json.end()?;
+        }
+        batch.push_draft(draft, number).map_err(|message| Fault::event(at, message))
+    };
+    let start = line.len() - line.trim_ascii_start().len();
+    let Err(fault) = read(start, true, batch) else { return Ok(()) };
+    let records = records::split(line, Notation::Json, Some(&Mapping::default()))?;
+    if records.cut_off.is_some() {
+        let kind = if may_be_cut { FaultKind::End } else { fault.kind };
+        return Err(Fault { kind, ..fault });
+    }
+    if records.skipped.warning().is_some() {
+        batch.skipped.add(number);
+    }
+    records.all.iter().try_for_each(|record| read(record.at, false, batch))
 }
 
 /// Reads a file that is one array of events, of any layout.
@@ -112,9 +132,7 @@ pub(super) fn read_array(text: &str) -> Result<Batch, Fault> {
         let at = json.cursor.at;
         line = line.saturating_add(count_newlines(&text.as_bytes()[counted..at]));
         counted = at;
-        let event = json.event()?.finish(line).map_err(|message| Fault::event(at, message))?;
-        batch.push(event);
-        Ok(())
+        batch.push_draft(json.event()?, line).map_err(|message| Fault::event(at, message))
     })?;
     json.end()?;
     Ok(batch)

@@ -9,14 +9,14 @@ use super::batch::Batch;
 use super::draft::Draft;
 use super::edn::Edn;
 use super::error::Warning;
-use super::event::{Event, EventType};
+use super::event::{Event, EventType, Process};
 use super::syntax::{Cursor, Fault, Scratch};
 use super::value::Value;
 
 /// What stands before every operation of Porcupine's recordings.
 const ETCD_PREFIX: &str = "INFO  jepsen.util - ";
 /// What a logger puts right before an operation.
-const LOGGERS: [&str; 2] = ["jepsen.util - ", "jepsen.util: "];
+const LOGGERS: [&str; 4] = ["jepsen.util - ", "jepsen.util: ", "jepsen.print - ", "jepsen.print: "];
 const LEVELS: [&str; 6] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
 
 /// What a line is about.
@@ -40,6 +40,13 @@ impl<'a> Line<'a> {
         if is_operation(rest) {
             return Line::Operation(start, rest);
         }
+        // The prefix of `journalctl` ends with a process id.
+        if let Some((prefix, rest)) = line.split_once("]: ")
+            && rest.contains('\t')
+            && is_operation(rest)
+        {
+            return Line::Operation(prefix.len() + "]: ".len(), rest);
+        }
         let mut words = line.split_ascii_whitespace().take(4);
         if logged.is_none() && words.any(|word| LEVELS.contains(&word)) {
             return Line::Foreign;
@@ -49,16 +56,29 @@ impl<'a> Line<'a> {
 }
 
 /// Whether a line begins with a process and a type: `3 :invoke`, `:nemesis :info`, `3 invoke`.
-fn is_operation(line: &str) -> bool {
+pub(super) fn is_operation(line: &str) -> bool {
     let mut words = line.split_ascii_whitespace();
     let (process, kind) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     let is_client = process.bytes().all(|byte| byte.is_ascii_digit());
     // A map that takes several lines has one `:type :invoke`.
     let is_named = process.starts_with(':') && process != ":type";
     match kind.strip_prefix(':') {
-        Some(kind) => EventType::from_word(kind).is_some() && (is_client || is_named),
-        None => EventType::from_word(kind).is_some() && is_client,
+        Some(kind) => EventType::from_any_case(kind).is_some() && (is_client || is_named),
+        // `12 INFO started` is a log message.
+        None => {
+            EventType::from_any_case(kind).is_some()
+                && is_client
+                && (kind != "INFO" || line.contains('\t'))
+        }
     }
+}
+
+/// Whether a line has the type of an event among its first words, as a damaged operation does.
+fn looks_like_operation(line: &str) -> bool {
+    let is_type = |word: &str| matches!(word, ":invoke" | ":ok" | ":fail" | ":info" | "invoke");
+    let is_column = |cell: &str| EventType::from_word(cell).is_some();
+    line.split_ascii_whitespace().take(2).any(is_type)
+        || line.split('\t').skip(1).any(|cell| is_type(cell) || is_column(cell))
 }
 
 /// Whether a text is a log, judged by its beginning; and if so, whether it is one of Porcupine's.
@@ -71,7 +91,7 @@ pub(super) fn recognise(head: &str) -> Option<bool> {
 pub(super) fn read(text: &str) -> Result<(Batch, Vec<Warning>), Fault> {
     let mut batch = Batch::with_capacity(0);
     let mut scratch = Scratch::new();
-    let mut skipped: Option<(u32, u32)> = None;
+    let mut first_other = None;
     let mut in_message = false;
     let mut unterminated = None;
     let mut offset = 0;
@@ -98,20 +118,32 @@ pub(super) fn read(text: &str) -> Result<(Batch, Vec<Warning>), Fault> {
                 batch.cut_off = Some(number);
                 false
             }
+            Line::Other if looks_like_operation(content) || content.contains('\0') => {
+                return Err(no_operation(offset));
+            }
+            // The rest of an error of several lines, or the output of a test runner.
             Line::Other => {
-                let message = "expected a process, a type, an f and a value, with blanks between";
-                return Err(Cursor::wrong(offset, message));
+                first_other.get_or_insert(offset);
+                batch.skipped.add(number);
+                false
             }
         };
         if is_foreign && !content.is_empty() {
-            let (lines, first) = skipped.unwrap_or((0, number));
-            skipped = Some((lines + 1, first));
+            batch.skipped.add(number);
         }
         in_message = is_foreign;
         offset += line.len();
     }
-    let skipped = skipped.map(|(lines, first)| Warning::Skipped { lines, first });
-    Ok((batch, skipped.into_iter().chain(unterminated).collect()))
+    match first_other {
+        Some(at) if batch.rows.iter().all(|row| row.kind != EventType::Invoke) => {
+            Err(no_operation(at))
+        }
+        _ => Ok((batch, Vec::from_iter(unterminated))),
+    }
+}
+
+fn no_operation(at: usize) -> Fault {
+    Cursor::wrong(at, "expected a process, a type, an f and a value, with blanks between")
 }
 
 /// The event that a line tells, and that it has no index.
@@ -131,11 +163,19 @@ fn read_operation(
         draft.set(name, value).map_err(|message| Fault::event(start, message))?;
     }
     edn.skip(1)?;
-    let rest = &text[edn.cursor.at..];
+    let end = edn.cursor.at;
+    let rest = &text[end..];
     if !rest.is_empty() {
         draft.set("error", error(rest, scratch)).map_err(|message| Fault::event(0, message))?;
     }
-    draft.finish(line).map_err(|message| Fault::event(0, message))
+    let (event, has_index) = draft.finish(line).map_err(|message| Fault::event(0, message))?;
+    let is_call = event.kind == EventType::Invoke && matches!(event.process, Process::Client(_));
+    if is_call && !rest.is_empty() {
+        let message = "an invocation has a fifth column, after process, type, f and value; if the \
+                       columns are others, name them in a header line: process, type, f, key, value";
+        return Err(Fault::event(end, message.to_owned()));
+    }
+    Ok((event, has_index))
 }
 
 /// An error is a form if it is one, and otherwise whatever somebody wrote.

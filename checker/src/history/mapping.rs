@@ -8,6 +8,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use super::event::EventType;
 use super::value::Value;
 
 /// What an event or an operation consists of.
@@ -48,6 +49,12 @@ impl Field {
 
     pub(super) fn name(self) -> &'static str {
         Self::ALL[self as usize].1
+    }
+
+    /// Returns the field of an event that is called `name` in any letter case.
+    pub(super) fn of_event(name: &str) -> Option<Self> {
+        let mut fields = Self::ALL[..Field::Call as usize].iter();
+        fields.find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(field, _)| *field)
     }
 }
 
@@ -130,10 +137,80 @@ impl Mapping {
         text.parse().expect("its own text")
     }
 
+    fn places(&self, field: Field) -> Option<&[Place]> {
+        self.fields.iter().find(|(mapped, _)| *mapped == field).map(|(_, places)| &places[..])
+    }
+
+    /// Whether the mapping says where `field` is, or that there is none.
+    pub(super) fn names(&self, field: Field) -> bool {
+        self.places(field).is_some()
+    }
+
+    /// Whether the mapping has no parts, so that all fields have their own names.
+    pub(super) fn is_empty(&self) -> bool {
+        self.fields.is_empty() && self.words.is_empty()
+    }
+
+    /// Returns the innermost name under which records have `field`.
+    pub(super) fn last_step(&self, field: Field) -> &str {
+        let step = self.places(field).and_then(|places| places.first()?.first()?.last());
+        step.map_or(field.name(), String::as_str)
+    }
+
+    /// Fails if some field is mapped to a path that none of `records` has. `none` is no path.
+    pub(super) fn check_paths<'v>(
+        &self,
+        records: &(impl Iterator<Item = &'v Value> + Clone),
+    ) -> Result<(), String> {
+        let exists = |path: &Path| {
+            let has = |record| path.iter().try_fold(record, |it, step| member(it, step)).is_some();
+            path == &["none"] || records.clone().any(has)
+        };
+        for (field, places) in &self.fields {
+            if !places.iter().any(|place| place.iter().all(exists)) {
+                let missing = places.iter().flatten().filter(|path| !exists(path));
+                let missing: Vec<_> = missing.map(|path| path.join(".")).collect();
+                let (field, missing) = (field.name(), missing.join("` or `"));
+                return Err(format!(
+                    "no record has `{missing}`, where --map looks for the {field}; correct the \
+                     path, or leave it out"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Calls `visit` with the path of each field of `value` that holds something and is not used.
+    /// `outer` is the path of `value` in its record.
+    pub(super) fn unused(&self, value: &Value, outer: &[&str], visit: &mut dyn FnMut(&str)) {
+        let Value::Map(pairs) = value else { return };
+        for (name, value) in pairs.iter().filter(|(_, value)| !value.is_nil()) {
+            let Some(name) = name.as_text() else { continue };
+            let is_own = |(_, own): &(Field, &str)| own.eq_ignore_ascii_case(name);
+            if outer.is_empty() && Field::ALL.iter().any(is_own) {
+                continue;
+            }
+            let here = [outer, &[name]].concat();
+            let paths = self.fields.iter().flat_map(|(_, places)| places.iter().flatten());
+            let leads_here =
+                |path: &&Path| path.iter().zip(&here).all(|(a, b)| a.eq_ignore_ascii_case(b));
+            match paths.filter(leads_here).map(Vec::len).min() {
+                None => visit(&here.join(".")),
+                Some(length) if length > here.len() => self.unused(value, &here, visit),
+                Some(_) => {}
+            }
+        }
+    }
+
+    /// Returns the type of event that `theirs` stands for.
+    pub(super) fn kind(&self, theirs: Value) -> Option<EventType> {
+        self.word(theirs).as_text().and_then(EventType::from_any_case)
+    }
+
     /// The value of a field in a record; `None` if there is none, or nothing.
     pub(super) fn get(&self, record: &Value, field: Field) -> Option<Value> {
-        match self.fields.iter().find(|(mapped, _)| *mapped == field) {
-            Some((_, places)) => places.iter().find_map(|place| at_place(record, place)),
+        match self.places(field) {
+            Some(places) => places.iter().find_map(|place| at_place(record, place)),
             None => member(record, field.name()).cloned(),
         }
         .filter(|value| !value.is_nil())
@@ -141,8 +218,13 @@ impl Mapping {
 
     /// Our word for theirs, of a function or a type.
     pub(super) fn word(&self, theirs: Value) -> Value {
+        if self.words.is_empty() {
+            return theirs;
+        }
         let name = theirs.name();
         let known = self.words.iter().find(|(_, word)| *word == name);
+        let known =
+            known.or_else(|| self.words.iter().find(|(_, it)| it.eq_ignore_ascii_case(&name)));
         known.map_or(theirs, |(ours, _)| Value::Text(Arc::clone(ours)))
     }
 }
@@ -158,11 +240,14 @@ fn at_place(record: &Value, place: &Place) -> Option<Value> {
     }
 }
 
-/// A field of a map, or an item of a list by its number.
+/// A field of a map, by its exact name or else in any letter case; or an item of a list by its number.
 pub(super) fn member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     match value {
         Value::Map(pairs) => {
-            pairs.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
+            let is_variant =
+                |key: &Value| key.as_text().is_some_and(|it| it.eq_ignore_ascii_case(name));
+            let exact = pairs.iter().find(|(key, _)| key.as_text() == Some(name));
+            exact.or_else(|| pairs.iter().find(|(key, _)| is_variant(key))).map(|(_, value)| value)
         }
         Value::List(items) => items.get(name.parse::<usize>().ok()?),
         _ => None,

@@ -92,6 +92,8 @@ pub struct History {
     pub(super) is_share: bool,
     /// What clients are called whose recording numbers none.
     pub(super) clients: FxHashMap<u64, Arc<str>>,
+    /// Warnings about the file that [`Warning`](super::Warning) has no variant for.
+    pub(crate) file_warnings: Vec<String>,
 }
 
 /// One row for each operation.

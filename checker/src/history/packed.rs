@@ -4,20 +4,28 @@
 
 use std::io::{self, Read};
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 
 const GZIP: [u8; 2] = [0x1F, 0x8B];
 const ZSTD: [u8; 4] = [0x28, 0xB5, 0x2F, 0xFD];
 
+/// Whether `magic` starts a skippable frame of zstd, which holds no content.
+fn is_skippable(magic: &[u8]) -> bool {
+    matches!(magic, [0x50..=0x5F, 0x2A, 0x4D, 0x18])
+}
+
 /// What a stream holds once it is unpacked; one that is not packed is given back as it is.
+/// `is_truncated` is set when a gzip stream ends inside a member.
 pub(super) fn unpack<'a>(
     mut stream: impl Read + Send + 'a,
+    is_truncated: &'a AtomicBool,
 ) -> io::Result<Box<dyn Read + Send + 'a>> {
     let mut head = Vec::with_capacity(ZSTD.len());
     stream.by_ref().take(ZSTD.len() as u64).read_to_end(&mut head)?;
-    let (is_gzip, is_zstd) = (head.starts_with(&GZIP), head == ZSTD);
+    let (is_gzip, is_zstd) = (head.starts_with(&GZIP), head == ZSTD || is_skippable(&head));
     let whole = io::Cursor::new(head).chain(stream);
     match (is_gzip, is_zstd) {
-        (true, _) => decoders::gzip(whole),
+        (true, _) => decoders::gzip(whole, is_truncated),
         (_, true) => decoders::zstd(whole),
         _ => Ok(Box::new(whole)),
     }
@@ -37,7 +45,7 @@ mod decoders {
 
     type Unpacked<'a> = io::Result<Box<dyn Read + Send + 'a>>;
 
-    pub(super) fn gzip<'a>(_: impl Read + Send + 'a) -> Unpacked<'a> {
+    pub(super) fn gzip<'a>(_: impl Read + Send + 'a, _: &super::AtomicBool) -> Unpacked<'a> {
         Err(io::Error::other("it is packed by gzip; unpack it, or build with the feature `packed`"))
     }
 
@@ -49,6 +57,7 @@ mod decoders {
 #[cfg(feature = "packed")]
 mod decoders {
     use std::io::{self, BufRead, BufReader, Read};
+    use std::sync::atomic::{AtomicBool, Ordering};
 
     use flate2::bufread::GzDecoder;
     use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
@@ -56,48 +65,78 @@ mod decoders {
     type Unpacked<'a> = io::Result<Box<dyn Read + Send + 'a>>;
 
     #[allow(clippy::unnecessary_wraps)]
-    pub(super) fn gzip<'a>(stream: impl Read + Send + 'a) -> Unpacked<'a> {
-        Ok(Box::new(Members { now: Some(GzDecoder::new(BufReader::new(stream))), past: 0 }))
+    pub(super) fn gzip<'a>(
+        stream: impl Read + Send + 'a,
+        is_truncated: &'a AtomicBool,
+    ) -> Unpacked<'a> {
+        Ok(Box::new(Members { now: Some(GzDecoder::new(BufReader::new(stream))), is_truncated }))
     }
 
-    /// A gzip stream: one member after the other. Who was killed while writing leaves whole ones, and the beginning
-    /// of the last; what it has is read.
-    struct Members<R: Read> {
+    /// A gzip stream: one member after the other. A killed writer leaves the last one incomplete;
+    /// its content is read as far as it goes.
+    struct Members<'a, R: Read> {
         now: Option<GzDecoder<BufReader<R>>>,
-        past: usize,
+        is_truncated: &'a AtomicBool,
     }
 
-    impl<R: Read> Read for Members<R> {
+    impl<R: Read> Read for Members<'_, R> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             while let Some(member) = &mut self.now {
                 match member.read(buffer) {
                     Ok(0) if !buffer.is_empty() => {}
-                    Err(error) if error.kind() == io::ErrorKind::UnexpectedEof && self.past > 0 => {
+                    Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                        self.is_truncated.store(true, Ordering::Relaxed);
                         self.now = None;
                         return Ok(0);
                     }
                     read => return read,
                 }
                 let Some(mut rest) = self.now.take().map(GzDecoder::into_inner) else { break };
-                if !rest.fill_buf()?.is_empty() {
-                    (self.now, self.past) = (Some(GzDecoder::new(rest)), self.past + 1);
+                if skip_zeros(&mut rest)? {
+                    self.now = Some(GzDecoder::new(rest));
                 }
             }
             Ok(0)
         }
     }
 
-    pub(super) fn zstd<'a>(stream: impl Read + Send + 'a) -> Unpacked<'a> {
-        Ok(Box::new(Frames(Some(begin(BufReader::new(stream))?))))
+    /// Skips padding, and returns whether anything follows it.
+    fn skip_zeros(stream: &mut impl BufRead) -> io::Result<bool> {
+        loop {
+            let bytes = stream.fill_buf()?;
+            match bytes.iter().take_while(|byte| **byte == 0).count() {
+                0 => return Ok(!bytes.is_empty()),
+                zeros => stream.consume(zeros),
+            }
+        }
     }
 
-    type Frame<R> = StreamingDecoder<BufReader<R>, FrameDecoder>;
+    pub(super) fn zstd<'a>(stream: impl Read + Send + 'a) -> Unpacked<'a> {
+        Ok(Box::new(Frames(next_frame(BufReader::new(stream))?)))
+    }
+
+    /// A decoder of the magic number, which was read ahead, and of the rest of a frame.
+    type Frame<R> = StreamingDecoder<io::Chain<io::Cursor<[u8; 4]>, BufReader<R>>, FrameDecoder>;
 
     /// A zstd stream: one frame after the other.
     struct Frames<R: Read>(Option<Frame<R>>);
 
-    fn begin<R: Read>(stream: BufReader<R>) -> io::Result<Frame<R>> {
-        StreamingDecoder::new(stream).map_err(io::Error::other)
+    /// Starts the next frame that has content, if there is one.
+    fn next_frame<R: Read>(mut stream: BufReader<R>) -> io::Result<Option<Frame<R>>> {
+        while skip_zeros(&mut stream)? {
+            let mut word = [0; 4];
+            stream.read_exact(&mut word)?;
+            if !super::is_skippable(&word) {
+                let frame = StreamingDecoder::new(io::Cursor::new(word).chain(stream));
+                return frame.map(Some).map_err(io::Error::other);
+            }
+            stream.read_exact(&mut word)?;
+            let length = u64::from(u32::from_le_bytes(word));
+            if io::copy(&mut stream.by_ref().take(length), &mut io::sink())? < length {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+        Ok(None)
     }
 
     impl<R: Read> Read for Frames<R> {
@@ -107,12 +146,16 @@ mod decoders {
                 if read > 0 || buffer.is_empty() {
                     return Ok(read);
                 }
-                let mut rest = self.0.take().map(StreamingDecoder::into_inner);
-                let has_more = match &mut rest {
-                    Some(rest) => !rest.fill_buf()?.is_empty(),
-                    None => false,
+                let Some((rest, decoder)) = self.0.take().map(StreamingDecoder::into_parts) else {
+                    break;
                 };
-                self.0 = rest.filter(|_| has_more).map(begin).transpose()?;
+                let stored = decoder.get_checksum_from_data();
+                if stored.is_some() && stored != decoder.get_calculated_checksum() {
+                    let message =
+                        "a zstd checksum does not match, so the file is damaged; get another copy";
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+                }
+                self.0 = next_frame(rest.into_inner().1)?;
             }
             Ok(0)
         }
@@ -131,7 +174,7 @@ mod tests {
 
     fn unpacked(bytes: &[u8]) -> io::Result<Vec<u8>> {
         let mut all = Vec::new();
-        unpack(bytes)?.read_to_end(&mut all)?;
+        unpack(bytes, &AtomicBool::default())?.read_to_end(&mut all)?;
         Ok(all)
     }
 
@@ -152,8 +195,9 @@ mod tests {
             if packed[0].starts_with(&GZIP) {
                 let read = unpacked(&[&packed[0], cut].concat()).expect("its writer was killed");
                 assert!(read.len() >= parts[0].len() && parts.concat().starts_with(&read));
+            } else {
+                assert!(unpacked(cut).is_err(), "half a frame is none");
             }
-            assert!(unpacked(cut).is_err(), "half a file is none");
         }
         for plain in [&b""[..], b"(", b"plain text"] {
             assert_eq!(unpacked(plain).expect("plain"), plain);

@@ -10,8 +10,11 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use super::batch::{Actor, Row, Tables};
+use super::draft::known_function;
 use super::event::EventType;
 use super::intern::{NameId, ValueId};
+use super::mapping::Field;
+use super::unused::Unused;
 use super::value::Value;
 
 /// The fields of an event, as they stand on a line.
@@ -45,12 +48,16 @@ pub(super) struct PlainLines {
     names: FxHashMap<Box<[u8]>, NameId>,
     /// Which field came last behind each.
     next: [usize; OTHER + 1],
+    /// Names of other fields that have been reported as unused.
+    others: Vec<Box<[u8]>>,
 }
 
 /// Longer texts are rarely met twice.
 const LONGEST: usize = 32;
 /// A number of so many digits fits.
 const MOST_DIGITS: usize = 18;
+/// How many names of other fields are remembered.
+const MAX_OTHERS: usize = 16;
 /// Deeper lists are not plain.
 const DEEPEST: usize = 3;
 
@@ -58,7 +65,12 @@ impl PlainLines {
     pub(super) fn new() -> Self {
         // Our own order.
         let next = [TIME, PROCESS, TYPE, F, KEY, VALUE, NODE, ERROR, OTHER, INDEX];
-        PlainLines { texts: FxHashMap::default(), names: FxHashMap::default(), next }
+        PlainLines {
+            texts: FxHashMap::default(),
+            names: FxHashMap::default(),
+            next,
+            others: Vec::new(),
+        }
     }
 
     /// The row of a line, if it is plain, and whether it has an index.
@@ -68,6 +80,7 @@ impl PlainLines {
         line: &[u8],
         number: u32,
         tables: &mut Tables,
+        unused: &mut Unused,
     ) -> Option<(Row, bool)> {
         let rest = &mut { line };
         literal(rest, b"{")?;
@@ -75,7 +88,9 @@ impl PlainLines {
         let (mut type_, mut f, mut node) = (None, None, None);
         let [mut key, mut value, mut error] = [ValueId::NIL; 3];
         let (mut met, mut last) = (0u16, OTHER);
+        let mut fresh = Vec::new();
         loop {
+            let mut start = *rest;
             let field = self.field(rest, last)?;
             let bit = 1 << field;
             if met & bit != 0 {
@@ -86,12 +101,24 @@ impl PlainLines {
                 TIME => time = Some(digits(rest)?),
                 PROCESS => client = Some(digits(rest)?),
                 TYPE => type_ = Some(kind(word(rest)?)?),
-                F => f = Some(self.name(word(rest)?, tables)),
+                F => f = Some(self.function(word(rest)?, tables)),
                 KEY => key = self.value(rest, tables, 0)?,
                 VALUE => value = self.value(rest, tables, 0)?,
                 NODE => node = Some(self.name(word(rest)?, tables)),
                 ERROR => error = self.value(rest, tables, 0)?,
-                _ => skip(rest)?,
+                _ => {
+                    let name = word(&mut start)?;
+                    if !self.others.iter().any(|known| **known == *name) {
+                        // The long way knows names in another case.
+                        if Field::of_event(str::from_utf8(name).ok()?).is_some() {
+                            return None;
+                        }
+                        if !rest.starts_with(b"null") {
+                            fresh.push(name);
+                        }
+                    }
+                    skip(rest)?;
+                }
             }
             // There may be many others.
             met |= bit & !(1 << OTHER);
@@ -116,6 +143,12 @@ impl PlainLines {
             error,
             line: number,
         };
+        for name in fresh {
+            unused.add(&text(name), number);
+            if self.others.len() < MAX_OTHERS {
+                self.others.push(name.into());
+            }
+        }
         Some((row, index.is_some()))
     }
 
@@ -136,6 +169,15 @@ impl PlainLines {
         };
         blank(rest);
         Some(field)
+    }
+
+    fn function(&mut self, word: &[u8], tables: &mut Tables) -> NameId {
+        if word.iter().any(u8::is_ascii_uppercase)
+            && let Some(known) = known_function(&text(word))
+        {
+            return self.name(known.as_bytes(), tables);
+        }
+        self.name(word, tables)
     }
 
     fn name(&mut self, word: &[u8], tables: &mut Tables) -> NameId {

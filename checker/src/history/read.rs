@@ -6,18 +6,21 @@ use std::path::Path;
 use super::assembly::{Assembled, Assembly, Look, Operations, Sink, Visit};
 use super::batch::Batch;
 use super::blocks::Block;
+use super::decode::{Damage, decode};
 use super::error::{Blame, Position, Problem, ReadError, Warning};
 use super::event::Event;
 use super::format::{Format, HEAD_BYTES};
 use super::keys::Keys;
-use super::mapping::Mapping;
+use super::mapping::{Field, Mapping};
 use super::operation::History;
-use super::packed::unpack;
 use super::pairing::HistoryError;
+use super::records::{self, Notation, Record};
 use super::rotated::Rotated;
 use super::share::Share;
-use super::syntax::Fault;
-use super::{clients, etcd, foreign, jepsen, jsonl, log, rash};
+use super::syntax::{Cursor, Fault, FaultKind};
+use super::table::Table;
+use super::value::Value;
+use super::{etcd, foreign, jepsen, jsonl, log, rash};
 
 /// A history as it was read, event by event.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,10 +123,12 @@ fn load(
 ) -> Result<Loaded, LoadError> {
     let operations = Operations::of_share(options.share);
     let (assembled, format) = assemble(stream, name, options, map, operations)?;
+    assembled.unused.check().map_err(|blame| blamed(name, blame))?;
     let history = assembled.whole;
     let mut history =
         history.map_err(|error| LoadError::History { file: name.to_owned(), error })?;
     history.clients = assembled.clients.into_iter().collect();
+    history.file_warnings = assembled.damage;
     Ok(Loaded { history, format, warnings: assembled.warnings })
 }
 
@@ -150,11 +155,13 @@ pub fn visit_file<E: From<ReadError> + Send>(
 ) -> Result<Visited, E> {
     let name = path.display().to_string();
     let (looked, _) = assemble(open(path, &name)?, &name, options, None, Look)?;
+    looked.unused.check().map_err(|blame| blamed(&name, blame))?;
     let is_numbered = looked.whole;
     let visit = Visit { take, is_numbered, events: 0, error: None };
     let (assembled, format) = assemble(open(path, &name)?, &name, options, None, visit)?;
+    let warnings = assembled.all_warnings();
     assembled.whole?;
-    Ok(Visited { format, warnings: assembled.warnings })
+    Ok(Visited { format, warnings })
 }
 
 /// Reads a history from a file.
@@ -216,7 +223,15 @@ fn record(
     options: ReadOptions,
 ) -> Result<Recording, ReadError> {
     let (assembled, format) = assemble(stream, name, options, None, Vec::new())?;
-    Ok(Recording { events: assembled.whole, format, warnings: assembled.warnings })
+    // With these options, a growing file is read in parts, and one part may well lack values.
+    if (options.format, options.keyed) != (Some(Format::Jsonl), Some(false)) {
+        assembled.unused.check().map_err(|blame| blamed(name, blame))?;
+    }
+    Ok(Recording { warnings: assembled.all_warnings(), events: assembled.whole, format })
+}
+
+fn blamed(name: &str, (position, problem): Blame) -> ReadError {
+    ReadError { file: name.to_owned(), position, problem }
 }
 
 /// Reads a stream, and says in which format it is.
@@ -227,24 +242,32 @@ fn assemble<S: Sink>(
     map: Option<&Mapping>,
     sink: S,
 ) -> Result<(Assembled<S::Whole>, Format), ReadError> {
-    let blamed =
-        |(position, problem): Blame| ReadError { file: name.to_owned(), position, problem };
-    let unpacked = unpack(stream).and_then(behead);
-    let (head, rest) = unpacked.map_err(|error| blamed((None, Problem::Io(error))))?;
+    let blamed = |blame| blamed(name, blame);
+    let damage = Damage::default();
+    let decoded = decode(stream, &damage).and_then(behead);
+    let (head, rest) = decoded.map_err(|error| blamed((None, Problem::Io(error))))?;
+    let own_names = Mapping::default();
+    let mapping = map.unwrap_or(&own_names);
     let format = match options.format {
         Some(format) => format,
-        None => Format::find(&head, name).map_err(|problem| blamed((None, problem)))?,
+        None => Format::find(&head, name, mapping).map_err(|problem| blamed((None, problem)))?,
     };
-    // Who did it is then found out, which takes a look at all events.
-    let nobody = Mapping::default();
-    let is_anonymous =
-        matches!(format, Format::Jsonl | Format::Json | Format::Edn) && clients::are_missing(&head);
-    let map = map.or(is_anonymous.then_some(&nobody));
+    let is_streamed = format == Format::Jsonl
+        && map.is_none()
+        && is_line_by_line(&String::from_utf8_lossy(&head));
     let stream = head.as_slice().chain(rest);
     let mut assembly = Assembly::new(Keys::new(format, options.keyed), sink);
-    let mut warnings = parse(stream, format, map, &mut assembly).map_err(blamed)?;
+    let parsed = if is_streamed {
+        jsonl::read(stream, |batch| assembly.take(batch)).map(|()| Vec::new())
+    } else {
+        parse(stream, format, map, &mut assembly)
+    };
+    let mut warnings = parsed.map_err(blamed)?;
     let mut assembled = assembly.finish().map_err(blamed)?;
+    assembled.damage = damage.warnings();
     warnings.append(&mut assembled.warnings);
+    // Skipped lines come first.
+    warnings.sort_by_key(|warning| !matches!(warning, Warning::Skipped { .. }));
     assembled.warnings = warnings;
     let format = match (options.format, format) {
         (None, Format::Edn) if assembled.is_keyed => Format::PorcupineKv,
@@ -253,13 +276,30 @@ fn assemble<S: Sink>(
     Ok((assembled, format))
 }
 
-/// Takes from a stream what shows its format. What marks the order of bytes is no part of it.
+/// Whether JSON that starts with `head` can be read one line at a time. Otherwise the layout, the
+/// unit of time or the clients are only known from all records.
+fn is_line_by_line(head: &str) -> bool {
+    let mapping = Mapping::default();
+    let sample = records::sample(head, Notation::Json, &mapping);
+    let is_plain = |record: &Record| {
+        let get = |field| mapping.get(&record.value, field);
+        let in_nanoseconds = match get(Field::Time) {
+            Some(Value::Number(spelling)) => spelling.parse::<u64>().is_ok(),
+            time => !matches!(time, Some(Value::Text(_))),
+        };
+        in_nanoseconds && (get(Field::Type).is_some() || get(Field::Call).is_none())
+    };
+    let has_process = |record: &Record| mapping.get(&record.value, Field::Process).is_some();
+    !sample.spans_lines
+        && !sample.are_foreign(&mapping)
+        && sample.all.iter().all(is_plain)
+        && sample.all.iter().any(has_process)
+}
+
+/// Takes from a stream what shows its format.
 fn behead<R: Read>(mut stream: R) -> io::Result<(Vec<u8>, R)> {
     let mut head = Vec::with_capacity(HEAD_BYTES);
     stream.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head)?;
-    if head.starts_with("\u{FEFF}".as_bytes()) {
-        head.drain(.."\u{FEFF}".len());
-    }
     Ok((head, stream))
 }
 
@@ -272,7 +312,6 @@ fn parse<S: Sink>(
 ) -> Result<Vec<Warning>, Blame> {
     let take = |batch| assembly.take(batch);
     match format {
-        Format::Jsonl if map.is_none() => jsonl::read(stream, take).map(|()| Vec::new()),
         Format::Rash => rash::read(stream, take).map(Vec::from_iter),
         Format::Jsonl
         | Format::Operations
@@ -299,22 +338,55 @@ fn parse_whole(
     map: Option<&Mapping>,
 ) -> Result<(Vec<Batch>, Vec<Warning>), Fault> {
     let text = || Block::rest(bytes, 0).text(bytes);
-    let of_porcupine = (format == Format::Operations).then(Mapping::of_porcupine);
-    if map.is_none() && format == Format::Operations && etcd::is_operation(text()?) {
-        let (batch, warnings) = etcd::read_operations(text()?)?;
-        return Ok((vec![batch], warnings));
-    }
-    if let Some(map) = map.or(of_porcupine.as_ref()) {
-        let (batch, warnings) = foreign::read(text()?, format, map)?;
-        return Ok((vec![batch], warnings));
-    }
-    match format {
-        Format::PorcupineEtcd | Format::JepsenLog => {
-            let (batch, warnings) = log::read(text()?)?;
-            Ok((vec![batch], warnings))
+    let alone = |(batch, warnings)| (vec![batch], warnings);
+    let general =
+        |mapping: &Mapping| read_records(text()?, format, mapping, map.is_some()).map(alone);
+    let fast = match (format, map) {
+        (Format::PorcupineEtcd | Format::JepsenLog, None) => return log::read(text()?).map(alone),
+        (_, Some(map)) => return general(map),
+        (Format::Operations, _) if etcd::is_operation(text()?) => {
+            return etcd::read_operations(text()?).map(alone);
         }
-        Format::Json => Ok((vec![jsonl::read_array(text()?)?], Vec::new())),
-        Format::EtcdWatch => Ok((vec![etcd::read(text()?)?], Vec::new())),
-        _ => Ok((jepsen::read(bytes)?, Vec::new())),
+        (Format::Operations, _) => return general(&Mapping::of_porcupine()),
+        (Format::EtcdWatch, _) => return Ok((vec![etcd::read(text()?)?], Vec::new())),
+        (Format::Jsonl, _) => return general(&Mapping::default()),
+        (Format::Json, _) => jsonl::read_array(text()?).map(|batch| vec![batch]),
+        _ => jepsen::read(bytes),
+    };
+    // The fast readers take clean files only. If both fail, the one that got further is right.
+    fast.map(|batches| (batches, Vec::new())).or_else(|fault| {
+        general(&Mapping::default()).map_err(|later| {
+            let is_further = bytes.get(fault.at..later.at).is_some_and(|it| it.contains(&b'\n'));
+            // A syntax error is the same error for both, and the fast reader locates it better.
+            let is_same = fault.kind == FaultKind::Syntax && later.kind == FaultKind::End;
+            if is_further && !is_same { later } else { fault }
+        })
+    })
+}
+
+/// The general reader: splits `text` into records, and maps their fields.
+fn read_records(
+    text: &str,
+    format: Format,
+    mapping: &Mapping,
+    is_users: bool,
+) -> Result<(Batch, Vec<Warning>), Fault> {
+    let is_edn = matches!(format, Format::Edn | Format::PorcupineKv);
+    let table = Table::find(text, mapping).filter(|_| format == Format::Jsonl);
+    let records = match table {
+        Some(table) => table.split(text)?,
+        None if is_edn => records::split(text, Notation::Edn, Some(mapping))?,
+        None => records::split(text, Notation::Json, Some(mapping))?,
+    };
+    let has_none = records.all.is_empty() && records.first_other.is_none();
+    if has_none && records.skipped.warning().is_some() {
+        let at = text.len() - text.trim_ascii_start().len();
+        return Err(Cursor { text, at }.expected("`{`"));
     }
+    // Without its newline, the last cell of a table may have lost characters.
+    let is_open = table.is_some() && !text.ends_with('\n') && records.cut_off.is_none();
+    let last = records.all.last().filter(|_| is_open).map(|record| record.line);
+    let (batch, mut warnings) = foreign::read(records, mapping, is_users)?;
+    warnings.extend(last.map(|line| Warning::Unterminated { line }));
+    Ok((batch, warnings))
 }

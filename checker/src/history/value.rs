@@ -19,7 +19,8 @@ pub enum Value {
     Bool(bool),
     /// An integer; numbers that do not fit are kept as [`Value::Number`].
     Int(i64),
-    /// A number that is not an `i64` (a fraction, a huge integer), as it was spelt.
+    /// A number that is not an `i64` (a fraction, a huge integer), as text. A history holds one
+    /// canonical spelling of each number, so that `1.50` equals `1.5` and `5.0` is `Int(5)`.
     Number(Arc<str>),
     /// Text. EDN keywords and symbols are text without the leading colon.
     Text(Arc<str>),

@@ -23,7 +23,7 @@ enum Kind<W> {
     Jsonl(W),
     Json { out: W, is_empty: bool },
     Edn(W),
-    Rash(rash::Writer<W>),
+    Rash(Box<rash::Writer<W>>),
 }
 
 impl<W: Write> Writer<W> {
@@ -38,7 +38,7 @@ impl<W: Write> Writer<W> {
             Format::Jsonl => Kind::Jsonl(out),
             Format::Json => Kind::Json { out, is_empty: true },
             Format::Edn => Kind::Edn(out),
-            Format::Rash => Kind::Rash(rash::Writer::new(out)?),
+            Format::Rash => Kind::Rash(Box::new(rash::Writer::new(out)?)),
             Format::PorcupineKv
             | Format::PorcupineEtcd
             | Format::JepsenLog

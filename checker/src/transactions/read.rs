@@ -10,7 +10,7 @@ use super::history::{Act, History, Op};
 use super::predicate::Matching;
 use super::recorder::{Recorder, int};
 use super::scan::Scanner;
-use crate::history::{self, OpId, Outcome, Place, ReadOptions, Value, load_reader};
+use crate::history::{self, MAX_LINE, OpId, Outcome, Place, ReadOptions, Value, load_reader};
 
 /// Reads the transactions of a file.
 ///
@@ -36,8 +36,10 @@ pub fn read_file(path: &Path) -> Result<History, TransactionsError> {
     if let Some(history) = scan_file(path) {
         return Ok(history);
     }
-    match std::fs::read(path) {
-        Ok(bytes) if is_text(&bytes) => refused(&name, read_text(&bytes)),
+    let mut head = Vec::new();
+    let peeked = File::open(path).and_then(|file| file.take(4096).read_to_end(&mut head));
+    match (peeked.is_ok() && is_text(&head)).then(|| std::fs::read(path)) {
+        Some(Ok(bytes)) => refused(&name, read_text(&bytes)),
         _ => refused(&name, from(&history::load_file(path, OPTIONS)?.history)),
     }
 }
@@ -67,6 +69,9 @@ fn scan(mut file: impl Read) -> Option<History> {
             return scanner.recorder.finish(true).ok();
         }
         piece.drain(..whole);
+        if piece.len() > MAX_LINE {
+            return None;
+        }
     }
 }
 
@@ -203,24 +208,29 @@ fn matching(predicate: &Value, found: &Value, is_ok: bool, recorder: &mut Record
 fn operations(value: &Value, is_ok: bool, recorder: &mut Recorder) -> bool {
     let Value::List(items) = value else { return false };
     items.iter().all(|item| {
-        let (f, key, value) = match item.as_list() {
-            Some([Value::Text(f), key, value]) => (f, key, value),
-            Some([Value::Text(f), key, value, version]) if matches!(&**f, "r" | "w") => {
+        let Some([Value::Text(f), arguments @ ..]) = item.as_list() else { return false };
+        let names = ["r", "w", "append", "add", "insert", "delete", "rp"];
+        let Some(f) = names.into_iter().find(|name| name.eq_ignore_ascii_case(f)) else {
+            return false;
+        };
+        let (key, value) = match arguments {
+            [key, value] => (key, value),
+            [key, value, version] if matches!(f, "r" | "w") => {
                 if let Value::Int(version) = version {
                     recorder.version(key, value, *version);
                 }
-                (f, key, value)
+                (key, value)
             }
             // Elle writes `[:r x]` for a read of nil.
-            Some([Value::Text(f), key]) if matches!(&**f, "r" | "delete") => (f, key, &Value::Nil),
+            [key] if matches!(f, "r" | "delete") => (key, &Value::Nil),
             _ => return false,
         };
-        if &**f == "rp" {
+        if f == "rp" {
             matching(key, value, is_ok, recorder);
             return true;
         }
         let key = recorder.key(key);
-        match (&**f, value) {
+        match (f, value) {
             ("r", _) if !is_ok => recorder.push(key, Act::ReadUnknown, 0),
             ("r", Value::Nil) => recorder.push(key, Act::ReadInitial, 0),
             ("r", Value::List(elements)) => {
@@ -233,7 +243,7 @@ fn operations(value: &Value, is_ok: bool, recorder: &mut Recorder) -> bool {
                 recorder.push(key, Act::Read, datum);
             }
             ("append" | "add", value) => {
-                let act = if &**f == "add" { Act::Add } else { Act::Append };
+                let act = if f == "add" { Act::Add } else { Act::Append };
                 let datum = recorder.history.data.datum(value);
                 recorder.push(key, act, datum);
             }

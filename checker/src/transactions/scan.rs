@@ -6,7 +6,7 @@
 
 use super::history::{Act, Datum};
 use super::recorder::{Recorder, int, is_separator};
-use crate::history::{Outcome, Value};
+use crate::history::{Outcome, Value, needs_attention};
 
 /// Reads plain lines, some at a time.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ impl Scanner {
         while start < lines.len() {
             let newline = memchr::memchr(b'\n', &lines[start..]);
             let end = newline.map_or(lines.len(), |at| start + at);
-            self.line += 1;
+            self.line = self.line.checked_add(1)?;
             let text = lines[start..end].trim_ascii();
             start = end + 1;
             if !text.is_empty() && text[0] != b';' {
@@ -173,6 +173,7 @@ impl<'a> Line<'a> {
                         self.skip_form()?;
                     }
                 }
+                _ if needs_attention(str::from_utf8(name).ok()?) => return None,
                 _ => self.skip_form()?,
             }
         }
@@ -191,6 +192,7 @@ impl<'a> Line<'a> {
         }
         let time = match time {
             Some(Token::Int(time)) => u64::try_from(time).ok(),
+            Some(Token::Word(_)) => return None,
             _ => None,
         };
         let outcome = match kind? {

@@ -64,6 +64,7 @@ impl Spec {
             return Err(CheckError::Engine { file, engine, what, model: report.model });
         }
         report.warnings = warnings.iter().map(ToString::to_string).collect();
+        report.warnings.extend_from_slice(&history.file_warnings);
         // These take further searches, which a run does not need: it knows its model.
         if let Some(Subject::Object(model)) = &subject {
             let explanation = report.counterexample.as_ref().map(|it| &it.explanation);

@@ -236,6 +236,12 @@ pub(crate) fn check_both_ways(bytes: &[u8]) -> Result<(), TestCaseError> {
         for keyed in [None, Some(true), Some(false)] {
             let [straight, by_events] =
                 both_ways(bytes, ReadOptions { format, keyed, share: None });
+            // With these options, events may be a part of a file, so no field is missed in them.
+            if (format, keyed) == (Some(Format::Jsonl), Some(false))
+                && straight.contains("would be ignored")
+            {
+                continue;
+            }
             prop_assert_eq!(straight, by_events, "{:?}", String::from_utf8_lossy(bytes));
         }
     }

@@ -6,5 +6,6 @@ mod loading;
 mod properties;
 mod rash;
 mod recorded;
+mod saved;
 mod strategies;
 mod writing;

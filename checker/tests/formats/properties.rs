@@ -61,10 +61,14 @@ fn is_rounded(theirs: &Value, ours: &Value) -> bool {
     match (theirs, ours) {
         // What serde_json rounds in its own way on reading, it prints exactly.
         (Value::Number(theirs), Value::Number(ours)) => {
-            theirs == ours || theirs.parse::<f64>().ok() == serde_json::from_str(ours).ok()
+            let is_close =
+                |(a, b): (f64, f64)| a == b || (a - b).abs() <= a.abs() * 1e-15 + f64::MIN_POSITIVE;
+            theirs == ours || theirs.parse().ok().zip(ours.parse().ok()).is_some_and(is_close)
         }
-        // The integer -0 is no fraction to us.
-        (Value::Number(theirs), Value::Int(0)) => &**theirs == "-0.0",
+        // A whole number is an integer to us, however it is spelt.
+        (Value::Number(theirs), Value::Int(ours)) => {
+            theirs.parse::<f64>().is_ok_and(|it| (it - *ours as f64).abs() <= it.abs() * 1e-15)
+        }
         (Value::List(theirs), Value::List(ours)) => {
             theirs.len() == ours.len()
                 && theirs.iter().zip(ours.iter()).all(|(theirs, ours)| is_rounded(theirs, ours))

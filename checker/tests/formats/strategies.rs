@@ -30,12 +30,13 @@ pub(crate) fn text() -> impl Strategy<Value = String> {
     ]
 }
 
+/// Numbers in their canonical spelling, which is what a history gives back.
 pub(crate) fn number() -> impl Strategy<Value = String> {
     prop_oneof![
-        any::<i128>().prop_map(|huge| huge.to_string()),
-        any::<f64>().prop_map(|fraction| fraction.to_string()),
-        any::<f64>().prop_map(|fraction| format!("{fraction:e}")),
-        "-?[0-9]{1,30}(\\.[0-9]{1,5})?([eE][+-]?[0-9]{1,3})?",
+        "-?[1-9][0-9]{19,38}",
+        (1u64 << 63..).prop_map(|large| large.to_string()),
+        "-?[1-9][0-9]{0,20}\\.[0-9]{0,20}[1-9]",
+        "-?[1-9](\\.[0-9]{0,5}[1-9])?e-?[1-9][0-9]{2}",
         "[0-9]{1,3}/[1-9]",
         Just("##Inf".to_owned()),
         Just(String::new()),
@@ -192,7 +193,7 @@ pub(crate) fn write_edn_text(out: &mut String, text: &str, escape_all: bool) {
 /// The numbers of EDN that stand for themselves.
 pub(crate) fn edn_number() -> impl Strategy<Value = Value> {
     let spelling =
-        "-?([1-9][0-9]{19,30}|[1-9][0-9]{0,9}(\\.[0-9]{1,3}M?|e[+-]?[0-9]{1,2}|/[1-9])|##NaN)";
+        "-?([1-9][0-9]{19,30}|[1-9][0-9]{0,9}(\\.[0-9]{0,2}[1-9]|/[1-9])|[1-9]e-?[5-9][0-9]|##NaN)";
     let spelling =
         spelling.prop_filter("a sign of nothing", |spelling| !spelling.starts_with("-#"));
     spelling.prop_map(|spelling| Value::Number(spelling.into()))

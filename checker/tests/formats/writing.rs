@@ -158,7 +158,7 @@ fn a_visit_ends_where_nobody_takes_any_more() {
     }
     visit_file(&path, ReadOptions::default(), |_| Err(Enough)).unwrap_err();
     // What cannot be read to its end is not given away in part.
-    std::fs::write(&path, [written(&[one(Value::Nil)], Format::Jsonl), b"?\n".to_vec()].concat())
+    std::fs::write(&path, [written(&[one(Value::Nil)], Format::Jsonl), b"{?\n".to_vec()].concat())
         .unwrap();
     let visit = visit_file(&path, ReadOptions::default(), |_| -> Result<(), ReadError> {
         panic!("there is something")

@@ -112,6 +112,17 @@ fn any_event(source: &mut Unstructured<'_>) -> Result<Event> {
     })
 }
 
+/// A number in its canonical spelling, which is what a reader gives back.
+fn any_number(source: &mut Unstructured<'_>) -> Result<String> {
+    let int: i64 = source.arbitrary()?;
+    Ok(match source.int_in_range(0..=3)? {
+        0 => format!("{int}.25"),
+        1 => (i128::from(int) + (1 << 64)).to_string(),
+        2 => format!("-1.5e-{}", source.int_in_range(6..=400)?),
+        _ => "NaN".to_owned(),
+    })
+}
+
 /// A value with others in it, so many levels deep.
 fn any_value(source: &mut Unstructured<'_>, depth: usize) -> Result<Value> {
     let inner = |source: &mut Unstructured<'_>| any_value(source, depth - 1);
@@ -119,7 +130,7 @@ fn any_value(source: &mut Unstructured<'_>, depth: usize) -> Result<Value> {
         0 => Value::Nil,
         1 => Value::Bool(source.arbitrary()?),
         2 => Value::Int(source.arbitrary()?),
-        3 => Value::Number(Arc::from(source.arbitrary::<f64>()?.to_string())),
+        3 => Value::Number(Arc::from(any_number(source)?)),
         4 => Value::text(<&str>::arbitrary(source)?),
         5 => Value::list(some(source, 3, inner)?),
         _ => Value::map(some(source, 3, |source| Ok((inner(source)?, inner(source)?)))?),

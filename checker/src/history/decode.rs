@@ -1,0 +1,184 @@
+//! The first stage of reading: from the bytes of a file to UTF-8 text within the reader's limits.
+
+use std::io::{self, Read};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::error::count_newlines;
+use super::packed::unpack;
+use super::rash;
+
+/// The longest line, in bytes.
+pub(crate) const MAX_LINE: usize = 256 << 20;
+/// The longest line of a file that starts as a list, which may hold all events on one line.
+const MAX_LIST_LINE: usize = 1 << 30;
+/// The longest run of white space, in bytes.
+const MAX_BLANK: usize = 16 << 20;
+/// How much is read at a time. It is far below the limits, so they are checked between reads.
+const CHUNK: usize = 256 << 10;
+
+/// Signs that the end of a file was lost.
+#[derive(Debug, Default)]
+pub(super) struct Damage {
+    is_truncated: AtomicBool,
+    ends_in_zeros: AtomicBool,
+}
+
+impl Damage {
+    /// Returns a warning for each sign, once the stream has been read.
+    pub(super) fn warnings(self) -> Vec<String> {
+        let truncated = self.is_truncated.into_inner().then_some(
+            "the gzip file is truncated: its last member is incomplete, so events may be missing \
+             at the end",
+        );
+        let zeros = self.ends_in_zeros.into_inner().then_some(
+            "the file ends in zero bytes, as after a power failure, so events may be missing at \
+             the end",
+        );
+        truncated.into_iter().chain(zeros).map(str::to_owned).collect()
+    }
+}
+
+/// Decompresses `stream` and, unless it is in the binary format, converts it to UTF-8.
+pub(super) fn decode<'a>(
+    stream: impl Read + Send + 'a,
+    damage: &'a Damage,
+) -> io::Result<Box<dyn Read + Send + 'a>> {
+    let mut stream = unpack(stream, &damage.is_truncated)?;
+    let mut head = Vec::new();
+    stream.by_ref().take(16).read_to_end(&mut head)?;
+    if head.starts_with(&rash::MAGIC) {
+        return Ok(Box::new(io::Cursor::new(head).chain(stream)));
+    }
+    let (mark, unit): (usize, Option<Unit>) = match head[..] {
+        [0xEF, 0xBB, 0xBF, ..] => (3, None),
+        [0xFF, 0xFE, ..] => (2, Some(u16::from_le_bytes)),
+        [0xFE, 0xFF, ..] => (2, Some(u16::from_be_bytes)),
+        [b'\t'..=b'~', 0, b'\t'..=b'~', 0, ..] => (0, Some(u16::from_le_bytes)),
+        [0, b'\t'..=b'~', 0, b'\t'..=b'~', ..] => (0, Some(u16::from_be_bytes)),
+        _ => (0, None),
+    };
+    head.drain(..mark);
+    let is_list = matches!(head.trim_ascii_start(), [b'[' | b'(', ..]);
+    let mut text: Box<dyn Read + Send> = Box::new(io::Cursor::new(head).chain(stream));
+    if let Some(unit) = unit {
+        let ready = io::Cursor::default();
+        text = Box::new(Utf16 { stream: text, unit, pending: Vec::new(), ready });
+    }
+    let max_line = if is_list { MAX_LIST_LINE } else { MAX_LINE };
+    let text = Limited { stream: text, max_line, line: 1, length: 0, blank: 0 };
+    Ok(Box::new(Unpadded { stream: text, zeros: 0, held: io::Cursor::default(), damage }))
+}
+
+type Unit = fn([u8; 2]) -> u16;
+
+/// Converts UTF-16 to UTF-8. Half a character at the very end is dropped.
+struct Utf16<R> {
+    stream: R,
+    unit: Unit,
+    /// The beginning of a character.
+    pending: Vec<u8>,
+    ready: io::Cursor<Vec<u8>>,
+}
+
+impl<R: Read> Read for Utf16<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let read = self.ready.read(buffer)?;
+            if read > 0
+                || buffer.is_empty()
+                || self.stream.by_ref().take(CHUNK as u64).read_to_end(&mut self.pending)? == 0
+            {
+                return Ok(read);
+            }
+            let pairs = self.pending.as_chunks().0.iter();
+            let mut units: Vec<u16> = pairs.copied().map(self.unit).collect();
+            units.pop_if(|last| (0xD800..0xDC00).contains(last));
+            self.pending.drain(..2 * units.len());
+            // Invalid UTF-16 becomes invalid UTF-8, which the parsers refuse with its position.
+            let mut text = Vec::with_capacity(units.len());
+            for character in char::decode_utf16(units) {
+                match character {
+                    Ok(valid) => text.extend(valid.encode_utf8(&mut [0; 4]).bytes()),
+                    Err(_) => text.push(0xFF),
+                }
+            }
+            self.ready = io::Cursor::new(text);
+        }
+    }
+}
+
+/// Fails as soon as a line or a run of white space exceeds its limit.
+struct Limited<R> {
+    stream: R,
+    max_line: usize,
+    line: u32,
+    /// The length of the current line so far.
+    length: usize,
+    /// The length of the current run of white space so far.
+    blank: usize,
+}
+
+impl<R: Read> Read for Limited<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let room = buffer.len().min(CHUNK);
+        let read = self.stream.read(&mut buffer[..room])?;
+        let bytes = &buffer[..read];
+        self.line = self.line.saturating_add(count_newlines(bytes));
+        self.length = memchr::memrchr(b'\n', bytes).map_or(self.length + read, |at| read - at - 1);
+        let blank = read - bytes.trim_ascii_end().len();
+        self.blank = if blank == read { self.blank + read } else { blank };
+        let message = if self.blank > MAX_BLANK {
+            format!(
+                "the white space before line {} exceeds the limit of {} MiB; remove the empty lines",
+                self.line,
+                MAX_BLANK >> 20
+            )
+        } else if self.length > self.max_line {
+            format!(
+                "line {} exceeds the limit of {} MiB for a line; write one event per line",
+                self.line,
+                self.max_line >> 20
+            )
+        } else {
+            return Ok(read);
+        };
+        Err(io::Error::new(io::ErrorKind::InvalidData, message))
+    }
+}
+
+/// Drops the zero bytes at the end of a stream. Zeros that other bytes follow are kept.
+struct Unpadded<'a, R> {
+    stream: R,
+    /// How many zeros are held back.
+    zeros: usize,
+    /// The bytes that turned out to follow them.
+    held: io::Cursor<Vec<u8>>,
+    damage: &'a Damage,
+}
+
+impl<R: Read> Read for Unpadded<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let held = self.held.read(buffer)?;
+            if held > 0 || buffer.is_empty() {
+                return Ok(held);
+            }
+            let read = self.stream.read(buffer)?;
+            if read == 0 {
+                self.damage.ends_in_zeros.store(self.zeros > 0, Ordering::Relaxed);
+                return Ok(0);
+            }
+            let Some(last) = buffer[..read].iter().rposition(|byte| *byte != 0) else {
+                self.zeros += read;
+                continue;
+            };
+            let zeros = std::mem::replace(&mut self.zeros, read - last - 1);
+            if zeros == 0 {
+                return Ok(last + 1);
+            }
+            let mut held = vec![0; zeros];
+            held.extend(&buffer[..=last]);
+            self.held = io::Cursor::new(held);
+        }
+    }
+}
