@@ -9,7 +9,7 @@ use std::io::Write;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::read_bytes;
-use rashomon_checker::verdict::ModelChoice;
+use rashomon_checker::verdict::{CheckError, ModelChoice};
 use rashomon_checker::{History, Model, Options, Report, Spec, Verdict, VerdictWord};
 use serde_json::{Value, json};
 
@@ -104,6 +104,30 @@ fn a_stream_has_the_verdict_of_the_whole_file_wherever_it_pauses() {
         }
     }
     assert!(seen.contains("VALID") && seen.contains("VIOLATION"), "{seen:?}");
+}
+
+#[test]
+fn a_stream_reads_untidy_lines_as_the_whole_file_does() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, spec) = (directory.path().join("history.jsonl"), spec("register"));
+    let clean = text(&events(&mut ChaCha8Rng::seed_from_u64(6), 2, 10));
+    let outcome = |checked: Result<Report, CheckError>| {
+        checked.map(|it| (it.verdict(), it.warnings)).map_err(|error| error.to_string())
+    };
+    for untidy in [
+        clean.replace("\"value\"", "\"val\""),
+        format!("{clean}PASS\n"),
+        format!("starting\n{clean}"),
+    ] {
+        fs::write(&path, &untidy).unwrap();
+        let whole = outcome(spec.check_file(&path));
+        assert!(!whole.as_ref().is_ok_and(|(_, warnings)| warnings.is_empty()), "{untidy}");
+        let followed = spec.follow_file(&path).and_then(|mut stream| {
+            while stream.poll()?.is_some() {}
+            stream.finish()
+        });
+        assert_eq!(outcome(followed), whole, "{untidy}");
+    }
 }
 
 fn is_linearizable(events: &[Value], model: &str) -> bool {

@@ -146,6 +146,11 @@ impl Growing {
         }
     }
 
+    /// Whether reading in parts has given what the reader of whole files would.
+    pub(super) fn is_plain(&self) -> bool {
+        self.tail.is_plain
+    }
+
     /// Whether a violation lacks the early events of its key, because they cannot be read again.
     pub fn forgets(&self) -> bool {
         matches!(self.judge, Judge::Registers(..)) && self.tail.path.is_none()

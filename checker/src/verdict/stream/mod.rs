@@ -181,7 +181,9 @@ impl Keys {
             self.counter.add(event);
             self.recorded.extend(Finding::of_event(event));
         }
-        if events.iter().any(|event| source.needs_whole(event)) { Err(()) } else { Ok(()) }
+        // A run writes its history itself.
+        let is_plain = source.spec.system.is_some() || self.growing.is_plain();
+        (is_plain && !events.iter().any(|event| source.needs_whole(event))).then_some(()).ok_or(())
     }
 
     fn violation(&self) -> Option<Finding> {
@@ -240,7 +242,10 @@ impl Whole {
             None
             | Some(Err(
                 CheckError::NoModel { .. }
-                | CheckError::Load(LoadError::Read(ReadError { problem: Problem::Empty, .. })),
+                | CheckError::Load(LoadError::Read(ReadError {
+                    problem: Problem::Empty | Problem::UnknownFormat,
+                    ..
+                })),
             )) => return Ok(false),
             Some(Err(error)) => return Err(error),
         };

@@ -13,8 +13,26 @@ use crate::history::{Event, Format, ReadError, ReadOptions, Rotated, read_bytes_
 /// How many bytes are read at a time.
 const CHUNK: usize = 1 << 20;
 
-/// The events of some whole lines, of which so many came before.
-fn events(lines: &[u8], name: &str, before: u32) -> Result<Vec<Event>, ReadError> {
+/// The length from which a line is left to the reader of whole files, which has the limit.
+const LONG_LINE: usize = 64 << 20;
+
+/// Whether the first of these lines have only the standard fields, with times in nanoseconds. What other fields and
+/// times mean is decided for a file as a whole.
+fn has_standard_fields(lines: &[u8]) -> bool {
+    const FIELDS: [&str; 9] =
+        ["index", "time", "process", "type", "f", "key", "value", "node", "error"];
+    let mut lines =
+        lines.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).take(16);
+    lines.all(|line| {
+        serde_json::from_slice::<serde_json::Map<_, _>>(line).is_ok_and(|event| {
+            event.keys().all(|field| FIELDS.contains(&field.as_str()))
+                && event.get("time").is_none_or(|time| time.is_u64() || time.is_null())
+        })
+    })
+}
+
+/// Returns the events of some whole lines, of which so many came before, and whether they gave no warning.
+fn events(lines: &[u8], name: &str, before: u32) -> Result<(Vec<Event>, bool), ReadError> {
     let options =
         ReadOptions { format: Some(Format::Jsonl), keyed: Some(false), ..ReadOptions::default() };
     let recording = read_bytes_with(lines, name, options).map_err(|mut error| {
@@ -24,7 +42,8 @@ fn events(lines: &[u8], name: &str, before: u32) -> Result<Vec<Event>, ReadError
         error
     })?;
     let numbered = recording.events.into_iter();
-    Ok(numbered.map(|event| Event { line: event.line.wrapping_add(before), ..event }).collect())
+    let events = numbered.map(|event| Event { line: event.line.wrapping_add(before), ..event });
+    Ok((events.collect(), recording.warnings.is_empty()))
 }
 
 fn count_lines(lines: &[u8]) -> u32 {
@@ -89,6 +108,8 @@ pub struct Tail {
     /// The beginning of a line whose end is not written yet.
     rest: Vec<u8>,
     lines: u32,
+    /// Whether all lines so far mean the same in parts as they do in the whole file.
+    pub(super) is_plain: bool,
 }
 
 impl fmt::Debug for Tail {
@@ -114,7 +135,7 @@ impl Tail {
 
     /// Begins to read a source with this name.
     pub fn new(source: Box<dyn Read + Send>, name: String) -> Self {
-        Tail { source, name, path: None, rest: Vec::new(), lines: 0 }
+        Tail { source, name, path: None, rest: Vec::new(), lines: 0, is_plain: true }
     }
 
     /// The next events; `None` if nothing has been written since.
@@ -126,10 +147,12 @@ impl Tail {
         let read = (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.rest);
         let read = read.map_err(|source| GrowingError::File { file: self.name.clone(), source })?;
         let Some(end) = self.rest[before..].iter().rposition(|byte| *byte == b'\n') else {
+            self.is_plain &= self.rest.len() < LONG_LINE;
             return Ok((read > 0).then(Vec::new));
         };
         let lines = &self.rest[..=before + end];
-        let events = events(lines, &self.name, self.lines)?;
+        let (events, is_clean) = events(lines, &self.name, self.lines)?;
+        self.is_plain = self.is_plain && is_clean && has_standard_fields(lines);
         self.lines = self.lines.wrapping_add(count_lines(lines));
         self.rest.drain(..=before + end);
         Ok(Some(events))
@@ -137,7 +160,7 @@ impl Tail {
 
     /// The event of a last line without an end, if all of it is there.
     pub(super) fn last(&mut self) -> Vec<Event> {
-        events(&mem::take(&mut self.rest), &self.name, self.lines).unwrap_or_default()
+        events(&mem::take(&mut self.rest), &self.name, self.lines).unwrap_or_default().0
     }
 }
 
