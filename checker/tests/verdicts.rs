@@ -221,6 +221,19 @@ fn one_file_for_each_client_has_the_verdict_of_the_whole() {
 }
 
 #[test]
+fn keys_that_differ_only_in_type_are_pointed_out() {
+    let event = |kind: &str, f: &str, key: Value| json!({"process": 0, "type": kind, "f": f, "key": key, "value": 1});
+    let events = [
+        event("invoke", "write", json!(1)),
+        event("ok", "write", json!(1)),
+        event("invoke", "read", json!("1")),
+        event("ok", "read", json!("1")),
+    ];
+    let hint = check(&spec("register"), &text(&events)).hint.unwrap();
+    assert!(hint.starts_with(r#""1" and 1 are different keys"#), "{hint}");
+}
+
+#[test]
 fn only_a_coarse_clock_gives_a_warning() {
     let event = |time: u64, process: u64, kind: &str, f: &str| json!({"time": time, "process": process, "type": kind, "f": f, "value": 1});
     for (tick, warns) in [(0, true), (1, false)] {

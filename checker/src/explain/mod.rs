@@ -168,7 +168,9 @@ pub(crate) fn explain<S: Specification>(
         .unwrap_or(Finding { cause: Cause::NoOrder, proof: Vec::new() });
     let states = &states[..states.len().min(MAX_STATES)];
     let (states, legal) = part.specification.alternatives(history, states, &stuck.operation);
-    let listed = |words: Vec<String>| {
+    let listed = |mut words: Vec<String>| {
+        // Shorter first, so that natural numbers ascend.
+        words.sort_by(|one, other| (one.len(), one).cmp(&(other.len(), other)));
         words.iter().take(MAX_STATES).map(|words| shortened(words)).collect::<Vec<String>>()
     };
     let minimal: Vec<OpId> = smallest.calls.iter().map(|call| call.id).collect();

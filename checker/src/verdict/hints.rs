@@ -15,6 +15,17 @@ pub(super) fn hint(history: &History, model: &Model, explanation: &Explanation) 
         return None;
     };
     let operation = history.operation(explanation.operation);
+    if let Some(key) = operation.key()
+        && let name = key.name()
+        && let Some(other) = history
+            .operations()
+            .filter_map(|it| it.key())
+            .find(|it| *it != key && it.name() == name)
+    {
+        return Some(format!(
+            "{key} and {other} are different keys; if they are one, write it in one way"
+        ));
+    }
     let saw = seen(operation);
     let name = model.name();
     if let Some(value) = better_initial(history, model, operation) {
