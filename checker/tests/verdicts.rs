@@ -234,6 +234,74 @@ fn keys_that_differ_only_in_type_are_pointed_out() {
 }
 
 #[test]
+fn files_whose_times_have_different_units_are_not_merged() {
+    let directory = tempfile::tempdir().unwrap();
+    let paths = [("write", [json!(0.5), json!(1.5)]), ("read", [json!(4), json!(5)])].map(|(f, times)| {
+        let events: Vec<Value> = ["invoke", "ok"].iter().zip(times).map(|(kind, time)| json!({"time": time, "process": 0, "type": kind, "f": f, "value": 1})).collect();
+        let path = directory.path().join(format!("{f}.jsonl"));
+        fs::write(&path, text(&events)).unwrap();
+        path
+    });
+    let error = spec("register").check_merged(&paths).unwrap_err().to_string();
+    assert!(error.contains("another unit"), "{error}");
+}
+
+/// One process performs each `(f, argument, the fields of the completion)` in turn.
+fn sequence(operations: &[(&str, Value, Value)]) -> String {
+    let events = operations.iter().flat_map(|(f, value, fields)| {
+        let mut end = json!({"process": 0, "type": "ok", "f": f, "key": "a"});
+        end.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        [json!({"process": 0, "type": "invoke", "f": f, "key": "a", "value": value}), end]
+    });
+    text(&events.collect::<Vec<_>>())
+}
+
+#[test]
+fn only_an_error_about_the_queue_shows_that_it_is_empty() {
+    for (error, verdict) in [
+        ("Queue is empty", VerdictWord::Violation),
+        ("empty reply from server", VerdictWord::Unknown),
+        ("pool exhausted", VerdictWord::Unknown),
+    ] {
+        let history = sequence(&[
+            ("enqueue", json!(1), json!({"value": 1})),
+            ("dequeue", Value::Null, json!({"type": "fail", "error": error})),
+        ]);
+        assert_eq!(check(&spec("total-queue"), &history).verdict(), verdict, "{error}");
+    }
+}
+
+#[test]
+fn other_spellings_do_not_hide_a_violation() {
+    let put = |value: u8, revision: u8| ("put", json!(value), json!({"value": [revision, value]}));
+    let watch =
+        ("watch", json!({"Start_Revision": 2}), json!({"value": [{"Events": [[3, "a", 6]]}]}));
+    let send = |message: &str| ("send", json!(message), json!({"value": {"offset": "0"}}));
+    let poll = ("poll", Value::Null, json!({"value": [["0", "m"], ["1", "n"]]}));
+    let table = "key,process,type,f,value\n#b,0,invoke,write,1\n#b,0,ok,write,1\n#b,0,invoke,read,\n#b,0,ok,read,2\n";
+    for (model, history) in [
+        ("watch", sequence(&[put(5, 2), put(6, 3), watch])),
+        ("log", sequence(&[send("m"), send("n"), poll])),
+        ("register", table.to_owned()),
+    ] {
+        assert_eq!(check(&spec(model), &history).verdict(), VerdictWord::Violation, "{history}");
+    }
+}
+
+#[test]
+fn results_in_a_field_of_their_own_are_not_read_as_nil() {
+    let history = sequence(&[
+        ("write", json!(1), json!({"value": 1})),
+        ("read", Value::Null, json!({"result": 1})),
+    ]);
+    let error =
+        spec("register").check_reader(history.as_bytes(), "history").unwrap_err().to_string();
+    assert!(error.contains("--map 'value=result|value'"), "{error}");
+    let mapped = spec("register").map(Some("value=result|value".parse().unwrap()));
+    assert_eq!(check(&mapped, &history).verdict(), VerdictWord::Valid);
+}
+
+#[test]
 fn only_a_coarse_clock_gives_a_warning() {
     let event = |time: u64, process: u64, kind: &str, f: &str| json!({"time": time, "process": process, "type": kind, "f": f, "value": 1});
     for (tick, warns) in [(0, true), (1, false)] {

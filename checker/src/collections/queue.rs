@@ -169,8 +169,13 @@ fn unseen(operations: &[Operation<'_>]) -> usize {
 
 /// Whether a dequeue failed because there was nothing, as Jepsen's clients do; others fail for want of an answer.
 fn says_empty(operation: &Operation<'_>) -> bool {
-    let words = ["empty", "exhausted"];
-    operation.error().is_none_or(|error| words.iter().any(|word| error.name().contains(word)))
+    // Whole phrases, because an empty reply or an exhausted pool says nothing about the queue.
+    let phrases =
+        ["empty", "exhausted", "emptyqueue", "queueempty", "queueisempty", "thequeueisempty"];
+    operation.error().is_none_or(|error| {
+        let letters: String = error.name().chars().filter(char::is_ascii_alphabetic).collect();
+        phrases.iter().any(|phrase| phrase.eq_ignore_ascii_case(&letters))
+    })
 }
 
 /// Whether somebody found the queue empty after the last message was put in. Where it is drained, or a dequeue has

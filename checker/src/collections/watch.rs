@@ -132,7 +132,8 @@ impl<'a> Watch<'a> {
     fn of(operation: Operation<'a>) -> Result<Self, CollectionError> {
         let asked = operation.input();
         let text = |name| member(&asked, name).map(Value::name);
-        let from = member(&asked, "revision").unwrap_or(&asked).as_int().filter(|from| *from > 0);
+        let start = ["revision", "start_revision"].iter().find_map(|name| member(&asked, name));
+        let from = start.unwrap_or(&asked).as_int().filter(|from| *from > 0);
         let (key, prefix) = match (text("key"), text("prefix")) {
             (None, None) => (operation.key().map(|key| key.name()), String::new()),
             (key, prefix) => (key, prefix.unwrap_or_default()),
@@ -249,7 +250,9 @@ impl<'a> Watch<'a> {
 
 fn member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     let Value::Map(pairs) = value else { return None };
-    let found = pairs.iter().find(|(key, _)| key.as_text() == Some(name));
+    let found = pairs
+        .iter()
+        .find(|(key, _)| key.as_text().is_some_and(|key| key.eq_ignore_ascii_case(name)));
     found.map(|(_, value)| value).filter(|value| !value.is_nil())
 }
 

@@ -66,9 +66,11 @@ impl Table {
             line = line.saturating_add(count_newlines(&text.as_bytes()[counted..at]));
             counted = at;
             let is_text = row.len() == 1 && !rest.starts_with('"') && !row[0].contains("invoke");
+            // A full row is data, whose first cell may be a key such as `#b`.
+            let is_comment = rest.starts_with('#') && row.len() != names.len();
             if row.iter().all(|cell| cell.trim().is_empty()) {
                 continue;
-            } else if is_text || rest.starts_with('#') || row.iter().map(str::trim).eq(&header) {
+            } else if is_text || is_comment || row.iter().map(str::trim).eq(&header) {
                 records.skipped.add(line);
             } else if row.len() == names.len() {
                 let cells = row.iter().map(|text| cell(text.trim(), &mut scratch));

@@ -14,6 +14,8 @@ const ORDINARY: &str = "exception debug final? sub-index op-index link trial lat
 const KEYS: &str = "k keys keyid keyname register reg object obj objectid";
 const TIMES: &str = "t ts at timestamp timens timeus timems timenanos timestampns timestampus \
                      timestampms nanos datetime walltime";
+/// Fields that may hold what a read returned.
+const RESULTS: &str = "result results res response returned ret out";
 /// Functions that need no value.
 const VALUELESS: [&str; 4] = ["acquire", "release", "lock", "unlock"];
 /// How many names that resemble neither key nor time are remembered.
@@ -47,6 +49,8 @@ pub(super) struct Unused {
     /// Fields that some event has, or that the mapping names.
     pub(super) settled: [bool; 3],
     needs_value: bool,
+    /// Whether any read has a value; `None` without reads.
+    has_read_value: Option<bool>,
 }
 
 impl Unused {
@@ -81,6 +85,11 @@ impl Unused {
         for row in rows.iter().filter(|row| row.client().is_some()) {
             self.settle([row.value != ValueId::NIL, row.key != ValueId::NIL, row.time.is_some()]);
             self.needs_value = self.needs_value || !VALUELESS.contains(&&**tables.names.get(row.f));
+            if self.has_read_value != Some(true)
+                && matches!(&**tables.names.get(row.f), "read" | "r" | "get")
+            {
+                self.has_read_value = Some(row.value != ValueId::NIL);
+            }
         }
     }
 
@@ -98,6 +107,14 @@ impl Unused {
             let message = format!(
                 "no event has a {field}, and {names} would be ignored; name the field, as in \
                  --map {field}={first}, or confirm that there is none: --map {field}=none"
+            );
+            return Err((Some(Position { line: *line, column: None }), Problem::Event(message)));
+        }
+        let is_result = |name: &str| RESULTS.split(' ').any(|it| it.eq_ignore_ascii_case(name));
+        let result = self.names.iter().find(|(name, _)| is_result(name));
+        if let (Some((name, line)), Some(false)) = (result, self.has_read_value) {
+            let message = format!(
+                "no read has a value, and {name:?} would be ignored; name the field: --map 'value={name}|value'"
             );
             return Err((Some(Position { line: *line, column: None }), Problem::Event(message)));
         }

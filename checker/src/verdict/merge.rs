@@ -6,6 +6,9 @@ use std::path::Path;
 use super::{CheckError, Spec};
 use crate::history::{Format, History, LoadError, Loaded, Process, ReadOptions, read_file_with};
 
+/// Files whose last times differ by more than this factor do not count in the same unit.
+const UNIT_RATIO: u64 = 100_000;
+
 /// Returns a name for the files, and their events as one history. Each event keeps its line in its own file.
 pub(super) fn load(
     paths: &[impl AsRef<Path>],
@@ -15,6 +18,7 @@ pub(super) fn load(
     let unfit =
         |file: &String, why: &str| CheckError::NotMergeable { file: file.clone(), why: why.into() };
     let (mut events, mut warnings, mut format) = (Vec::new(), Vec::new(), Format::Jsonl);
+    let mut ends = Vec::new();
     for (number, (path, file)) in paths.iter().zip(&names).enumerate() {
         if spec.map.is_some() {
             return Err(unfit(
@@ -30,12 +34,24 @@ pub(super) fn load(
                 &format!("line {} has no time; every event needs one, from one clock", event.line),
             ));
         }
+        ends.extend(
+            recording.events.iter().filter_map(|event| event.time).max().map(|end| (end, file)),
+        );
         // Errors in pairing are reported here, where the file is known.
         History::from_events(&recording.events)
             .map_err(|error| LoadError::History { file: file.clone(), error })?;
         events.extend(recording.events.into_iter().map(|event| (number, event)));
         warnings.extend(recording.warnings);
         format = recording.format;
+    }
+    // Each file has its own unit: whole seconds are taken for nanoseconds if none of its times has a fraction.
+    if let Some(((early, file), (late, other))) = ends.iter().min().zip(ends.iter().max())
+        && late / UNIT_RATIO > *early
+    {
+        let why = format!(
+            "its times seem to have another unit than those of {other}; concatenate the files, and check standard input"
+        );
+        return Err(unfit(file, &why));
     }
     let mut clients = BTreeMap::new();
     for (file, event) in &events {

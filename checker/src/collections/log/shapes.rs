@@ -27,6 +27,11 @@ fn step(value: &Value) -> Option<Step<'_>> {
     }
 }
 
+/// Decodes an offset, which JavaScript clients give as text.
+fn offset_of(value: &Value) -> Option<i64> {
+    value.as_int().or_else(|| value.as_text()?.parse().ok())
+}
+
 /// Returns the offset, if known, and the message of a send of `sent` that was acknowledged with `answer`.
 pub(super) fn acknowledged<'v>(sent: &'v Value, answer: &'v Value) -> (Option<i64>, &'v Value) {
     // An echo comes first, because a message may itself look like an offset or a pair.
@@ -37,10 +42,11 @@ pub(super) fn acknowledged<'v>(sent: &'v Value, answer: &'v Value) -> (Option<i6
         (_, Some([offset @ (Value::Int(_) | Value::Nil), message])) => {
             (offset.as_int(), if message.is_nil() { sent } else { message })
         }
+        (_, Some([offset, message])) if message == sent => (offset_of(offset), sent),
         _ if sent.is_nil() => (None, answer),
         (Value::Map(fields), _) => {
             let offset = fields.iter().find(|(name, _)| name.as_text() == Some("offset"));
-            (offset.and_then(|(_, offset)| offset.as_int()), sent)
+            (offset.and_then(|(_, offset)| offset_of(offset)), sent)
         }
         _ => (answer.as_int(), sent),
     }
@@ -55,7 +61,7 @@ pub(super) fn records<'v>(
         return Ok(Vec::new());
     }
     let record = |record: &'v Value| match record.as_list()? {
-        [offset, message] => Some((offset.as_int()?, message)),
+        [offset, message] => Some((offset_of(offset)?, message)),
         _ => None,
     };
     value.as_list().and_then(|list| list.iter().map(record).collect()).ok_or_else(|| {
