@@ -18,7 +18,7 @@ pub struct Bar {
     pub label: String,
     /// When it was invoked, in any unit that orders.
     pub from: u64,
-    /// When it returned; `None` where nobody knows.
+    /// The completion time, or `None` if it is unknown.
     pub to: Option<u64>,
     /// How it is drawn.
     pub style: Style,

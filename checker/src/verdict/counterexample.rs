@@ -65,11 +65,11 @@ pub struct OperationLine {
     pub outcome: Outcome,
     /// When it was invoked, in nanoseconds since the run began, where recorded.
     pub from_ns: Option<u64>,
-    /// When it returned; `None` where nobody knows.
+    /// The completion time, or `None` if it is unknown.
     pub to_ns: Option<u64>,
     /// Rank of its invocation among all events: orders where times are missing or equal.
     pub call: u32,
-    /// Rank of its return; `None` where nobody knows.
+    /// The rank of the completion, or `None` if it is unknown.
     pub ret: Option<u32>,
     /// The line of its invocation in the history file; 0 if it came from none.
     pub line: u32,

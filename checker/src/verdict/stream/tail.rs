@@ -31,7 +31,7 @@ fn has_standard_fields(lines: &[u8]) -> bool {
     })
 }
 
-/// Returns the events of some whole lines, of which so many came before, and whether they gave no warning.
+/// Parses complete lines that follow line `before`. Returns their events, and `true` if there was no warning.
 fn events(lines: &[u8], name: &str, before: u32) -> Result<(Vec<Event>, bool), ReadError> {
     let options =
         ReadOptions { format: Some(Format::Jsonl), keyed: Some(false), ..ReadOptions::default() };

@@ -41,7 +41,7 @@ impl Replica {
     }
 }
 
-/// Generates a history of at most so many operations, with unique values unless it says otherwise.
+/// Generates a history of bounded length. Values are unique unless repeats are requested.
 pub(crate) fn feed(rng: &mut ChaCha8Rng, most: usize) -> Vec<Op> {
     let delivery = match rng.random_range(0..10) {
         0 => Delivery::AtOnce,
