@@ -1,12 +1,16 @@
 //! The crash points that a node has reached.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 
 use super::symbols::Function;
 use crate::crash_point::{CrashPoint, SeenPoint};
 
 /// The most points that are kept, in case file names are random.
 const POINTS_MAX: usize = 20_000;
+
+/// The lengths that the text of a log line's point may have.
+const PHRASE: RangeInclusive<usize> = 12..=60;
 
 /// The phases that [`SeenPoint`] counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +43,13 @@ impl Catalogue {
         } += 1;
     }
 
+    /// Counts each line of `text` that has a phrase.
+    pub(super) fn count_log(&mut self, text: &str, phase: Phase) {
+        for phrase in text.lines().filter_map(phrase) {
+            self.count(CrashPoint::Log(phrase.to_owned()), phase);
+        }
+    }
+
     /// Counts a disk call. The first stack of a call and pattern gets no function in its name. Each further one is
     /// named by its innermost function that no earlier stack has.
     pub(super) fn count_call(
@@ -66,7 +77,36 @@ impl Catalogue {
     }
 }
 
-/// Replaces what varies in a path by `*`: words with digits, long hexadecimal words, and unusual characters.
+/// Returns the part of a log line that is probably its fixed message: the longest run of plain words.
+fn phrase(line: &str) -> Option<&str> {
+    let (mut start, mut end, mut longest) = (0, 0, "");
+    for piece in line.split_inclusive(|it: char| !it.is_ascii_alphanumeric()) {
+        let word = piece.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
+        // Short words such as `a` and `add` only look hexadecimal.
+        let is_fixed = !varies(word) || word.len() < 6 && word.chars().all(char::is_alphabetic);
+        let run = line[start..end + word.len()].trim();
+        if is_fixed && run.contains(' ') && run.len() > longest.len() {
+            longest = run;
+        }
+        end += piece.len();
+        if !is_fixed || !piece.ends_with(' ') {
+            start = end;
+        }
+    }
+    let phrase = longest[..longest.len().min(*PHRASE.end())].trim_end();
+    PHRASE.contains(&phrase.len()).then_some(phrase)
+}
+
+/// Whether a word is probably a number or a random name.
+fn varies(word: &str) -> bool {
+    // ZooKeeper numbers its logs `log.a`, `log.1f` and so on.
+    let is_hexadecimal = !word.is_empty() && word.chars().all(|it| it.is_ascii_hexdigit());
+    let capitals = word.chars().skip(1).filter(char::is_ascii_uppercase).count();
+    let is_random = capitals >= 2 && word.contains(|it: char| it.is_ascii_lowercase());
+    word.contains(|it: char| it.is_ascii_digit()) || is_hexadecimal && word != "db" || is_random
+}
+
+/// Replaces what varies in a path by `*`: numbers, random names and unusual characters.
 fn pattern(path: &str) -> String {
     let mut pattern = String::new();
     let mut push = |text: &str, varies: bool| match varies {
@@ -76,9 +116,7 @@ fn pattern(path: &str) -> String {
     };
     for piece in path.split_inclusive(|it: char| !it.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
-        // ZooKeeper numbers its logs `log.a`, `log.1f` and so on.
-        let is_hexadecimal = !word.is_empty() && word.chars().all(|it| it.is_ascii_hexdigit());
-        push(word, word.contains(|it: char| it.is_ascii_digit()) || is_hexadecimal && word != "db");
+        push(word, varies(word));
         let separator = &piece[word.len()..];
         push(separator, !separator.chars().all(|it| "_./$@:+-".contains(it)));
     }
@@ -99,6 +137,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_log_line_is_named_by_its_fixed_words() {
+        for (line, expected) in [
+            (
+                r#"{"level":"info","ts":"12:00","msg":"saved a snapshot","index":7}"#,
+                Some("saved a snapshot"),
+            ),
+            (
+                "[7] 12:00:01 [INF] 8e9e05c5 became a leader at term 12",
+                Some("became a leader at term"),
+            ),
+            ("peer xKfTqLmA is now the stream leader", Some("is now the stream leader")),
+            ("12:00 ok then", None),
+            ("", None),
+        ] {
+            assert_eq!(phrase(line), expected);
+        }
+    }
+
+    #[test]
     fn a_path_matches_its_pattern() {
         for (path, expected) in [
             ("member/wal/0000000000000000-00000000000000a1.wal", "member/wal/*-*.wal"),
@@ -106,6 +163,7 @@ mod tests {
             ("version-2/log.fa", "version-*/log.*"),
             ("jetstream/$G/msgs/1.blk", "jetstream/$G/msgs/*.blk"),
             ("my file (é);x", "my*file*x"),
+            ("_js_/S-R3F-YAPGFsLt/currentEpoch", "_js_/S-*-*/currentEpoch"),
             (".", "."),
         ] {
             assert_eq!(pattern(path), expected);

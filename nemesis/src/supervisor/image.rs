@@ -56,9 +56,9 @@ impl Image {
         Some(Image { memory: memory.ok()?, bias: entry.wrapping_sub(symbols.entry), symbols })
     }
 
-    /// Sets a breakpoint at each selected function.
-    pub(super) fn plant(&self, is_selected: impl Fn(&Function) -> bool) {
-        for function in self.symbols.functions.iter().filter(|it| is_selected(it)) {
+    /// Sets a breakpoint at each of these functions of the image.
+    pub(super) fn plant<'a>(&self, functions: impl Iterator<Item = &'a Function>) {
+        for function in functions {
             // An error means that the process is gone.
             let _ = self.memory.write_at(&[BREAKPOINT], function.start.wrapping_add(self.bias));
         }

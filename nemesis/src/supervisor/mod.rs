@@ -121,8 +121,8 @@ impl Supervisor {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Enables crash points. Disk calls are always listed; functions only if `lists_functions`, which slows each
-    /// start down.
+    /// Enables crash points. Disk calls are always listed; functions and log lines only if `lists_functions`, which
+    /// slows each start down.
     pub fn enable_crash_points(&self, lists_functions: bool) {
         let mut state = self.state();
         (state.has_crash_points, state.lists_functions) = (true, lists_functions);
@@ -164,8 +164,9 @@ impl Supervisor {
     pub fn arm(&self, point: &CrashPoint, hits: UnboundedSender<Hit>) -> Result<(), String> {
         let mut state = self.state();
         if let CrashPoint::Function(name) | CrashPoint::Call { within: Some(name), .. } = point {
-            let mut functions = state.programs.iter().flat_map(|program| &program.functions);
-            if !functions.any(|function| function.is_named(name)) {
+            let lacks_it = |program: &Arc<Symbols>| program.named(name).next().is_none();
+            // Before the first start, no program is known.
+            if state.has_served && state.programs.iter().all(lacks_it) {
                 return Err(format!(
                     "the program of {} has no function `{name}`; the step `list crash-points` writes the names to \
                      crash-points.json",

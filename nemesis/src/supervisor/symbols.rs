@@ -1,7 +1,7 @@
 //! The functions of an executable, from Go's function table or from ELF symbols. Stripped programs keep Go's table
 //! and their exported symbols.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use object::{Object, ObjectSection, ObjectSymbol, SymbolKind};
 
@@ -49,6 +49,8 @@ impl Function {
 pub(super) struct Symbols {
     pub(super) functions: Vec<Function>,
     pub(super) entry: u64,
+    /// Indices into `functions`, by the last component of the name.
+    by_name: HashMap<String, Vec<usize>>,
 }
 
 impl Symbols {
@@ -80,7 +82,18 @@ impl Symbols {
             let name = if is_go { short_go(name) } else { demangle(name) };
             functions.insert(start, Function { start, end, name, is_own, first_byte });
         }
-        Some(Symbols { functions: functions.into_values().collect(), entry: file.entry() })
+        let functions: Vec<Function> = functions.into_values().collect();
+        let mut by_name: HashMap<String, Vec<usize>> = HashMap::new();
+        for (index, function) in functions.iter().enumerate() {
+            by_name.entry(last_component(&function.name).to_owned()).or_default().push(index);
+        }
+        Some(Symbols { functions, entry: file.entry(), by_name })
+    }
+
+    /// Returns the functions that are [named](Function::is_named) `name`.
+    pub(super) fn named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Function> {
+        let indices = self.by_name.get(last_component(name)).into_iter().flatten();
+        indices.map(|index| &self.functions[*index]).filter(move |it| it.is_named(name))
     }
 
     /// Returns the function that contains `address`.
@@ -88,6 +101,10 @@ impl Symbols {
         let after = self.functions.partition_point(|function| function.start <= address);
         self.functions[..after].last().filter(|function| address < function.end)
     }
+}
+
+fn last_component(name: &str) -> &str {
+    name.rsplit('.').next().unwrap_or(name)
 }
 
 /// Reads the start, end and name of each function from the table of Go 1.2 or later (`debug/gosym/pclntab.go`).

@@ -206,10 +206,14 @@ impl Tracer {
         let stack = || image.as_ref().map_or(Vec::new(), |image| image.stack(registers));
         if call.path == state.log {
             let has_triggers = state.armed.iter().any(|it| matches!(it.point, CrashPoint::Log(_)));
-            if !has_triggers || call.effect != Effect::Write {
+            if !(has_triggers || state.lists_functions) || call.effect != Effect::Write {
                 return false;
             }
             let text = String::from_utf8_lossy(&call.text(thread, registers)).into_owned();
+            if state.lists_functions {
+                let phase = self.phase(state);
+                state.catalogue.count_log(&text, phase);
+            }
             let is_reached =
                 |point: &CrashPoint| matches!(point, CrashPoint::Log(it) if text.contains(it));
             return self.hold(state, thread, is_reached, || names(&stack()));
@@ -283,13 +287,13 @@ impl Tracer {
 
 /// Sets breakpoints at the armed functions, and if `all` at the program's own functions too.
 fn plant(image: &Image, state: &State, all: bool) {
-    let armed = state.armed.iter().filter_map(|armed| match &armed.point {
-        CrashPoint::Function(name) => Some(name),
-        _ => None,
-    });
-    let armed: Vec<&String> = armed.collect();
-    if all || !armed.is_empty() {
-        image.plant(|it| all && it.is_own || armed.iter().any(|name| it.is_named(name)));
+    if all {
+        image.plant(image.symbols.functions.iter().filter(|it| it.is_own));
+    }
+    for armed in &state.armed {
+        if let CrashPoint::Function(name) = &armed.point {
+            image.plant(image.symbols.named(name));
+        }
     }
 }
 
