@@ -69,6 +69,12 @@ impl Journal {
         self.failure.get().map_or(Ok(()), |why| Err(SystemError::Missing(why.clone()).into()))
     }
 
+    /// Whether the cluster has reported a certain violation, such as a crash.
+    fn has_violation(&self) -> bool {
+        let findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
+        findings.iter().any(Finding::is_certain_violation)
+    }
+
     pub(super) fn findings(&self) -> Findings {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -209,6 +215,15 @@ impl Driver {
             }
             self.reap();
             self.journal.check()?;
+            if control.until_violation && !self.is_violated && self.journal.has_violation() {
+                self.is_violated = true;
+                if run.is_working() {
+                    self.is_stopped_by_violation = true;
+                    recorder.end_work();
+                    run.step(now(), Input::Stop);
+                    continue;
+                }
+            }
             if let Some(why) = self.supervise(&run, now(), watcher) {
                 self.journal.add(Finding::new(FindingKind::Interrupted, why));
                 return Ok(Recovery { took_ms: None, missing: None });
