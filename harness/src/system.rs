@@ -94,6 +94,17 @@ pub trait System: Send + Sync {
         Duration::from_secs(3)
     }
 
+    /// Whether it checksums its files, so that a flipped bit on one node must not break a guarantee.
+    fn detects_corruption(&self) -> bool {
+        false
+    }
+
+    /// Whether a node that crashes in its first start must be able to start again. One whose files a separate tool
+    /// creates, such as `initdb`, need not.
+    fn resumes_first_start(&self) -> bool {
+        false
+    }
+
     /// Adds advice that is specific to this system to the results of a live run. Must not change the verdict.
     fn annotate(&self, _judged: &mut Judged) {}
 

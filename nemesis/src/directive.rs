@@ -5,6 +5,7 @@
 //! at 1s until 3s when n1 logs "sending snapshot" cut n1 | rest
 //! at 2s when n3 calls write on wal/* then fail ENOSPC
 //! at 2s when n3 calls rename on * hold 1s then continue
+//! at start when n1 calls rename on * then kill n1
 //! at 3s admin compact on leader
 //! ```
 
@@ -50,6 +51,8 @@ pub struct When {
     pub then: Then,
     /// How long after its injection the fault is undone.
     pub lasts: Option<Duration>,
+    /// Whether the step begins with `at start`: it waits while the cluster first starts, and restarts the node at once.
+    pub is_first_start: bool,
 }
 
 /// What happens when a thread has been held at a crash point.
@@ -115,7 +118,8 @@ impl Directive {
             }
             _ => (Then::Fault, Fault::parse(cursor)?),
         };
-        let when = When { nodes, point, window: None, hold, then, lasts: None };
+        let when =
+            When { nodes, point, window: None, hold, then, lasts: None, is_first_start: false };
         Ok(Some((Directive::When(when), fault)))
     }
 
@@ -126,7 +130,10 @@ impl Directive {
         fault: &Fault,
         f: &mut fmt::Formatter<'_>,
     ) -> fmt::Result {
-        write!(f, "at {} ", display_time(at))?;
+        match self {
+            Directive::When(when) if when.is_first_start => f.write_str("at start "),
+            _ => write!(f, "at {} ", display_time(at)),
+        }?;
         let when = match self {
             Directive::Admin { action, nodes } => return write!(f, "admin {action} on {nodes}"),
             Directive::When(when) => when,
@@ -187,6 +194,8 @@ mod tests {
     fn steps_are_printed_as_they_are_read() {
         let lines = [
             "list crash-points",
+            "space crash-points by 300ms",
+            "at start when n1 calls mkdir on * then kill n1",
             "at 0s when leader enters backend.defrag hold 100ms then kill leader",
             r#"at 1s until 3s when n1 logs "a #1; it's \"b\" \\" then cut n1 | rest for 1.5s"#,
             "at 1s pause n1 for 5s",
@@ -240,6 +249,11 @@ mod tests {
             ("at 1s until 2s kill n1", "`when` and a crash point"),
             ("at 1s admin compact", "`on` and nodes"),
             ("list points", "`crash-points`"),
+            ("space crash-points 1s", "`crash-points by`"),
+            ("at start when n1 enters f kill n1; at start", "only one step"),
+            ("at start kill n1", "`when`, a node by its name"),
+            ("at start when leader enters f kill leader", "a node by its name"),
+            ("at start when n1 enters f pause n1", "`kill` or `power-loss`"),
         ] {
             let error = text.parse::<Schedule>().expect_err(text).to_string();
             assert!(error.contains(expected), "{text}: {error}");

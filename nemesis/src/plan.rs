@@ -144,6 +144,11 @@ impl FaultPlan {
         self.given().is_some_and(Schedule::lists_crash_points)
     }
 
+    /// Returns the time of `space crash-points by`, if the schedule has that line.
+    pub fn spacing(&self) -> Option<Duration> {
+        self.given()?.spacing()
+    }
+
     /// Whether a step of a written schedule cuts the power of a node.
     pub fn has_power_loss(&self) -> bool {
         let is_one = |step: &Step| matches!(step.fault, Fault::Shutdown(Shutdown::Unplug, _));

@@ -18,6 +18,7 @@
 //! when n2 calls fsync on wal/* hold 30ms then kill n2 for 1s   # see `Directive`
 //! at 3s admin compact on leader
 //! list crash-points
+//! space crash-points by 300ms     # they fire one at a time
 //! ```
 //!
 //! A step may wait for an event once its time has come: for the next change of leader and a delay,
@@ -37,7 +38,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::directive::{Directive, Then, When};
 use crate::fault::{Fault, UnknownNode};
 use crate::nodes::{Node, NodeSet, Pick};
-use crate::text::{Cursor, Moment, ParseError, display_time, text_form};
+use crate::shutdown::Shutdown;
+use crate::text::{Cursor, Moment, ParseError, display_short_time, display_time, text_form};
 
 /// The number of steps up to which `every` may fill a schedule.
 const STEPS_MAX: usize = 1_000_000;
@@ -148,6 +150,27 @@ impl Line {
         Line::parse(cursor, Step { at, trigger, fault })
     }
 
+    /// Reads what follows `at start`.
+    fn parse_first_start(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
+        let unsuitable = cursor.error(
+            "`when`, a node by its name, a crash point, and `kill` or `power-loss` of that node without `for`",
+        );
+        let mut line = Line::parse_untriggered(cursor, Duration::ZERO)?;
+        match (&mut line.directive, &line.step.fault) {
+            (
+                Some(Directive::When(when)),
+                Fault::Shutdown(Shutdown::Kill | Shutdown::Unplug, nodes),
+            ) if matches!(*nodes.0, [Pick::Node(_)])
+                && *nodes == when.nodes
+                && when.lasts.is_none() =>
+            {
+                when.is_first_start = true;
+                Ok(line)
+            }
+            _ => Err(unsuitable),
+        }
+    }
+
     /// Reads a fault or a directive, to the end of the step.
     fn parse_untriggered(cursor: &mut Cursor<'_>, at: Duration) -> Result<Self, ParseError> {
         let Some((mut directive, fault)) = Directive::parse(cursor)? else {
@@ -231,6 +254,8 @@ pub struct Schedule {
     directives: BTreeMap<usize, Directive>,
     /// Whether it has the line `list crash-points`.
     lists_crash_points: bool,
+    /// The time of the line `space crash-points by`.
+    spacing: Option<Duration>,
 }
 
 impl Schedule {
@@ -294,8 +319,8 @@ impl Schedule {
 
     /// Returns a schedule of `lines` that is otherwise like this one.
     fn with_lines(&self, lines: Vec<Line>) -> Self {
-        let lists_crash_points = self.lists_crash_points;
-        Schedule { lists_crash_points, ..Schedule::from_lines(self.seed, lines) }
+        let &Schedule { lists_crash_points, spacing, .. } = self;
+        Schedule { lists_crash_points, spacing, ..Schedule::from_lines(self.seed, lines) }
     }
 
     /// Returns the schedule with each step changed or removed by `edit`. Unlike [`Schedule::new`], this keeps
@@ -312,11 +337,13 @@ impl Schedule {
     }
 
     /// Returns the text of each step, with its scope. A fault with `for` and its end share a line.
-    /// `list crash-points` comes first, if the schedule has it.
+    /// `list crash-points` and `space crash-points` come first, if the schedule has them.
     pub fn lines(&self) -> Vec<String> {
         let list = self.lists_crash_points.then(|| "list crash-points".to_owned());
+        let space =
+            self.spacing.map(|it| format!("space crash-points by {}", display_short_time(it)));
         let lines = self.edited_lines(|step| Some(step.clone()));
-        list.into_iter().chain(lines.iter().map(Line::to_string)).collect()
+        list.into_iter().chain(space).chain(lines.iter().map(Line::to_string)).collect()
     }
 
     /// Returns the text of the step with this index, with its directive.
@@ -344,6 +371,11 @@ impl Schedule {
     /// Whether a step waits for a crash point, or the schedule has `list crash-points`.
     pub fn needs_supervisor(&self) -> bool {
         self.lists_crash_points || self.directives().any(|it| matches!(it, Directive::When(_)))
+    }
+
+    /// Returns the time of `space crash-points by`, if the schedule has that line.
+    pub fn spacing(&self) -> Option<Duration> {
+        self.spacing
     }
 
     pub(crate) fn lists_crash_points(&self) -> bool {
@@ -452,12 +484,12 @@ impl Schedule {
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let mut seed = None;
         let (mut lines, mut steps) = (Vec::new(), 0);
-        let mut lists_crash_points = false;
+        let (mut lists_crash_points, mut spacing, mut has_first_start) = (false, None, false);
         loop {
             match cursor.peek() {
                 "" => {
                     let schedule = Schedule::from_lines(seed.unwrap_or(0), lines);
-                    return Ok(Schedule { lists_crash_points, ..schedule });
+                    return Ok(Schedule { lists_crash_points, spacing, ..schedule });
                 }
                 "\n" | ";" => {
                     cursor.advance();
@@ -469,14 +501,31 @@ impl Schedule {
                 }
                 "at" => {
                     cursor.advance();
-                    let at = cursor.time()?;
-                    steps += Line::parse_at(cursor, at)?.append_to(&mut lines);
+                    let line = if cursor.peek() == "start" {
+                        if std::mem::replace(&mut has_first_start, true) {
+                            return Err(cursor.error("a time: only one step can be `at start`"));
+                        }
+                        cursor.advance();
+                        Line::parse_first_start(cursor)?
+                    } else {
+                        let at = cursor.time()?;
+                        Line::parse_at(cursor, at)?
+                    };
+                    steps += line.append_to(&mut lines);
                 }
                 "when" => steps += Line::parse_at(cursor, Duration::ZERO)?.append_to(&mut lines),
                 "list" => {
                     cursor.advance();
                     cursor.word("`crash-points`", |word| (word == "crash-points").then_some(()))?;
                     lists_crash_points = true;
+                }
+                "space" => {
+                    cursor.advance();
+                    for expected in ["crash-points", "by"] {
+                        cursor
+                            .word("`crash-points by`", |word| (word == expected).then_some(()))?;
+                    }
+                    spacing = Some(cursor.time()?);
                 }
                 "every" => {
                     cursor.advance();

@@ -290,7 +290,8 @@ impl<D: Database> Hosted<D> {
             supervision,
             data,
         };
-        cluster.wait_until_it_serves(set_up).await?;
+        let served = cluster.wait_until_it_serves(set_up).await;
+        cluster.supervision.end_first_start(served)?;
         // A cluster that has been there for a while: only what is written from now on can be lost.
         cluster.faults.injector.hosts().sync_disks().map_err(InjectError::from)?;
         cluster.faults.injector.hosts().supervisors().values().for_each(Supervisor::begin_work);
@@ -327,9 +328,19 @@ impl<D: Database> Hosted<D> {
                     done?;
                     (began, is_set_up) = (Instant::now(), true);
                 }
+                Some(hit) = self.supervision.first_start_hit() => self.crash_at(&hit).await?,
                 () = tokio::time::sleep(POLL) => {}
             }
         }
+    }
+
+    /// Crashes and restarts a node whose thread is held in its first start.
+    async fn crash_at(&mut self, hit: &Hit) -> Result<(), SystemError> {
+        let Some(step) = &mut self.supervision.first_start else { return Ok(()) };
+        for action in step.hold(hit).await {
+            self.apply(&action, None, &[]).await?;
+        }
+        Ok(())
     }
 
     /// Starts a node that is to become a member. Clients do not ask it before it is one.
@@ -414,6 +425,11 @@ impl<D: Database> Cluster for Hosted<D> {
         nodes: &BTreeSet<Node>,
         point: &CrashPoint,
     ) -> Result<BoxFuture<'static, Hit>, Unsuitable> {
+        if let Some(past) =
+            self.supervision.first_start.as_ref().and_then(|it| it.report(nodes, point))
+        {
+            return past;
+        }
         supervision::arm(self.faults.injector.hosts(), self.faults.monitor.clone(), nodes, point)
     }
 

@@ -18,6 +18,7 @@ pub mod embedded;
 #[cfg(target_os = "linux")]
 mod etcd;
 mod faults;
+mod first_start;
 #[cfg(target_os = "linux")]
 mod galera;
 #[cfg(target_os = "linux")]

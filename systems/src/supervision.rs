@@ -11,6 +11,7 @@ use rashomon_harness::system::{Applied, BoxFuture, SystemError, Unsuitable};
 use rashomon_nemesis::hosts::Hosts;
 use rashomon_nemesis::{Action, CrashPoint, Hit, Launch, Node, SeenPoint, Supervisor};
 
+use crate::first_start::FirstStart;
 use crate::monitor::Monitor;
 
 /// How many files of a power loss the history lists.
@@ -22,6 +23,7 @@ pub(crate) struct Supervision {
     lists_functions: bool,
     models_power_loss: bool,
     seed: u64,
+    pub(crate) first_start: Option<FirstStart>,
     /// What each active power loss dropped, by the number of its fault.
     dropped: BTreeMap<u64, String>,
     findings: Mutex<Vec<Finding>>,
@@ -37,6 +39,7 @@ impl Supervision {
                 && !has_disks
                 && cfg!(target_arch = "x86_64"),
             seed: plan.seed,
+            first_start: FirstStart::of(plan),
             dropped: BTreeMap::new(),
             findings: Mutex::default(),
         }
@@ -60,6 +63,7 @@ impl Supervision {
         if self.models_power_loss {
             supervisor.enable_power_loss(self.seed ^ u64::from(node.0) << 24).map_err(failed)?;
         }
+        self.first_start.iter().for_each(|step| step.arm(node, &supervisor));
         hosts.supervise(node, supervisor);
         Ok(())
     }
@@ -101,6 +105,33 @@ impl Supervision {
             }
         }
         Ok(())
+    }
+
+    /// Waits until a node reaches the point of the step `at start`. Never ends without such a step.
+    pub(crate) async fn first_start_hit(&mut self) -> Option<Hit> {
+        match &mut self.first_start {
+            Some(step) => step.reached().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Takes the result of the first start. A failure after a crash at one of its points becomes a finding.
+    pub(crate) fn end_first_start(
+        &mut self,
+        served: Result<(), SystemError>,
+    ) -> Result<(), SystemError> {
+        match (self.first_start.as_mut().and_then(FirstStart::end), served) {
+            (
+                Some(node),
+                Err(error @ (SystemError::NotUp { .. } | SystemError::NotServing { .. })),
+            ) => {
+                let message = format!("after {node} crashed in its first start, {error}");
+                let finding = Finding::new(FindingKind::NotRecovered, message).named("first-start");
+                self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).push(finding);
+                Ok(())
+            }
+            (_, served) => served,
+        }
     }
 
     pub(crate) fn take_findings(&self) -> Vec<Finding> {

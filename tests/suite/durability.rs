@@ -96,3 +96,12 @@ fn a_kill_before_the_write_exposes_an_early_acknowledgement() {
     let schedule = "at 500ms when n1 calls write on log hold 100ms then kill n1 for 100ms";
     only_the_bug_loses_writes("log", "early-ack", schedule);
 }
+
+#[test]
+fn a_kill_in_the_first_start_exposes_half_created_data() {
+    let schedule = "at start when n1 calls create on log then kill n1";
+    let Some(buggy) = run("log", "half-created", schedule, 1) else { return };
+    assert_eq!(buggy.code(), Some(1), "{}", buggy.everything());
+    assert!(buggy.everything().contains("the data is incomplete"), "{}", buggy.everything());
+    passes("log", schedule, 1);
+}

@@ -52,7 +52,7 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::{Action, KeptFaults, Node, Step};
 use serde::{Deserialize, Serialize};
 
-use crate::operation::{Answer, Operation};
+use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::system::{Applied, Ending, Leader, Membership, Profile, Unsettled};
 use clients::Clients;
@@ -398,6 +398,9 @@ impl Run {
             Input::Ended { client, answer } => {
                 let ended = self.clients.ended(client, &answer, &mut self.out);
                 self.faults.count(ended, &mut self.out);
+                if matches!(answer.outcome, Outcome::Ok(_)) {
+                    self.faults.succeeded(&mut self.out);
+                }
                 self.go_on(Event::Ended(answer.outcome));
             }
             Input::Leader { query, leader, took_effect } => {

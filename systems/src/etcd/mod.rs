@@ -166,6 +166,10 @@ impl System for Etcd {
             * 3
     }
 
+    fn resumes_first_start(&self) -> bool {
+        true
+    }
+
     fn needs_hosts(&self) -> bool {
         true
     }

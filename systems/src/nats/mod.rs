@@ -162,6 +162,15 @@ impl System for Nats {
         Duration::from_secs(11)
     }
 
+    fn resumes_first_start(&self) -> bool {
+        true
+    }
+
+    /// Each message in the file store has a checksum.
+    fn detects_corruption(&self) -> bool {
+        true
+    }
+
     fn needs_hosts(&self) -> bool {
         true
     }

@@ -147,6 +147,15 @@ impl System for ZooKeeper {
         )
     }
 
+    fn resumes_first_start(&self) -> bool {
+        true
+    }
+
+    /// Transaction logs and snapshots have checksums.
+    fn detects_corruption(&self) -> bool {
+        true
+    }
+
     fn needs_hosts(&self) -> bool {
         true
     }

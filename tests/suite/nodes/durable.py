@@ -10,6 +10,7 @@ log       missing-fsync    does not sync the log
 log       early-ack        acknowledges before it appends
 snapshot  none             writes and syncs a new file, renames it, then syncs the directory
 snapshot  unsynced-rename  does not sync the directory
+any       half-created     does not start after a crash before it has created its file
 
 It imports little, so that it restarts quickly on a busy machine.
 """
@@ -19,8 +20,11 @@ import socket
 import sys
 
 address, data, storage, bug = sys.argv[1:]
-os.makedirs(data, exist_ok=True)
 path = os.path.join(data, storage)
+marker = os.path.join(data, "created")
+if bug == "half-created" and os.path.exists(marker) and not os.path.exists(path):
+    sys.exit("the data is incomplete")
+os.makedirs(marker, exist_ok=True)
 directory = os.open(data, os.O_RDONLY)
 lock = _thread.allocate_lock()
 

@@ -10,7 +10,7 @@ use rashomon_nemesis::{
     CallError, CrashPoint, Directive, Fault, Moment, Node, NodeSet, Step, Then, When,
 };
 
-use super::{Command, Current, Faults};
+use super::{Command, Current, Faults, Turn};
 use crate::run::crash_points::{self, ADMIN, CRASH_POINT, DISK_ERROR};
 use crate::run::{Alarm, Outbox, chronicle, nanoseconds};
 
@@ -116,9 +116,38 @@ impl Faults {
             self.close(number, NOT_LIVE, out);
         } else if nodes.is_empty() {
             self.close(number, "none of its nodes is a member", out);
+        } else if self.plan.spacing().is_some() {
+            self.begin_window(number, out);
+            if self.turn == Turn::Open {
+                out.requests.push_back(Request::Arm { step: number, nodes, point: place });
+            }
         } else {
             self.current = Some(Current::Arming(number));
             out.requests.push_back(Request::Arm { step: number, nodes, point: place });
+        }
+    }
+
+    /// Arms every waiting point again, and resolves its roles anew.
+    pub(super) fn arm_all(&mut self, out: &mut Outbox) {
+        for (&step, point) in &mut self.directives.points {
+            let (all, rng) = (self.cluster.nodes.clone(), &mut self.plan.rng(step));
+            point.nodes = point.when.nodes.resolve_among(all, &self.cluster, rng);
+            let (nodes, point) = (point.nodes.clone(), point.when.point.clone());
+            out.requests.push_back(Request::Arm { step, nodes, point });
+        }
+    }
+
+    pub(super) fn disarm_all_but(&self, number: usize, out: &mut Outbox) {
+        let others = self.directives.points.keys().filter(|step| **step != number);
+        out.requests.extend(others.map(|&step| Request::Release { step, error: None }));
+    }
+
+    fn begin_window(&mut self, number: usize, out: &mut Outbox) {
+        if let Some(point) = self.directives.points.get_mut(&number)
+            && let Some(window) = point.when.window
+        {
+            point.deadline = nanoseconds(point.step.at.saturating_add(window));
+            out.wake(point.deadline, Alarm::Triggered(number));
         }
     }
 
@@ -168,33 +197,31 @@ impl Faults {
     }
 
     fn on_armed(&mut self, number: usize, result: Result<(), String>, out: &mut Outbox) {
-        if self
-            .current
-            .take_if(|it| matches!(it, Current::Arming(step) if *step == number))
-            .is_none()
-        {
-            return;
+        let is_awaited = |it: &mut Current| matches!(it, Current::Arming(step) if *step == number);
+        let was_awaited = self.current.take_if(is_awaited).is_some();
+        match result {
+            Err(why) => self.close(number, &why, out),
+            Ok(()) if was_awaited => self.begin_window(number, out),
+            Ok(()) => {}
         }
-        if let Err(why) = result {
-            self.close(number, &why, out);
-        } else if let Some(point) = self.directives.points.get_mut(&number)
-            && let Some(window) = point.when.window
-        {
-            point.deadline = nanoseconds(point.step.at.saturating_add(window));
-            out.wake(point.deadline, Alarm::Triggered(number));
+        if was_awaited {
+            self.next(out);
         }
-        self.next(out);
     }
 
     fn on_reached(&mut self, number: usize, node: Node, stack: Vec<String>, out: &mut Outbox) {
-        let Some(point) = self.directives.points.get_mut(&number) else {
+        let may_fire = self.directives.points.contains_key(&number) && self.take_turn(number, out);
+        let Some(point) = self.directives.points.get_mut(&number).filter(|_| may_fire) else {
             // The point was disarmed while the report was on its way.
             return out.requests.push_back(Request::Release { step: number, error: None });
         };
         self.numbered += 1;
         let (fault, hold) = (self.numbered, point.when.hold);
         let held = if hold.is_zero() { String::new() } else { format!(", held {}", Moment(hold)) };
-        let sentence = format!("{node} {}{held}", point.when.point);
+        let mut sentence = format!("{node} {}{held}", point.when.point);
+        if point.when.is_first_start {
+            sentence += " in its first start, crashed there, and was restarted";
+        }
         let asked = self.plan.step_text(number).unwrap_or_default();
         let entry = chronicle::directed(fault, CRASH_POINT, &asked, Some(node), &sentence);
         out.record(crash_points::with_hit(entry, number, &point.when.point, node, &stack));
@@ -204,7 +231,9 @@ impl Faults {
         out.say(|| format!("{CRASH_POINT}: {sentence}"));
         point.held = Some(Held { fault, node, stack });
         point.deadline = out.now.saturating_add(nanoseconds(hold));
-        if hold.is_zero() {
+        if point.when.is_first_start {
+            self.close(number, "", out);
+        } else if hold.is_zero() {
             self.wake_directive(number, out);
         } else {
             out.wake(point.deadline, Alarm::Triggered(number));
@@ -213,6 +242,7 @@ impl Faults {
 
     /// Ends the window, the hold or the `for` of a step, if its time has come.
     pub(super) fn wake_directive(&mut self, number: usize, out: &mut Outbox) {
+        self.end_rest(out);
         let Directives { points, lasting, ending, .. } = &mut self.directives;
         if lasting.get(&number).is_some_and(|(end, _)| *end <= out.now)
             && let Some((end, mend)) = lasting.remove(&number)
@@ -220,6 +250,7 @@ impl Faults {
             ending.insert(number);
             self.drawn.insert(number, Step::at(Duration::from_nanos(end), mend));
             self.commands.push_back(Command::Strike(number));
+            self.end_turn(number, false, out);
             return self.next(out);
         }
         let Some(point) = points.get_mut(&number).filter(|it| it.deadline <= out.now) else {
@@ -287,7 +318,8 @@ impl Faults {
         out.requests.push_back(Request::Release { step: number, error: None });
         if let Some(held) = &point.held {
             let observed = crash_points::describe_stack(&held.stack);
-            return out.record(chronicle::healed(held.fault, point.disturbs(), &observed));
+            out.record(chronicle::healed(held.fault, point.disturbs(), &observed));
+            return self.end_turn(number, self.directives.lasting.contains_key(&number), out);
         }
         let nodes = NodeSet::nodes(point.nodes);
         let sentence = format!("`{nodes} {}` did not fire: {why_missed}", point.when.point);

@@ -4,6 +4,7 @@
 //! such as which node leads, is decided when it strikes, and recorded.
 
 mod directives;
+mod spacing;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter::Peekable;
@@ -21,6 +22,7 @@ use crate::plan::Plan;
 use crate::system::{Applied, Leader, Membership, Profile};
 use directives::Directives;
 pub(super) use directives::{Report, Request};
+use spacing::Turn;
 
 /// How far ahead steps are drawn.
 const HORIZON: Duration = Duration::from_secs(3_600);
@@ -66,6 +68,7 @@ pub(super) struct Faults {
     /// Whether the driver carries out [`Request`]s.
     pub(super) is_live: bool,
     directives: Directives,
+    turn: Turn,
     /// How many answers to [`Query::Strike`] are to be ignored, because their steps were postponed.
     stale_answers: usize,
 }
@@ -178,6 +181,7 @@ impl Faults {
             is_live: false,
             stale_answers: 0,
             directives: Directives::default(),
+            turn: Turn::Open,
         }
     }
 
@@ -214,6 +218,7 @@ impl Faults {
             Some(Trigger::Operations(count)) if count > ended => {
                 self.counting.push((number, count));
             }
+            _ if self.begin_spaced(number, out) => {}
             _ => self.request(number, out),
         }
     }

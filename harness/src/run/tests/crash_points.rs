@@ -183,6 +183,21 @@ async fn live(schedule: &str) -> Ran {
 }
 
 #[tokio::test]
+async fn spaced_points_fire_one_at_a_time_and_each_once() {
+    let step = |name| format!("when n2 enters {name} hold 5ms then kill n2 for 10ms");
+    let steps = ["a", "never", "b", "missing", "c"].map(step).join("; ");
+    let ran = live(&format!("space crash-points by 10ms; {steps}")).await;
+    let actions = ran.log.iter().filter(|line| line.ends_with("n2"));
+    assert_eq!(Vec::from_iter(actions), ["kill n2", "restart n2"].repeat(3));
+    let fired = BTreeSet::from_iter(ran.hits.iter().map(|hit| hit.point.to_string()));
+    assert_eq!(Vec::from_iter(fired), ["enters a", "enters b", "enters c"]);
+    let kills = ran.faults.iter().filter(|fault| fault.kind == "kill");
+    for (kill, next) in kills.zip(&ran.hits[1..]) {
+        assert!(kill.to_ns.unwrap() <= next.time_ns, "{:?}", ran.faults);
+    }
+}
+
+#[tokio::test]
 async fn the_node_that_reached_the_point_is_killed_before_its_thread_is_released() {
     let ran = live(
         "at 0s kill n1
