@@ -5,24 +5,33 @@ use std::collections::BTreeSet;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::CrashPoint;
+use rashomon_nemesis::{CrashPoint, FaultKind};
 
 use super::SEEDS;
+use super::aimed::{self, Aimed, LAG};
 use super::patterns::{self, CRASH_POINTS, NO_FAULTS, TIMED, between};
-use super::points::Points;
-use super::space::{Space, Target};
+use super::points::{Kind, Points};
+use super::space::{Space, Target, weights};
 use super::state::Hunt;
-use super::trial::{Setup, Step, TAIL, Timeline, Trial};
+use super::trial::{Setup, Step, Timeline, Trial};
 use crate::workload::WorkloadName;
 
 /// The stream of random numbers, which no [`Stream`](crate::streams::Stream) uses.
 const STREAM: u64 = 300;
 /// How many trials are generated, at most, to find one without the trigger of a known finding.
 const ATTEMPTS: usize = 24;
-/// The length of a run without faults, in milliseconds.
-const QUIET_LENGTH: u64 = 6_000;
 /// Rates and numbers of clients, each with its weight. No store keeps up with the last.
-const LOADS: [(u32, u16, u32); 3] = [(200, 10, 4), (1_000, 10, 4), (20_000, 24, 2)];
+const LOADS: [(u32, u16, u32); 3] = [(200, 10, 3), (1_000, 10, 4), (20_000, 24, 3)];
+/// A workload with at least this weight gets a first run without faults.
+const MAIN_WEIGHT: u32 = 4;
+/// The kinds of crash point, each with its weight.
+const KINDS: [(Kind, u32); 5] = [
+    (Kind::Calls, 8),
+    (Kind::CommonFunctions, 5),
+    (Kind::RareFunctions, 3),
+    (Kind::Logs, 2),
+    (Kind::Recovery, 3),
+];
 
 impl Hunt {
     /// Returns the run that has `seed`. It avoids the triggers of known findings if it can.
@@ -32,22 +41,31 @@ impl Hunt {
         let groups = self.groups();
         let excluded = groups.iter().filter_map(|group| group.point().cloned()).collect();
         let mut generator = Generator { space, points: self.points(), excluded, seed, rng };
-        // Workloads take turns, so that each is run early.
-        let (turn, count) = (seed % SEEDS, space.workloads.len() as u64);
-        let mut workload = space.workloads[((turn + seed / SEEDS) % count) as usize];
-        let mut trial = generator.trial(workload, turn < count);
+        // Runs with timed and with aimed faults take turns.
+        let kinds = 1 + u64::from(space.targets.iter().any(Target::can_aim));
+        let (turn, aims) = ((seed % SEEDS / kinds) as usize, seed % SEEDS % kinds == 1);
+        let mut workload = space.rotation[turn % space.rotation.len()];
+        let is_first = !space.rotation.iter().take(turn).any(|it| *it == workload);
         // A trigger is only a guess, so a few runs ignore it.
         let attempts = if generator.rng.random_bool(0.1) { 0 } else { ATTEMPTS };
-        for attempt in 0..attempts {
-            if !groups.iter().any(|group| group.is_triggered_by(&trial)) && !self.excuses(&trial) {
-                break;
+        let mut attempt = 0;
+        loop {
+            let trial = match aims {
+                true => generator.aimed(turn),
+                false => generator.timed(workload, is_first && attempt == 0),
+            };
+            let nearby: usize = groups.iter().map(|group| group.runs_like(&trial)).sum();
+            let is_avoided = groups.iter().any(|group| group.is_triggered_by(&trial))
+                || self.excuses(&trial)
+                || generator.rng.random_range(0..=nearby * nearby) > 0;
+            if !is_avoided || attempt >= attempts {
+                return trial;
             }
+            attempt += 1;
             if attempt >= ATTEMPTS / 3 {
-                workload = space.workloads[generator.rng.random_range(0..space.workloads.len())];
+                workload = *space.rotation.choose(&mut generator.rng).expect("there are workloads");
             }
-            trial = generator.trial(workload, turn < count);
         }
-        trial
     }
 }
 
@@ -60,94 +78,127 @@ struct Generator<'a> {
     rng: ChaCha8Rng,
 }
 
-impl Generator<'_> {
-    /// Generates a trial. Unless it `keeps_workload`, it may take another workload to reach a crash point.
-    fn trial(&mut self, workload: WorkloadName, keeps_workload: bool) -> Trial {
+impl<'a> Generator<'a> {
+    /// Generates a trial with faults at fixed times. The first of a main workload has all the stress and no faults.
+    fn timed(&mut self, workload: WorkloadName, is_first: bool) -> Trial {
+        let is_quiet = is_first && weights(workload).0 >= MAIN_WEIGHT;
+        let target = self.target(workload, is_quiet, |target| target.weight);
         let rng = &mut self.rng;
+        let fits =
+            |it: &&patterns::Pattern| (it.fits)(target) && (!is_quiet || it.name == NO_FAULTS);
+        let patterns: Vec<_> = TIMED.iter().filter(fits).collect();
+        let pattern = patterns.choose_weighted(rng, |it| it.weight).expect("no faults always fits");
+        let mut steps = (pattern.steps)(target, rng);
+        for action in some_of(&target.admin_actions, is_quiet, rng) {
+            let node = if rng.random_bool(0.5) { patterns::leader(target) } else { "random 1" };
+            let (least, most) = if rng.random_bool(0.4) { (150, 500) } else { (1_000, 3_000) };
+            let period = between(least, most, rng);
+            steps.push(
+                Step::new(period, format!("admin {action} on {node}"), None).repeated(period),
+            );
+        }
+        let setup = self.setup(target, workload, pattern.name == NO_FAULTS);
+        Trial { setup, pattern: pattern.name.to_owned(), timeline: Timeline::new(self.seed, steps) }
+    }
+
+    /// Generates a trial with aimed faults. The first has all the stress and the second none, which shows what each
+    /// point needs.
+    fn aimed(&mut self, turn: usize) -> Trial {
+        if let Some(trial) = self.first_start() {
+            return trial;
+        }
+        let (space, points, excluded, rng) =
+            (self.space, self.points, &self.excluded, &mut self.rng);
+        let is_open = |(kind, _): &(Kind, u32)| points.least_tried(*kind, excluded, rng).is_some();
+        let kinds: Vec<_> = KINDS.into_iter().filter(is_open).collect();
+        let kind = kinds.choose_weighted(rng, |it| it.1).map_or(Kind::Calls, |it| it.0);
+        // Some runs go where the least-tried point is. The others explore, and find new points.
+        let is_rare = matches!(kind, Kind::RareFunctions | Kind::Logs);
+        let follows = turn > 1 && (is_rare || rng.random_bool(0.4));
+        let needs = follows.then(|| points.least_tried(kind, excluded, rng)).flatten();
+        // Runs often share their workload and settings by chance, so these needs are doubted.
+        let needed_workload =
+            needs.and_then(|it| it.workload.as_ref()).filter(|_| rng.random_bool(0.4));
+        let needed_store = needs.and_then(|it| it.store.as_ref()).filter(|_| rng.random_bool(0.6));
+        let weight = |it: &WorkloadName| match needed_workload {
+            Some(needed) => u32::from(needed == it.name),
+            None => weights(*it).1,
+        };
+        let workload = *space.workloads.choose_weighted(rng, weight).unwrap_or(&space.workloads[0]);
+        let (has_peers, own) = (needs.is_some_and(|it| it.has_peers), &space.targets[0].store);
+        let needed_store = needed_store.or((turn == 1).then_some(own));
+        let weight = |it: &Target| match it.nodes {
+            _ if !it.can_aim() || needed_store.is_some_and(|store| *store != it.store) => 0,
+            1 if has_peers => 0,
+            // A single node has no replica to hide its losses, and restarts without an election.
+            1 if turn > 1 => 4 * it.weight,
+            _ => it.weight,
+        };
+        let target = self.target(workload, turn <= 1, weight);
+        let setup = self.setup(target, workload, false);
+        let (possible, rng) = (background_steps(target), &mut self.rng);
+        let mut background = some_of(&possible, turn == 0, rng);
+        background.extend(needs.iter().flat_map(|it| it.background.iter().cloned()));
+        background.retain(|it| turn != 1 && possible.contains(it));
+        let aimed = Aimed { target, setup: &setup, background, kind, seed: self.seed };
+        let mut timeline = aimed.timeline(points, &self.excluded, rng);
+        timeline.lists_points |= turn < 4;
+        Trial { setup, pattern: CRASH_POINTS.to_owned(), timeline }
+    }
+
+    /// Sometimes generates a trial that crashes a node in its first start.
+    fn first_start(&mut self) -> Option<Trial> {
+        let rng = &mut self.rng;
+        let (point, known) = self.points.first_start(&self.excluded, rng)?;
+        let is_it = |it: &&Target| it.store == known.store && it.nodes == known.nodes;
+        let target = self.space.targets.iter().find(is_it)?;
+        (target.resumes_first_start && rng.random_bool(0.2)).then(|| Trial {
+            setup: Setup { rate: LOADS[0].0, concurrency: LOADS[0].1, ..known.clone() },
+            pattern: CRASH_POINTS.to_owned(),
+            timeline: aimed::first_start(target, point, self.seed, rng),
+        })
+    }
+
+    /// Chooses a target that supports `workload`, by `weight`. If it `is_usual`, that is the last of the usual size
+    /// that has any weight, and so the one with the most stress settings.
+    fn target(
+        &mut self,
+        workload: WorkloadName,
+        is_usual: bool,
+        weight: impl Fn(&Target) -> u32,
+    ) -> &'a Target {
         let targets: Vec<&Target> =
             self.space.targets.iter().filter(|it| it.supports(workload)).collect();
-        let target = *targets.choose_weighted(rng, |it| it.weight).expect("a target supports it");
-        let patterns: Vec<_> = TIMED.iter().filter(|it| (it.fits)(target)).collect();
-        let pattern = patterns.choose_weighted(rng, |it| it.weight).expect("no faults always fits");
-        let aims = target.can_aim() && rng.random_bool(0.5);
-        let (rate, clients, _) = match pattern.name {
-            NO_FAULTS if !aims => LOADS[LOADS.len() - 1],
-            _ => *LOADS.choose_weighted(rng, |load| load.2).expect("there are loads"),
+        let usual = targets.iter().filter(|it| weight(it) > 0).max_by_key(|it| it.weight);
+        let chosen = targets.choose_weighted(&mut self.rng, |it| weight(it)).ok();
+        usual.filter(|_| is_usual).or(chosen).unwrap_or(&targets[0])
+    }
+
+    fn setup(&mut self, target: &Target, workload: WorkloadName, saturates: bool) -> Setup {
+        let rng = &mut self.rng;
+        let (rate, clients, _) = match saturates {
+            true => LOADS[LOADS.len() - 1],
+            false => *LOADS.choose_weighted(rng, |load| load.2).expect("there are loads"),
         };
-        let setup = Setup {
+        Setup {
             store: target.store.clone(),
             workload: workload.to_string(),
             nodes: target.nodes,
             concurrency: if target.has_client_processes { clients.min(10) } else { clients },
             rate,
             roam: target.nodes > 1 && rng.random_bool(0.4),
-        };
-        // All actions, none, or some: one action can mask what another does.
-        let share = [0.0, 0.4, 0.4, 1.0][rng.random_range(usize::from(aims)..4)];
-        let admin = target.admin_actions.iter().filter(|_| rng.random_bool(share));
-        let admin: BTreeSet<String> = admin.cloned().collect();
-        if aims {
-            return self.aimed(target, setup, admin, keeps_workload);
         }
-        let mut steps = (pattern.steps)(target, rng);
-        for action in &admin {
-            let node = if rng.random_bool(0.5) { patterns::leader(target) } else { "random 1" };
-            let (least, most) = if rng.random_bool(0.4) { (150, 500) } else { (1_000, 3_000) };
-            steps.push(background(action, node, between(least, most, rng)));
-        }
-        self.finish(setup, pattern.name, steps)
-    }
-
-    fn aimed(
-        &mut self,
-        target: &Target,
-        mut setup: Setup,
-        mut admin: BTreeSet<String>,
-        keeps_workload: bool,
-    ) -> Trial {
-        let (rng, points, mut target) = (&mut self.rng, self.points, target);
-        let mut excluded = self.excluded.clone();
-        // Half of the runs go where the least-tried point is. The others explore, and find new points.
-        let follows = !keeps_workload && rng.random_bool(0.5);
-        let mut first = follows.then(|| points.choose(None, &excluded, rng)).flatten();
-        let context = first.as_ref().and_then(|first| points.context(&first.point));
-        let context = context.and_then(|(known, actions)| {
-            let is_it = |it: &&Target| it.store == known.store && it.nodes == known.nodes;
-            Some((self.space.targets.iter().find(is_it)?, known, actions))
-        });
-        match context {
-            Some((its_target, known, actions)) => {
-                (target, setup) = (its_target, known.clone());
-                admin.extend(actions.iter().cloned());
-                admin.retain(|action| target.admin_actions.contains(action));
-            }
-            None => first = None,
-        }
-        let focus = match target.profile.has_leader && target.nodes > 1 && rng.random_bool(0.5) {
-            true => "leader".to_owned(),
-            false => patterns::any_node(target, rng),
-        };
-        let mut steps = patterns::aimed(target, &focus, rng, |rng| {
-            let next = first.take();
-            let next = next.or_else(|| points.choose(Some((&setup, &admin)), &excluded, rng))?;
-            excluded.insert(next.point.clone());
-            Some(next)
-        });
-        // Each action must come at least once while a step waits.
-        steps.extend(admin.iter().map(|it| background(it, &focus, between(200, 1_000, rng))));
-        self.finish(setup, CRASH_POINTS, steps)
-    }
-
-    fn finish(&self, setup: Setup, pattern: &str, steps: Vec<Step>) -> Trial {
-        let ends = steps.iter().filter(|step| !step.is_background()).map(Step::end);
-        let length = ends.max().map_or(QUIET_LENGTH, |end| end + TAIL);
-        let lists_points = pattern == CRASH_POINTS;
-        let timeline = Timeline { seed: self.seed, steps, length, lists_points };
-        Trial { setup, pattern: pattern.to_owned(), timeline: timeline.with_length(length) }
     }
 }
 
-/// Returns a step that repeats an administrative action. [`Timeline::with_length`] sets its end.
-fn background(action: &str, node: &str, period: u64) -> Step {
-    Step { every: Some(period), ..Step::new(period, format!("admin {action} on {node}"), None) }
+/// Returns the background steps that an aimed run of `target` can have.
+fn background_steps(target: &Target) -> Vec<String> {
+    let lag = (target.nodes >= 3 && target.can(FaultKind::Partition)).then(|| LAG.to_owned());
+    target.admin_actions.iter().map(|action| format!("admin {action}")).chain(lag).collect()
+}
+
+/// Returns all of `actions`, none, or some: one action can mask what another does.
+fn some_of(actions: &[String], takes_all: bool, rng: &mut ChaCha8Rng) -> BTreeSet<String> {
+    let share = if takes_all { 1.0 } else { [0.0, 0.4, 0.4, 1.0][rng.random_range(0..4)] };
+    actions.iter().filter(|_| rng.random_bool(share)).cloned().collect()
 }

@@ -6,10 +6,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Outcome;
-use super::trial::{Step, TAIL, Timeline, WARM_UP};
+use super::trial::{QUIET_LENGTH, Step, TAIL, Timeline, WARM_UP};
 
 /// The most candidates that are tried.
-const CANDIDATES_MAX: usize = 12;
+const CANDIDATES_MAX: usize = 16;
 /// The number of runs that measure a rate.
 const MEASUREMENTS: u32 = 8;
 /// The longest pause between steps of a candidate, in milliseconds.
@@ -17,8 +17,8 @@ const GAP: u64 = 1_000;
 /// A candidate repeats its steps while it stays within this length, in milliseconds.
 const REPEAT_SPAN: u64 = 12_000;
 const REPEATS_MAX: u64 = 4;
-/// The length of a candidate without faults, in milliseconds.
-const QUIET_LENGTH: u64 = 6_000;
+/// The time that a spaced candidate allows for each crash, beside the hold, in milliseconds.
+const CRASH_TIME: u64 = 400;
 
 /// Why a timeline is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,18 +51,25 @@ pub struct Minimised {
 /// Minimises `original`, a timeline whose run had a violation and this `outcome`.
 pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attempts) -> Minimised {
     let has_begun = |step: &&Step| outcome.stopped_after.is_none_or(|last| step.at <= last + 1);
-    let (background, faults): (Vec<Step>, Vec<Step>) =
+    let (background, mut faults): (Vec<Step>, Vec<Step>) =
         original.steps.iter().filter(has_begun).cloned().partition(Step::is_background);
+    let fired = outcome.steps(original).filter(|step| !step.is_background());
+    let fired: Vec<Step> = fired.cloned().collect();
+    if original.spacing.is_some() {
+        faults.clone_from(&fired);
+    }
     let steps = original.steps.iter().filter(has_begun).cloned().collect();
     let best = Timeline { steps, ..original.clone() };
     let mut search = Search { attempts, best, faults, background, tried: Vec::new() };
-    let deciding = outcome.steps(original).filter(|step| !step.is_background()).last();
     // `None` only means that the search was cut short.
-    let _ = search.run(deciding);
+    let _ = search.run(&fired);
     let Search { attempts, best, .. } = search;
     let first = measure(best, attempts);
     let is_reliable = first.reproduced * 5 >= first.runs * 4;
-    if is_reliable || first.timeline.length > 2 * REPEAT_SPAN {
+    if is_reliable
+        || first.timeline.length > 2 * REPEAT_SPAN
+        || first.timeline.crashes_first_start()
+    {
         return first;
     }
     let second = measure(doubled(&first.timeline), attempts);
@@ -83,10 +90,18 @@ fn measure(timeline: Timeline, attempts: &mut dyn Attempts) -> Minimised {
 
 /// Returns the timeline twice in a row.
 fn doubled(timeline: &Timeline) -> Timeline {
-    let faults = timeline.steps.iter().filter(|step| !step.is_background());
+    let is_extended =
+        |step: &Step| step.is_background() || step.every.is_some() && step.aim.is_some();
+    let faults = timeline.steps.iter().filter(|step| !is_extended(step));
     let again = faults.map(|step| step.moved_to(step.at + timeline.length));
     let steps = timeline.steps.iter().cloned().chain(again).collect();
     Timeline { steps, ..timeline.clone() }.with_length(2 * timeline.length)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Faults,
+    Background,
 }
 
 struct Search<'a> {
@@ -100,32 +115,49 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn run(&mut self, deciding: Option<&Step>) -> Option<()> {
-        // The last step that took effect, with those that were still active then.
-        if let Some(last) = deciding {
+    fn run(&mut self, fired: &[Step]) -> Option<()> {
+        if self.best.crashes_first_start() {
+            return Some(());
+        }
+        if self.best.spacing.is_some() {
+            // A violation ends the run, but not before it is seen.
+            for step in fired.iter().rev().take(2) {
+                if self.try_steps(vec![step.clone()], self.background.clone())? {
+                    break;
+                }
+            }
+        } else if let Some(last) = fired.last() {
+            // The last step that took effect, with those that were still active then.
             let overlaps =
                 |step: &&Step| step.at <= last.at && step.end() > last.at || *step == last;
             let faults = self.faults.iter().filter(overlaps).cloned().collect();
             self.try_steps(faults, self.background.clone())?;
         }
-        let mut size = self.faults.len().div_ceil(2);
+        self.reduce(Part::Faults)?;
+        if !self.try_steps(self.faults.clone(), Vec::new())? {
+            self.reduce(Part::Background)?;
+        }
+        Some(())
+    }
+
+    /// Drops ever smaller chunks of the steps of `part`, earlier ones first.
+    fn reduce(&mut self, part: Part) -> Option<()> {
+        let count = |search: &Self| match part {
+            Part::Faults => search.faults.len(),
+            Part::Background => search.background.len(),
+        };
+        let mut size = count(self).div_ceil(2);
         while size > 0 {
             let mut start = 0;
-            while start < self.faults.len() {
-                let mut rest = self.faults.clone();
+            while start < count(self) {
+                let (mut faults, mut background) = (self.faults.clone(), self.background.clone());
+                let rest = if part == Part::Faults { &mut faults } else { &mut background };
                 rest.drain(start..rest.len().min(start + size));
-                if !self.try_steps(rest, self.background.clone())? {
+                if !self.try_steps(faults, background)? {
                     start += size;
                 }
             }
             size = if size == 1 { 0 } else { size.div_ceil(2) };
-        }
-        if !self.try_steps(self.faults.clone(), Vec::new())? {
-            for index in (0..self.background.len()).rev() {
-                let mut rest = self.background.clone();
-                rest.remove(index);
-                self.try_steps(self.faults.clone(), rest)?;
-            }
         }
         Some(())
     }
@@ -151,6 +183,9 @@ impl Search<'_> {
 
     /// Builds a timeline of these steps without long pauses. One or two steps are repeated.
     fn candidate(&self, faults: &[Step], background: &[Step]) -> Timeline {
+        if self.best.spacing.is_some() {
+            return self.spaced_candidate(faults, background);
+        }
         let mut sorted = faults.to_vec();
         sorted.sort_by_key(|step| step.at);
         let mut steps = Vec::new();
@@ -182,7 +217,21 @@ impl Search<'_> {
             Some(_) => end + TAIL,
         };
         steps.extend_from_slice(background);
-        Timeline { seed: self.best.seed, steps, length, lists_points: false }.with_length(length)
+        Timeline::new(self.best.seed, steps).with_length(length)
+    }
+
+    /// Builds a spaced timeline in which these steps repeat for the whole run.
+    fn spaced_candidate(&self, faults: &[Step], background: &[Step]) -> Timeline {
+        let holds = faults.iter().filter_map(|step| step.aim.as_ref()).map(|aim| aim.hold);
+        let period = holds.map(|hold| CRASH_TIME + hold).sum::<u64>().div_ceil(100) * 100;
+        let start = self.best.steps.iter().filter(|it| it.aim.is_some()).map(|it| it.at).min();
+        let repeat = |step: &Step| match step.aim {
+            Some(_) => step.moved_to(start.unwrap_or(WARM_UP)).repeated(period),
+            None => step.clone(),
+        };
+        let steps = faults.iter().map(repeat).chain(background.iter().cloned()).collect();
+        let spacing = self.best.spacing.filter(|_| !faults.is_empty());
+        Timeline { spacing, ..Timeline::new(self.best.seed, steps) }.with_length(self.best.length)
     }
 }
 

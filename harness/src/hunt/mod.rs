@@ -8,13 +8,14 @@
 //! |---|---|
 //! | `space` | the choices that a store offers |
 //! | `trial` | one run: its setup and its timeline of faults |
-//! | `generate`, `patterns` | random trials |
+//! | `generate`, `patterns`, `aimed` | random trials, with faults at fixed times or at crash points |
 //! | `points` | which crash points were seen and tried, and which to try next |
 //! | `outcome` | whether a run shows a finding or a documented weakness |
 //! | `state` | the entries so far, grouped into findings |
 //! | `minimise` | shortens the timeline of a finding, and measures how often it reproduces |
 //! | `summary` | the result |
 
+mod aimed;
 mod generate;
 mod minimise;
 mod outcome;

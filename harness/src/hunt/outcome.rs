@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_checker::verdict::FindingKind;
 use serde::{Deserialize, Serialize};
 
+use super::patterns::{FLIP, TRUNCATE};
 use super::trial::{Step, Timeline};
 use crate::campaign::{Ending, Record, Signature};
 use crate::guarantees::{Kept, Row};
@@ -11,6 +13,7 @@ use crate::judge::Caveat;
 use crate::results::{Results, VerdictWord};
 use crate::run::chronicle::FaultSpan;
 use crate::run::run_dir::RunDir;
+use crate::system::System;
 
 /// An anomaly that the store's documentation describes, or that its guarantees allow.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +37,7 @@ pub struct Outcome {
     /// Whether it had a violation that is documented.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_excused: bool,
-    /// The indices of the steps that took effect, in order.
+    /// The indices of the steps that took effect, in order of time.
     pub effective: Vec<usize>,
     /// When the last fault began, in milliseconds, if a violation ended the run early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -51,11 +54,9 @@ impl Outcome {
         record: &mut Record,
     ) -> Self {
         let faults = &results.coverage.faults;
-        let took_effect =
-            |index: &usize| faults.iter().any(|it| is_of(it, &timeline.steps[*index]));
         let last = faults.iter().map(|fault| fault.from_ns / 1_000_000).max().unwrap_or(0);
         let mut outcome = Outcome {
-            effective: (0..timeline.steps.len()).filter(took_effect).collect(),
+            effective: effective(timeline, faults),
             stopped_after: results.stopped_by.is_some().then_some(last),
             ..Outcome::default()
         };
@@ -86,23 +87,51 @@ impl Outcome {
         outcome
     }
 
+    /// Treats the violation in `record` as a weakness if it followed damage to files that `system` does not claim to
+    /// survive. A store with checksums must keep its guarantees after a flipped bit, but the damaged node may stop.
+    pub fn excuse_damage(&mut self, timeline: &Timeline, system: &dyn System, record: &mut Record) {
+        let has = |verb: &str| self.steps(timeline).any(|step| step.verb() == verb);
+        let Some(signature) = record.kind.as_ref().filter(|_| has(FLIP) || has(TRUNCATE)) else {
+            return;
+        };
+        let is_guarantee = signature.guarantee != "recovery"
+            && FindingKind::all().all(|kind| kind.as_str() != signature.guarantee);
+        if is_guarantee && system.detects_corruption() && !has(TRUNCATE) {
+            return;
+        }
+        let anomaly = format!("{signature} after damage to a file");
+        self.weaknesses = vec![Weakness { anomaly, why: record.why.clone(), sources: Vec::new() }];
+        record.proof.clear();
+        (record.kind, record.ending) = (None, Ending::Valid);
+        record.why =
+            format!("after damage that the store does not claim to survive: {}", record.why);
+    }
+
     /// Returns the steps of `timeline` that took effect.
     pub(super) fn steps<'a>(&'a self, timeline: &'a Timeline) -> impl Iterator<Item = &'a Step> {
         self.effective.iter().filter_map(|index| timeline.steps.get(*index))
     }
 }
 
-/// Whether `fault` is one of `step`, and took effect or reached its crash point.
-fn is_of(fault: &FaultSpan, step: &Step) -> bool {
-    let is_it = match &step.aim {
-        Some(aim) => {
-            let names = |next: &str| fault.asked.contains(&format!("{} {next} ", aim.point));
-            fault.stack().is_some() && (names("hold") || names("then"))
-        }
-        None => fault.took_effect && fault.asked.ends_with(&printed(&step.action)),
-    };
-    // Steps are late when earlier ones take long, but never early.
-    is_it && fault.from_ns / 1_000_000 + 1 >= step.at
+/// Returns the indices of the steps that took effect or reached their crash point, in order of time.
+fn effective(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
+    let actions: Vec<String> = timeline.steps.iter().map(|step| printed(&step.action)).collect();
+    let mut indices = Vec::new();
+    for fault in faults {
+        let is_it = |index: &usize| {
+            let (step, action) = (&timeline.steps[*index], &actions[*index]);
+            let matches = match &step.aim {
+                Some(aim) => {
+                    fault.stack().is_some() && fault.asked.contains(&format!(" {aim}then "))
+                }
+                None => fault.took_effect && fault.asked.ends_with(action),
+            };
+            // Steps are late when earlier ones take long, but never early.
+            matches && fault.from_ns / 1_000_000 + 1 >= step.at && !indices.contains(index)
+        };
+        indices.extend((0..timeline.steps.len()).find(is_it));
+    }
+    indices
 }
 
 /// Returns an action as the history prints it.

@@ -1,23 +1,24 @@
-//! The patterns that the faults of a run follow. Times are in milliseconds.
+//! The patterns of faults at fixed times. Times are in milliseconds.
 
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{CrashPoint, FaultKind};
+use rashomon_nemesis::FaultKind;
 
-use super::points::Candidate;
-use super::space::Target;
-use super::trial::{Aim, POWER_LOSS, Step, WARM_UP};
+use super::space::{Target, UPGRADE};
+use super::trial::{POWER_LOSS, Step, WARM_UP};
 
 /// The time after which a pattern starts no further fault, unless it has too few.
 const SPAN: u64 = 10_000;
-/// The longest time that a thread is held.
-const HOLD_MAX: f64 = 2_000.0;
 /// How long a node is down if no election is intended.
 const BRIEF: u64 = 200;
 
 pub(super) const NO_FAULTS: &str = "no faults";
 pub(super) const CRASH_POINTS: &str = "crash points";
+
+/// The verbs that damage files.
+pub(super) const FLIP: &str = "flip";
+pub(super) const TRUNCATE: &str = "truncate";
 
 /// A pattern of faults at fixed times.
 pub(super) struct Pattern {
@@ -27,7 +28,7 @@ pub(super) struct Pattern {
     pub(super) steps: fn(&Target, &mut ChaCha8Rng) -> Vec<Step>,
 }
 
-pub(super) const TIMED: [Pattern; 5] = [
+pub(super) const TIMED: [Pattern; 7] = [
     Pattern { name: NO_FAULTS, weight: 2, fits: |_| true, steps: |_, _| Vec::new() },
     Pattern { name: "repeated", weight: 5, fits: |it| !faults(it).is_empty(), steps: repeated },
     Pattern { name: "all at once", weight: 2, fits: |it| it.can(FaultKind::Kill), steps: at_once },
@@ -43,6 +44,8 @@ pub(super) const TIMED: [Pattern; 5] = [
         fits: |it| it.nodes >= 3 && it.profile.changes_members,
         steps: membership,
     },
+    Pattern { name: "damage", weight: 2, fits: Target::can_be_damaged, steps: damage },
+    Pattern { name: "rolling upgrade", weight: 6, fits: |it| it.can_upgrade, steps: upgrade },
 ];
 
 /// Returns the names of the patterns that fit `target`.
@@ -57,6 +60,9 @@ pub(super) fn verbs(target: &Target) -> Vec<String> {
     let mut verbs: Vec<String> = faults(target).iter().filter_map(verb).collect();
     if target.can_aim() {
         verbs.push("fail".into());
+    }
+    if target.can_be_damaged() {
+        verbs.extend([FLIP.into(), TRUNCATE.into()]);
     }
     if target.nodes >= 3 && target.profile.changes_members {
         verbs.extend(["add".into(), "retire".into()]);
@@ -79,7 +85,7 @@ pub(super) fn between(least: u64, most: u64, rng: &mut ChaCha8Rng) -> u64 {
 }
 
 /// Returns a time that is long enough for an election.
-fn election(target: &Target, rng: &mut ChaCha8Rng) -> u64 {
+pub(super) fn election(target: &Target, rng: &mut ChaCha8Rng) -> u64 {
     between(target.election_time, target.election_time * 5 / 4, rng)
 }
 
@@ -131,7 +137,7 @@ fn repeated(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
 
 /// Chooses between a kill and a power loss. A run has only one of them, so that a documented weakness under
 /// power loss cannot excuse what a kill did.
-fn crash(target: &Target, rng: &mut ChaCha8Rng) -> &'static str {
+pub(super) fn crash(target: &Target, rng: &mut ChaCha8Rng) -> &'static str {
     if target.can_lose_power() && rng.random_bool(0.4) { POWER_LOSS } else { "kill" }
 }
 
@@ -218,61 +224,27 @@ fn membership(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
     steps
 }
 
-/// Returns no time, or 1 ms to 2 s on a logarithmic scale.
-fn hold(rng: &mut ChaCha8Rng) -> u64 {
-    if rng.random_bool(0.2) { 0 } else { HOLD_MAX.powf(rng.random()).round() as u64 }
+/// Nodes restart with the second program, one at a time.
+fn upgrade(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    let mut nodes: Vec<u16> = (1..=target.nodes).collect();
+    nodes.shuffle(rng);
+    let (mut steps, mut now) = (Vec::new(), 2 * WARM_UP);
+    for node in nodes {
+        steps.push(Step::new(now, format!("admin {UPGRADE} on n{node}"), None));
+        steps.push(Step::new(now + BRIEF, format!("stop n{node}"), Some(BRIEF)));
+        now += 2 * BRIEF + election(target, rng);
+    }
+    steps
 }
 
-/// Aims at crash points, one after another. `focus` is the node that gets the administrative actions, and `next`
-/// supplies the points. Without any, the run only shows which points a restart reaches.
-pub(super) fn aimed(
-    target: &Target,
-    focus: &str,
-    rng: &mut ChaCha8Rng,
-    mut next: impl FnMut(&mut ChaCha8Rng) -> Option<Candidate>,
-) -> Vec<Step> {
-    let crash = crash(target, rng);
-    let (mut steps, mut now) = (Vec::new(), WARM_UP);
-    while now < SPAN + WARM_UP || steps.len() < 3 {
-        let Some(Candidate { point, in_recovery }) = next(rng) else { break };
-        let fails = matches!(point, CrashPoint::Call { .. }) && rng.random_bool(0.12);
-        // A later step cannot name the node that a role stood for.
-        let needs_name = focus == "leader" && (in_recovery || fails);
-        let node = if needs_name { any_node(target, rng) } else { focus.to_owned() };
-        let mut wait = 1_500;
-        if in_recovery {
-            steps.push(Step::new(now, format!("{crash} {node}"), Some(2 * BRIEF)));
-            now += BRIEF;
-            wait += target.election_time / 3;
-        }
-        let mut hold = hold(rng);
-        // The longer an election takes, the fewer steps wait for one.
-        let (action, lasts) = match rng.random_range(0..8 + target.election_time / 1_000) {
-            _ if fails => (format!("fail {}", ["EIO", "ENOSPC"][rng.random_range(0..2)]), None),
-            0 => {
-                hold = hold.max(100);
-                ("continue".into(), None)
-            }
-            1 if target.nodes > 1 && target.can(FaultKind::Pause) => {
-                (format!("pause {node}"), Some(election(target, rng)))
-            }
-            2 if target.nodes > 1 => (format!("{crash} {node}"), Some(election(target, rng))),
-            _ => (format!("{crash} {node}"), Some(BRIEF)),
-        };
-        let aim = Some(Aim { node: node.clone(), point, hold });
-        let step = Step { until: Some(now + wait), aim, ..Step::new(now, action, lasts) };
-        now = step.end();
-        steps.push(step);
-        if fails {
-            // A store may refuse to work after a disk error until it is restarted.
-            steps.push(Step::new(now, format!("kill {node}"), Some(BRIEF)));
-            now += BRIEF;
-        }
-        now += target.election_time / 6;
-    }
-    if steps.is_empty() {
-        let restart = format!("kill {}", any_node(target, rng));
-        steps.push(Step::new(3 * WARM_UP, restart, Some(election(target, rng))));
-    }
+/// The files of one node are damaged while it is down. It then gets its chance to lead.
+fn damage(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    let node = rng.random_range(1..=target.nodes);
+    let (at, lasts) = (between(2 * WARM_UP, 4 * WARM_UP, rng), 4 * BRIEF);
+    let mut steps = vec![Step::new(at, format!("kill n{node}"), Some(lasts))];
+    let verb = if rng.random_bool(0.7) { FLIP } else { TRUNCATE };
+    let damage = Step::new(at + BRIEF, format!("{verb} n{node}"), None);
+    steps.extend(std::iter::repeat_n(damage, rng.random_range(1..=4)));
+    steps.extend(promotion(target, node, at + lasts + respite(target, rng), rng));
     steps
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
+use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{CrashPoint, SeenPoint};
 
@@ -14,35 +15,35 @@ const COMMON: u32 = 6;
 
 /// What all runs that reached a point had in common, and so what a run probably needs to reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Needs {
-    store: Option<String>,
-    workload: Option<String>,
-    has_peers: bool,
-    admin_actions: BTreeSet<String>,
+pub(super) struct Needs {
+    pub(super) store: Option<String>,
+    pub(super) workload: Option<String>,
+    pub(super) has_peers: bool,
+    pub(super) background: BTreeSet<String>,
 }
 
 impl Needs {
-    fn of(setup: &Setup, admin_actions: BTreeSet<String>) -> Self {
+    fn of(setup: &Setup, background: BTreeSet<String>) -> Self {
         let (store, workload) = (Some(setup.store.clone()), Some(setup.workload.clone()));
-        Needs { store, workload, has_peers: setup.nodes > 1, admin_actions }
+        Needs { store, workload, has_peers: setup.nodes > 1, background }
     }
 
     fn narrow(&mut self, other: &Needs) {
         self.store.take_if(|it| Some(&*it) != other.store.as_ref());
         self.workload.take_if(|it| Some(&*it) != other.workload.as_ref());
         self.has_peers &= other.has_peers;
-        self.admin_actions.retain(|it| other.admin_actions.contains(it));
+        self.background.retain(|it| other.background.contains(it));
     }
 
     /// Returns how unlikely a run is to reach the point: 0 if it meets every need. Settings and the workload are
-    /// shared by chance more often than peers and administrative actions, and so weigh less.
-    fn distance(&self, setup: &Setup, admin_actions: &BTreeSet<String>) -> u32 {
+    /// shared by chance more often than peers and background steps, and so weigh less.
+    fn distance(&self, setup: &Setup, background: &BTreeSet<String>) -> u32 {
         let differs =
             |need: &Option<String>, own| u32::from(need.as_ref().is_some_and(|it| it != own));
         differs(&self.store, &setup.store)
             + differs(&self.workload, &setup.workload)
             + 3 * u32::from(self.has_peers && setup.nodes == 1)
-            + 3 * u32::from(!self.admin_actions.is_subset(admin_actions))
+            + 3 * u32::from(!self.background.is_subset(background))
     }
 }
 
@@ -50,34 +51,67 @@ impl Needs {
 struct Stats {
     /// The number of runs that reached it after their start, up to [`COMMON`].
     runs: u32,
-    in_first_start: bool,
     in_work: bool,
     in_recovery: bool,
-    /// The setup of the first of those runs, and what all had in common. Without it, the point cannot be aimed at.
-    context: Option<(Setup, Needs)>,
+    /// What all of those runs had in common.
+    needs: Option<Needs>,
+    /// The setup of a run that reached it in the first start.
+    first_start: Option<Setup>,
     tried: u32,
-    hit: u32,
+    /// How often a step fired here, in a cluster and on a single node.
+    hits: [u32; 2],
 }
 
 impl Stats {
     fn see(&mut self, seen: &SeenPoint, setup: &Setup, needs: &Needs) {
-        self.in_first_start |= seen.first_start > 0;
+        if seen.first_start > 0 {
+            self.first_start.get_or_insert_with(|| setup.clone());
+        }
         if seen.work == 0 && seen.recovery == 0 {
             return;
         }
         self.runs = COMMON.min(self.runs + 1);
         self.in_work |= seen.work > 0;
         self.in_recovery |= seen.recovery > 0;
-        self.context.get_or_insert_with(|| (setup.clone(), needs.clone())).1.narrow(needs);
+        self.needs.get_or_insert_with(|| needs.clone()).narrow(needs);
     }
 }
 
-/// A point to aim at.
-#[derive(Clone, Debug)]
-pub(super) struct Candidate {
-    pub(super) point: CrashPoint,
-    /// Whether to arm it on a node that is about to restart.
-    pub(super) in_recovery: bool,
+/// The points that a run aims at. Each kind gets runs of its own, because points that are reached all the time would
+/// otherwise fire before any rare one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// Disk calls.
+    Calls,
+    /// Functions that any run reaches while it works.
+    CommonFunctions,
+    /// Functions that only runs with some background step reach.
+    RareFunctions,
+    /// Log lines.
+    Logs,
+    /// Any point that a restart reaches, disk calls first.
+    Recovery,
+}
+
+impl Stats {
+    fn is_of(&self, kind: Kind, point: &CrashPoint) -> bool {
+        let Some(needs) = &self.needs else { return false };
+        let is_function = matches!(point, CrashPoint::Function(_));
+        match kind {
+            Kind::Calls => is_call(point) && (self.in_work || !needs.background.is_empty()),
+            Kind::CommonFunctions => is_function && self.in_work && needs.background.is_empty(),
+            Kind::RareFunctions => is_function && self.in_work && !needs.background.is_empty(),
+            Kind::Logs => matches!(point, CrashPoint::Log(_)) && self.in_work,
+            Kind::Recovery => self.in_recovery,
+        }
+    }
+
+    /// Returns how much attention the point has had, on a single node or in a cluster. Waiting in vain counts less
+    /// than firing.
+    fn attention(&self, is_single: bool) -> u32 {
+        let (here, all) = (self.hits[usize::from(is_single)], self.hits[0] + self.hits[1]);
+        2 * here + 2 * all + self.tried.saturating_sub(all)
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -90,7 +124,7 @@ fn is_call(point: &CrashPoint) -> bool {
 impl Points {
     /// Keeps those of the points that `trial` reached which add to what is known.
     pub(super) fn retain_news(&self, trial: &Trial, seen: &mut Vec<SeenPoint>) {
-        let needs = Needs::of(&trial.setup, trial.timeline.admin_actions());
+        let needs = Needs::of(&trial.setup, trial.timeline.background());
         // A schedule must be able to name the point.
         seen.retain(|it| {
             it.point.to_string().parse().is_ok_and(|read: CrashPoint| read == it.point)
@@ -111,50 +145,84 @@ impl Points {
         seen: &[SeenPoint],
         hit: impl Iterator<Item = &'a CrashPoint>,
     ) {
-        let needs = Needs::of(&trial.setup, trial.timeline.admin_actions());
+        let needs = Needs::of(&trial.setup, trial.timeline.background());
         for seen in seen {
             self.0.entry(seen.point.clone()).or_default().see(seen, &trial.setup, &needs);
         }
         trial.timeline.points().for_each(|it| self.0.entry(it.clone()).or_default().tried += 1);
-        hit.for_each(|it| self.0.entry(it.clone()).or_default().hit += 1);
+        let size = usize::from(trial.setup.nodes == 1);
+        hit.for_each(|it| self.0.entry(it.clone()).or_default().hits[size] += 1);
     }
 
-    /// Returns one of the least-tried points that is not `excluded`. If `run` is given, only the points that it is most
-    /// likely to reach are considered. Disk calls come first, and among functions mostly those that few runs reached.
-    pub(super) fn choose(
+    /// Returns the points of `kind` that are not `excluded`, each with what it needs.
+    fn open<'a>(
+        &'a self,
+        kind: Kind,
+        excluded: &BTreeSet<CrashPoint>,
+    ) -> impl Iterator<Item = (&'a CrashPoint, &'a Stats, &'a Needs)> {
+        let open = self
+            .0
+            .iter()
+            .filter(move |(it, stats)| stats.is_of(kind, it) && !excluded.contains(it));
+        open.filter_map(|(point, stats)| Some((point, stats, stats.needs.as_ref()?)))
+    }
+
+    /// Returns what the least-tried point of `kind` needs.
+    pub(super) fn least_tried(
         &self,
-        run: Option<(&Setup, &BTreeSet<String>)>,
+        kind: Kind,
         excluded: &BTreeSet<CrashPoint>,
         rng: &mut ChaCha8Rng,
-    ) -> Option<Candidate> {
-        let distance = |point: &CrashPoint, stats: &Stats| {
-            let (_, needs) = stats.context.as_ref().filter(|_| !excluded.contains(point))?;
-            Some(run.map_or(0, |(setup, admin_actions)| needs.distance(setup, admin_actions)))
-        };
-        let least = self.0.iter().filter_map(|(point, stats)| distance(point, stats)).min()?;
-        let nearest = self.0.iter().filter(|(point, stats)| distance(point, stats) == Some(least));
-        let open: Vec<(&CrashPoint, &Stats)> = nearest.collect();
-        let has_new_call = open.iter().any(|(point, stats)| is_call(point) && stats.tried == 0);
-        let wants_call = rng.random_bool(if has_new_call { 0.8 } else { 0.35 });
-        let wants_rare = !wants_call && rng.random_bool(0.6);
-        // Most functions run only while a node starts, and would crowd out the others.
-        let wants_work = !wants_call && rng.random_bool(0.8);
-        let (point, stats) = open.into_iter().min_by_key(|(point, stats)| {
-            let kind = (is_call(point) != wants_call, wants_work && !stats.in_work);
-            (kind, stats.tried, if wants_rare { stats.runs } else { 0 }, rng.random::<u32>())
-        })?;
-        // A slow recovery is counted as work, so a point that starts reach may never come otherwise.
-        let in_starts = stats.in_recovery || stats.in_first_start;
-        let was_missed = stats.tried > 0 && stats.hit == 0;
-        let chance = if was_missed { 0.8 } else { 0.2 };
-        let in_recovery = !stats.in_work || in_starts && rng.random_bool(chance);
-        Some(Candidate { point: point.clone(), in_recovery })
+    ) -> Option<&Needs> {
+        let attention = |stats: &Stats| stats.attention(false) + stats.attention(true);
+        let open = self.open(kind, excluded);
+        Some(open.min_by_key(|(_, stats, _)| (attention(stats), rng.random::<u32>()))?.2)
     }
 
-    /// Returns a setup and administrative actions with which `point` was reached.
-    pub(super) fn context(&self, point: &CrashPoint) -> Option<(&Setup, &BTreeSet<String>)> {
-        let (setup, needs) = self.0.get(point)?.context.as_ref()?;
-        Some((setup, &needs.admin_actions))
+    /// Returns up to `count` of the least-tried points of `kind`, preferring those that the run is likely to reach.
+    pub(super) fn choose(
+        &self,
+        kind: Kind,
+        (setup, background): (&Setup, &BTreeSet<String>),
+        excluded: &BTreeSet<CrashPoint>,
+        count: usize,
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<CrashPoint> {
+        let mut ranked = Vec::new();
+        for (point, stats, needs) in self.open(kind, excluded) {
+            let penalty = 2 * needs.distance(setup, background) + 6 * u32::from(!is_call(point));
+            let score = stats.attention(setup.nodes == 1) + penalty;
+            ranked.push((score, rng.random::<u32>(), point));
+        }
+        ranked.sort();
+        ranked.into_iter().take(count).map(|(.., point)| point.clone()).collect()
+    }
+
+    /// Returns a random disk call that the run is likely to reach, however often it was tried.
+    pub(super) fn likely_call(
+        &self,
+        (setup, background): (&Setup, &BTreeSet<String>),
+        excluded: &BTreeSet<CrashPoint>,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<CrashPoint> {
+        let likely = self.open(Kind::Calls, excluded);
+        let likely = likely.filter(|(.., needs)| needs.distance(setup, background) <= 2);
+        Vec::from_iter(likely).choose(rng).map(|(point, ..)| (*point).clone())
+    }
+
+    /// Returns the least-tried disk call of first starts, and a setup that reached it.
+    pub(super) fn first_start(
+        &self,
+        excluded: &BTreeSet<CrashPoint>,
+        rng: &mut ChaCha8Rng,
+    ) -> Option<(&CrashPoint, &Setup)> {
+        let open = self.0.iter().filter(|(point, _)| is_call(point) && !excluded.contains(point));
+        let open =
+            open.filter_map(|(point, stats)| Some((point, stats, stats.first_start.as_ref()?)));
+        let (point, _, setup) = open.min_by_key(|(_, stats, _)| {
+            (stats.needs.is_some(), stats.tried, rng.random::<u32>())
+        })?;
+        Some((point, setup))
     }
 
     /// Counts the disk calls, and the other points.
@@ -163,9 +231,10 @@ impl Points {
         for (point, stats) in &self.0 {
             let counts = &mut counts[usize::from(!is_call(point))];
             counts.seen += 1;
-            counts.first_start_only += usize::from(stats.context.is_none() && stats.tried == 0);
+            counts.first_start_only +=
+                usize::from(stats.needs.is_none() && stats.first_start.is_some());
             counts.tried += usize::from(stats.tried > 0);
-            counts.hit += usize::from(stats.hit > 0);
+            counts.hit += usize::from(stats.hits != [0, 0]);
         }
         counts
     }

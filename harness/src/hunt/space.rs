@@ -12,10 +12,46 @@ use crate::workload::WorkloadName;
 
 /// The cluster sizes that are tried where a store allows them, and the weight of each.
 const SIZES: [(u16, u32); 3] = [(1, 1), (3, 4), (5, 1)];
+/// The administrative action after which a node starts with its second program.
+pub(super) const UPGRADE: &str = "upgrade";
 /// The weight of a store's usual size, if it is none of [`SIZES`].
 const USUAL_WEIGHT: u32 = 4;
+/// The least election time of a slow store, in milliseconds.
+const SLOW_ELECTION: u64 = 5_000;
 /// A single node holds no election, so its faults are paced by at most this time, in milliseconds.
 const ALONE_MAX: u64 = 3_000;
+
+/// Workloads, how often each is run with faults at fixed times, and how often with aimed faults. The others have
+/// the weight 1. Workloads that use the same requests share their weight, and those that show lost writes best get
+/// the aimed faults.
+const WORKLOADS: [(&str, u32, u32); 9] = [
+    ("list-append", 6, 10),
+    ("long-watch", 8, 3),
+    ("log", 6, 12),
+    ("set", 4, 10),
+    ("queue", 4, 10),
+    ("lease", 4, 1),
+    ("lock", 2, 1),
+    ("register", 2, 10),
+    ("watch", 1, 3),
+];
+
+/// Returns the weights of a workload with timed and with aimed faults.
+pub(super) fn weights(workload: WorkloadName) -> (u32, u32) {
+    let listed = WORKLOADS.iter().find(|(name, ..)| *name == workload.name);
+    listed.map_or((1, 1), |(_, timed, aimed)| (*timed, *aimed))
+}
+
+/// Returns a sequence that has each workload as often as its weight says, evenly spread, and the heaviest first.
+fn rotation(workloads: &[WorkloadName]) -> Vec<WorkloadName> {
+    let turns = |workload: &WorkloadName| {
+        let (workload, weight) = (*workload, weights(*workload).0);
+        (0..weight).map(move |turn| (1_000 * (2 * turn + 1) / weight, workload))
+    };
+    let mut turns: Vec<_> = workloads.iter().flat_map(turns).collect();
+    turns.sort_by_key(|(time, _)| *time);
+    turns.into_iter().map(|(_, workload)| workload).collect()
+}
 
 /// A store with certain settings, at one cluster size.
 #[derive(Clone, Debug)]
@@ -24,7 +60,10 @@ pub(super) struct Target {
     pub(super) nodes: u16,
     pub(super) weight: u32,
     pub(super) profile: Profile,
+    /// Those that can be repeated: all but [`UPGRADE`].
     pub(super) admin_actions: Vec<String>,
+    pub(super) can_upgrade: bool,
+    pub(super) resumes_first_start: bool,
     /// In milliseconds.
     pub(super) election_time: u64,
     /// Whether its nodes can be supervised.
@@ -50,6 +89,15 @@ impl Target {
         is_durable && (self.can_aim() || self.can(FaultKind::Disk))
     }
 
+    /// Whether the files of a node can be damaged, while a majority keeps the data.
+    pub(super) fn can_be_damaged(&self) -> bool {
+        self.can_aim() && self.nodes >= 3
+    }
+
+    fn all_admin_actions(&self) -> impl Iterator<Item = String> {
+        self.admin_actions.iter().cloned().chain(self.can_upgrade.then(|| UPGRADE.to_owned()))
+    }
+
     pub(super) fn supports(&self, workload: WorkloadName) -> bool {
         self.profile.check_workload(workload).is_ok()
     }
@@ -60,6 +108,8 @@ impl Target {
 pub struct Space {
     pub(super) targets: Vec<Target>,
     pub(super) workloads: Vec<WorkloadName>,
+    /// The order in which runs with timed faults take the workloads.
+    pub(super) rotation: Vec<WorkloadName>,
 }
 
 impl Space {
@@ -77,12 +127,18 @@ impl Space {
             }
             for (nodes, weight) in sizes {
                 let Ok((_, profile)) = profile(*system, Some(nodes)) else { continue };
+                let (upgrade, admin_actions): (Vec<_>, _) =
+                    system.admin_actions().into_iter().partition(|it| it == UPGRADE);
+                // The user's settings, and all stress settings together.
+                let is_main = place == 0 || place + 1 == systems.len();
                 targets.push(Target {
                     store: system.name(),
                     nodes,
-                    weight: if place == 0 { 2 * weight } else { weight },
+                    weight: if is_main { 3 * weight } else { weight },
                     profile,
-                    admin_actions: system.admin_actions(),
+                    admin_actions,
+                    can_upgrade: !upgrade.is_empty(),
+                    resumes_first_start: system.resumes_first_start(),
                     election_time: (system.election_time().as_millis() as u64)
                         .clamp(100, if nodes == 1 { ALONE_MAX } else { u64::MAX }),
                     has_hosts: system.needs_hosts(),
@@ -95,7 +151,12 @@ impl Space {
         if workloads.is_empty() {
             return Err(Unsuitable("the store supports no workload".into()));
         }
-        Ok(Space { targets, workloads })
+        Ok(Space { targets, rotation: rotation(&workloads), workloads })
+    }
+
+    /// Whether runs spend most of their time waiting for elections, so that more of them fit on a processor.
+    pub fn is_slow(&self) -> bool {
+        self.targets.iter().any(|target| target.election_time >= SLOW_ELECTION)
     }
 
     /// Returns the choices by name.
@@ -107,7 +168,7 @@ impl Space {
             sizes: targets().map(|target| target.nodes.to_string()).collect(),
             patterns: targets().flat_map(patterns::names).map(str::to_owned).collect(),
             faults: targets().flat_map(patterns::verbs).collect(),
-            admin_actions: targets().flat_map(|target| target.admin_actions.clone()).collect(),
+            admin_actions: targets().flat_map(Target::all_admin_actions).collect(),
         }
     }
 }

@@ -38,6 +38,9 @@ pub struct Note {
     /// The choices that the store offers. Only a hunt's first line has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub choices: Option<Choices>,
+    /// How long the hunt had worked when the run ended, in seconds.
+    #[serde(default)]
+    pub ended_after: f64,
     /// The result of minimising its violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reproduction: Option<Reproduction>,
@@ -113,6 +116,20 @@ impl Group<'_> {
         }
     }
 
+    /// Returns the number of its runs if `trial` aims at crash points in the same circumstances, and else 0. One bug
+    /// can often be reached by many points.
+    pub(super) fn runs_like(&self, trial: &Trial) -> usize {
+        let first = self.entries[0];
+        let (own, timeline) = (first.timeline(), &trial.timeline);
+        let is_like = self.point().is_some()
+            && timeline.points().next().is_some()
+            && (first.note.trial.setup.nodes == 1) == (trial.setup.nodes == 1)
+            && own.crashes_first_start() == timeline.crashes_first_start()
+            && (!own.has_power_loss() || timeline.has_power_loss())
+            && own.background().is_subset(&timeline.background());
+        if is_like { self.entries.len() } else { 0 }
+    }
+
     /// Whether `trial` would probably show this finding again. Crash points are left out one by one instead.
     pub(super) fn is_triggered_by(&self, trial: &Trial) -> bool {
         if self.point().is_some() {
@@ -154,7 +171,17 @@ impl Hunt {
     ) -> Entry {
         self.points.retain_news(&trial, &mut seen);
         let choices = (self.choices.as_ref() != Some(choices)).then(|| choices.clone());
-        Entry { record, note: Note { trial, outcome, points: seen, choices, reproduction: None } }
+        Entry {
+            record,
+            note: Note {
+                trial,
+                outcome,
+                points: seen,
+                choices,
+                ended_after: 0.0,
+                reproduction: None,
+            },
+        }
     }
 
     /// Adds a line of the log. Of several lines with one seed, a violation stands, and else the last verdict.
@@ -190,6 +217,11 @@ impl Hunt {
         open.retain(|(entry, _)| entry.note.reproduction.is_none());
         open.sort_by_key(|(_, is_new)| !is_new);
         open
+    }
+
+    /// Returns how long the hunt has worked, in seconds.
+    pub fn age(&self) -> f64 {
+        self.entries().map(|entry| entry.note.ended_after).fold(0.0, f64::max)
     }
 
     /// Returns the number of distinct findings.

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::outcome::Weakness;
 use super::space::Choices;
 use super::state::{Group, Hunt};
+use super::trial::Setup;
 use crate::campaign::{self, Counts, Doubt, Ending, Shard, Signature};
 
 /// The result of a hunt.
@@ -46,6 +47,10 @@ pub struct Finding {
     pub why: String,
     /// The number of the hunt's runs that showed it.
     pub seen: usize,
+    /// How long the hunt had worked when the first of them ended, in seconds.
+    pub found_after: f64,
+    /// The cluster and the clients of the command.
+    pub setup: Setup,
     /// The shortest schedule that showed it.
     pub schedule: Vec<String>,
     /// The command that runs that schedule.
@@ -69,6 +74,12 @@ pub struct WeaknessSeen {
     pub weakness: Weakness,
     /// The number of runs.
     pub seen: usize,
+    /// How long the hunt had worked when the first run ended, in seconds.
+    pub found_after: f64,
+    /// The cluster and the clients of the first run.
+    pub setup: Setup,
+    /// The schedule of the first run.
+    pub schedule: Vec<String>,
     /// The command of the first run.
     pub command: String,
 }
@@ -97,7 +108,7 @@ pub struct Covered {
 pub struct PointCounts {
     /// Points that a node reached.
     pub seen: usize,
-    /// Of those, the ones reached only before the cluster first served. No step can wait for them.
+    /// Of those, the ones reached only before the cluster first served.
     pub first_start_only: usize,
     /// Points that a step waited for.
     pub tried: usize,
@@ -114,6 +125,12 @@ impl Finding {
             point: group.point().map(ToString::to_string),
             why: record.why.clone(),
             seen: group.entries.len(),
+            found_after: group
+                .entries
+                .iter()
+                .map(|it| it.note.ended_after)
+                .fold(f64::MAX, f64::min),
+            setup: entry.note.trial.setup.clone(),
             schedule: entry.timeline().lines(),
             command: short.map_or(&record.command, |it| &it.command).clone(),
             reproduced: short.map_or(0, |it| it.minimised.reproduced),
@@ -130,8 +147,14 @@ impl Hunt {
         let mut weaknesses: BTreeMap<(&String, &Vec<String>), WeaknessSeen> = BTreeMap::new();
         for entry in self.entries() {
             for weakness in &entry.note.outcome.weaknesses {
-                let command = entry.record.command.clone();
-                let first = || WeaknessSeen { weakness: weakness.clone(), seen: 0, command };
+                let first = || WeaknessSeen {
+                    weakness: weakness.clone(),
+                    seen: 0,
+                    found_after: entry.note.ended_after,
+                    setup: entry.note.trial.setup.clone(),
+                    schedule: entry.timeline().lines(),
+                    command: entry.record.command.clone(),
+                };
                 let key = (&weakness.anomaly, &weakness.sources);
                 weaknesses.entry(key).or_insert_with(first).seen += 1;
             }

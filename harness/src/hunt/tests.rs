@@ -51,7 +51,19 @@ impl System for Store {
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        if self.has_hosts { vec!["compact".into(), "defrag".into()] } else { Vec::new() }
+        if self.has_hosts {
+            ["compact", "defrag", "upgrade"].map(str::to_owned).into()
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn resumes_first_start(&self) -> bool {
+        true
+    }
+
+    fn detects_corruption(&self) -> bool {
+        self.guarantees.linearizable
     }
 
     fn start<'a>(
@@ -79,8 +91,8 @@ fn reached(trial: &Trial) -> Vec<SeenPoint> {
         seen
     };
     let mut points: Vec<_> = (0..20).map(|number| seen(call(number), [0, 0, 9])).collect();
-    points.extend([seen(function("init"), [1, 0, 0]), seen(function("replay"), [0, 1, 0])]);
-    if trial.timeline.admin_actions().contains("defrag") {
+    points.extend([seen(call(99), [1, 0, 0]), seen(function("replay"), [0, 1, 0])]);
+    if trial.timeline.background().contains("admin defrag") {
         points.push(seen(function("defrag"), [0, 0, 1]));
     }
     if trial.timeline.lists_points { points } else { Vec::new() }
@@ -123,8 +135,11 @@ fn every_trial_can_be_planned_and_all_choices_are_made() {
         let Covered { tested, untested, .. } = hunt.coverage();
         assert_eq!(untested, Choices::default());
         assert_eq!(Vec::from_iter(&tested.sizes), ["1", "3", "5"]);
-        let early = log[..tested.workloads.len()].iter().map(|it| &it.note.trial.setup.workload);
+        let early =
+            log[..3 * tested.workloads.len()].iter().map(|it| &it.note.trial.setup.workload);
         assert_eq!(early.cloned().collect::<BTreeSet<_>>(), tested.workloads);
+        let first = &log[0].note.trial;
+        assert_eq!((&*first.pattern, first.setup.rate), ("no faults", 20_000));
     }
 }
 
@@ -137,28 +152,21 @@ fn power_is_cut_only_for_stores_that_claim_durability() {
 
 #[test]
 fn every_point_that_can_be_armed_is_tried_where_it_is_reached() {
-    let (hunt, log) = hunt(&store(true), 120, |_| false);
+    let (hunt, log) = hunt(&store(true), 240, |_| false);
     let Covered { disk_calls, functions, .. } = hunt.coverage();
-    assert_eq!((disk_calls.seen, disk_calls.tried), (20, 20));
-    assert_eq!((functions.seen, functions.first_start_only, functions.tried), (3, 1, 2));
-    // The first runs show what each point needs.
-    for timeline in log[30..].iter().map(|entry| &entry.note.trial.timeline) {
-        if timeline.points().any(|point| *point == function("defrag")) {
-            assert!(timeline.admin_actions().contains("defrag"), "{timeline:?}");
-        }
-        let is_replay =
-            |it: &&Step| it.aim.as_ref().is_some_and(|it| it.point == function("replay"));
-        for step in timeline.steps.iter().filter(is_replay) {
-            let node = &step.aim.as_ref().unwrap().node;
-            let is_down = |it: &Step| {
-                it.action.ends_with(node)
-                    && it.aim.is_none()
-                    && (it.at..it.end()).contains(&step.at)
-            };
-            assert!(timeline.steps.iter().any(is_down), "{timeline:?}");
-        }
+    assert_eq!((disk_calls.seen, disk_calls.first_start_only, disk_calls.tried), (21, 1, 21));
+    assert_eq!((functions.seen, functions.tried), (2, 2));
+    let timelines = || log.iter().map(|entry| &entry.note.trial.timeline);
+    let aiming_at =
+        |point: CrashPoint| timelines().filter(move |it| it.points().any(|it| *it == point));
+    assert!(aiming_at(function("defrag")).any(|it| it.background().contains("admin defrag")));
+    assert!(aiming_at(call(99)).all(Timeline::crashes_first_start));
+    // Only a point that is armed while its node is down can fire in the recovery.
+    for timeline in aiming_at(function("replay")) {
+        assert_eq!(timeline.spacing, Some(0), "{timeline:?}");
+        assert!(timeline.steps.iter().any(|step| step.is_background_fault), "{timeline:?}");
     }
-    assert!(log[100..].iter().all(|entry| entry.note.points.is_empty()), "the log stays small");
+    assert!(log[200..].iter().all(|entry| entry.note.points.is_empty()), "the log stays small");
 }
 
 #[test]
@@ -204,7 +212,7 @@ fn six_crashes() -> (Timeline, Outcome) {
         steps.push(Step { every: Some(500), ..Step::new(500, action, None) });
     }
     let outcome = Outcome { effective: (0..8).collect(), ..Outcome::default() };
-    (Timeline { seed: 1, steps, length: 0, lists_points: true }.with_length(14_000), outcome)
+    (Timeline::new(1, steps).with_length(14_000), outcome)
 }
 
 impl<F: FnMut(&Timeline, Phase) -> Option<bool>> Attempts for F {
@@ -219,7 +227,7 @@ fn minimising_keeps_the_deciding_step_and_repeats_it() {
     for culprit in 0..6 {
         let mut shows = |timeline: &Timeline, _: Phase| {
             let has_point = timeline.points().any(|point| *point == call(culprit));
-            Some(has_point && timeline.admin_actions().contains("defrag"))
+            Some(has_point && timeline.background().contains("admin defrag"))
         };
         let Minimised { timeline, reproduced, runs } = minimise(&timeline, &outcome, &mut shows);
         let lines = timeline.lines();
@@ -228,6 +236,56 @@ fn minimising_keeps_the_deciding_step_and_repeats_it() {
         assert_eq!((lines.len(), &lines[0]), (5, &first), "{lines:?}");
         assert_eq!(lines[4], "every 500ms from 500ms until 11.22s admin defrag on n2");
         assert_eq!((reproduced, runs), (8, 8));
+    }
+}
+
+#[test]
+fn minimising_a_spaced_timeline_leaves_one_repeated_step() {
+    let (mut timeline, outcome) = six_crashes();
+    timeline.spacing = Some(100);
+    for step in &mut timeline.steps[..6] {
+        (step.at, step.until) = (1_000, None);
+    }
+    for culprit in 0..6 {
+        let mut shows = |timeline: &Timeline, _: Phase| {
+            let has_point = timeline.points().any(|point| *point == call(culprit));
+            Some(has_point && timeline.background().contains("admin defrag"))
+        };
+        let short = minimise(&timeline, &outcome, &mut shows).timeline;
+        let step = format!("when n2 {} hold 30ms then kill n2 for 200ms", call(culprit));
+        let expected = [
+            "space crash-points by 100ms",
+            &format!("every 500ms from 1s until 12.5s {step}"),
+            "every 500ms from 500ms until 14s admin defrag on n2",
+        ];
+        assert_eq!(short.lines(), expected);
+        let (store, mut trial) =
+            (store(true), hunt(&store(true), 1, |_| false).1.remove(0).note.trial);
+        (trial.setup.nodes, trial.timeline) = (3, short);
+        let read = Timeline::of(&trial.plan(&store, None).unwrap());
+        assert_eq!(BTreeSet::from_iter(read.lines()), expected.map(str::to_owned).into());
+    }
+}
+
+#[test]
+fn damage_excuses_a_violation_unless_the_store_claims_to_detect_it() {
+    let lax = Store { has_hosts: true, guarantees: "convergence".parse().unwrap() };
+    let cell = &plan("store", None, 0, Shard::WHOLE).parts[0].cell;
+    for (store, action, guarantee, expected) in [
+        (&store(true), "flip n1", "linearizable", Ending::Violation),
+        (&store(true), "flip n1", "recovery", Ending::Valid),
+        (&store(true), "flip n1", "crash", Ending::Valid),
+        (&store(true), "truncate n1", "linearizable", Ending::Valid),
+        (&lax, "flip n1", "linearizable", Ending::Valid),
+        (&lax, "kill n1", "recovery", Ending::Violation),
+    ] {
+        let mut record = Record::new(cell, 1, Ending::Violation, String::new(), String::new());
+        record.kind = Some(Signature { guarantee: guarantee.into(), cause: "x".into() });
+        let mut outcome = Outcome { effective: vec![0], ..Outcome::default() };
+        let timeline = Timeline::new(1, vec![Step::new(1_000, action, None)]);
+        outcome.excuse_damage(&timeline, store, &mut record);
+        assert_eq!(record.ending, expected, "{action}, {guarantee}");
+        assert_eq!(outcome.weaknesses.len(), usize::from(expected == Ending::Valid));
     }
 }
 

@@ -18,6 +18,8 @@ pub(super) const POWER_LOSS: &str = "power-loss";
 pub(super) const WARM_UP: u64 = 1_000;
 /// How long clients work after the last fault has ended, in milliseconds.
 pub(super) const TAIL: u64 = 1_500;
+/// The length of a run without faults, in milliseconds.
+pub(super) const QUIET_LENGTH: u64 = 6_000;
 
 /// The cluster and the clients of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +56,12 @@ pub(super) struct Step {
     /// The time after `for`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lasts: Option<u64>,
+    /// Whether it is a fault that repeats throughout the run, so that crash points are reached.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_background_fault: bool,
+    /// Whether it waits for a point of the cluster's first start.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_first_start: bool,
 }
 
 /// The crash point that a step waits for.
@@ -88,6 +96,8 @@ impl Step {
     /// Reads a line that [`Schedule::lines`] printed.
     fn of_line(line: &str) -> Option<Self> {
         let (at, rest) = line.strip_prefix("at ")?.split_once(' ')?;
+        let is_first_start = at == "start";
+        let at = if is_first_start { 0 } else { ms(at)? };
         let (until, rest) = match rest.strip_prefix("until ").and_then(|it| it.split_once(' ')) {
             Some((until, rest)) => (Some(ms(until)?), rest),
             None => (None, rest),
@@ -99,7 +109,7 @@ impl Step {
             Some((aim, action)) => (Some(Aim::of_text(aim)?), action),
             None => (None, action),
         };
-        Some(Step { until, aim, ..Step::new(ms(at)?, action, lasts) })
+        Some(Step { until, aim, is_first_start, ..Step::new(at, action, lasts) })
     }
 
     /// Returns the latest time at which its fault ends.
@@ -118,9 +128,20 @@ impl Step {
         self.action.strip_prefix("admin ")?.split(' ').next()
     }
 
-    /// Whether it is an administrative action that repeats throughout the run.
+    /// Whether it is an administrative action or a fault that repeats throughout the run.
     pub(super) fn is_background(&self) -> bool {
-        self.every.is_some() && self.admin_action().is_some()
+        self.is_background_fault || self.every.is_some() && self.admin_action().is_some()
+    }
+
+    /// Returns the same step, repeated with this period. [`Timeline::with_length`] sets its end.
+    pub(super) fn repeated(self, period: u64) -> Self {
+        let is_background_fault = self.aim.is_none() && self.admin_action().is_none();
+        Step { every: Some(period), is_background_fault, ..self }
+    }
+
+    /// Whether it does the same as `other`, whatever the time.
+    fn is_like(&self, other: &Step) -> bool {
+        (&self.aim, &self.action, self.lasts) == (&other.aim, &other.action, other.lasts)
     }
 
     pub(super) fn verb(&self) -> &str {
@@ -150,21 +171,26 @@ impl fmt::Display for Time {
     }
 }
 
+/// Writes what stands before `then`, with the space.
+impl fmt::Display for Aim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "when {} {} ", self.node, self.point)?;
+        if self.hold == 0 { Ok(()) } else { write!(f, "hold {} ", Time(self.hold)) }
+    }
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.every {
             Some(period) => write!(f, "every {} from {} ", Time(period), Time(self.at))?,
+            None if self.is_first_start => f.write_str("at start ")?,
             None => write!(f, "at {} ", Time(self.at))?,
         }
         if let Some(until) = self.until {
             write!(f, "until {} ", Time(until))?;
         }
-        if let Some(Aim { node, point, hold }) = &self.aim {
-            write!(f, "when {node} {point} ")?;
-            if *hold > 0 {
-                write!(f, "hold {} ", Time(*hold))?;
-            }
-            f.write_str("then ")?;
+        if let Some(aim) = &self.aim {
+            write!(f, "{aim}then ")?;
         }
         f.write_str(&self.action)?;
         self.lasts.map_or(Ok(()), |lasts| write!(f, " for {}", Time(lasts)))
@@ -182,11 +208,21 @@ pub struct Timeline {
     /// Whether the nodes list their crash points.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) lists_points: bool,
+    /// The time of `space crash-points by`, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) spacing: Option<u64>,
 }
 
 impl Timeline {
+    /// Returns a timeline of these steps, which ends soon after the last of them.
+    pub(super) fn new(seed: u64, steps: Vec<Step>) -> Self {
+        let ends = steps.iter().filter(|step| !step.is_background()).map(Step::end);
+        let length = ends.max().map_or(QUIET_LENGTH, |end| end + TAIL);
+        Timeline { seed, steps, length, lists_points: false, spacing: None }.with_length(length)
+    }
+
     /// Returns the timeline of any plan, with times rounded down to milliseconds. An administrative action that
-    /// occurs three times or more repeats at its average period.
+    /// occurs three times or more repeats at its average period, and so does any step of a spaced schedule.
     pub fn of(plan: &Plan) -> Self {
         let schedule = match &plan.faults {
             FaultPlan::Given(schedule) => schedule.clone(),
@@ -196,29 +232,32 @@ impl Timeline {
         };
         let length = plan.time_limit().as_millis() as u64;
         let lines: Vec<Step> = schedule.lines().iter().filter_map(|it| Step::of_line(it)).collect();
+        let spacing = schedule.spacing().map(|it| it.as_millis() as u64);
         let mut steps: Vec<Step> = Vec::new();
         for mut step in lines.iter().cloned() {
-            if step.aim.is_some() {
-                step.until = Some(step.until.unwrap_or(length));
-            } else if step.admin_action().is_some() {
-                let same = lines.iter().filter(|it| it.action == step.action);
+            if step.admin_action().is_some() || spacing.is_some() {
+                let same = lines.iter().filter(|it| it.is_like(&step));
                 if let [first, between @ .., _, last] = &*Vec::from_iter(same) {
-                    if steps.iter().any(|it| it.action == step.action) {
+                    if steps.iter().any(|it| it.is_like(&step)) {
                         continue;
                     }
                     let period = (last.at - first.at) / (between.len() as u64 + 2);
-                    (step.every, step.until) = (Some(period.max(1)), Some(length));
+                    let until = if step.admin_action().is_some() { length } else { last.at };
+                    step = Step { until: Some(until), ..step.repeated(period.max(1)) };
                 }
+            } else if step.aim.is_some() && !step.is_first_start {
+                step.until = Some(step.until.unwrap_or(length));
             }
             steps.push(step);
         }
-        Timeline { seed: schedule.seed(), steps, length, lists_points: false }
+        Timeline { seed: schedule.seed(), steps, length, lists_points: false, spacing }
     }
 
     /// Returns the lines of the schedule, without its seed.
     pub fn lines(&self) -> Vec<String> {
         let list = self.lists_points.then(|| "list crash-points".to_owned());
-        list.into_iter().chain(self.steps.iter().map(Step::to_string)).collect()
+        let space = self.spacing.map(|it| format!("space crash-points by {}", Time(it)));
+        list.into_iter().chain(space).chain(self.steps.iter().map(Step::to_string)).collect()
     }
 
     fn text(&self) -> String {
@@ -245,10 +284,15 @@ impl Timeline {
         command.replace(&plan.faults.arguments(), &format!("--schedule {}", quote(self.text())))
     }
 
-    /// Makes background steps last for the whole run.
+    /// Makes background steps, and repeated steps with crash points, last for the whole run.
     pub(super) fn with_length(mut self, length: u64) -> Self {
-        for step in self.steps.iter_mut().filter(|step| step.is_background()) {
-            step.until = Some(length);
+        for step in &mut self.steps {
+            if step.is_background_fault || step.every.is_some() && step.aim.is_some() {
+                let lasts = step.lasts.filter(|_| step.is_background_fault).unwrap_or(0);
+                step.until = Some(length.saturating_sub(TAIL.max(lasts)).max(step.at));
+            } else if step.is_background() {
+                step.until = Some(length);
+            }
         }
         Timeline { length, ..self }
     }
@@ -258,12 +302,19 @@ impl Timeline {
         self.steps.iter().map(Step::ingredient).collect()
     }
 
-    pub(super) fn admin_actions(&self) -> BTreeSet<String> {
-        self.steps.iter().filter_map(Step::admin_action).map(str::to_owned).collect()
+    /// Returns what its background steps do, apart from restarts, which aimed faults cause anyway.
+    pub(super) fn background(&self) -> BTreeSet<String> {
+        let counts =
+            |step: &&Step| step.is_background() && !matches!(step.verb(), "kill" | POWER_LOSS);
+        self.steps.iter().filter(counts).map(Step::ingredient).collect()
     }
 
     pub(super) fn points(&self) -> impl Iterator<Item = &CrashPoint> {
         self.steps.iter().filter_map(|step| Some(&step.aim.as_ref()?.point))
+    }
+
+    pub(super) fn crashes_first_start(&self) -> bool {
+        self.steps.iter().any(|step| step.is_first_start)
     }
 
     pub(super) fn has_power_loss(&self) -> bool {

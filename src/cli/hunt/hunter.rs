@@ -35,6 +35,9 @@ pub(in crate::cli) struct Hunter {
     bounds: Bounds,
     /// The time budget, times the number of jobs.
     working_time: Duration,
+    began: Instant,
+    /// How long the hunt had worked before it was resumed, in seconds.
+    age: f64,
     hunt: Mutex<Hunt>,
     session: Mutex<Session>,
 }
@@ -72,6 +75,8 @@ impl Hunter {
             space,
             bounds,
             working_time: budget.saturating_mul(bounds.jobs as u32),
+            began: Instant::now(),
+            age: hunt.age(),
             hunt: Mutex::new(hunt),
             session: Mutex::new(session),
         }
@@ -130,6 +135,7 @@ impl Hunter {
                 let mut record =
                     crew.live(cell, system, &plan, &mut |directory, results, record| {
                         outcome = Outcome::of(&trial.timeline, directory, results, record);
+                        outcome.excuse_damage(&trial.timeline, system, record);
                         // Only supervised runs have this file.
                         let file = fs::read(directory.crash_points()).unwrap_or_default();
                         seen = serde_json::from_slice(&file).unwrap_or_default();
@@ -140,7 +146,9 @@ impl Hunter {
             Err(error) => Record::new(cell, seed, Ending::Bug, error.0, String::new()),
         };
         record.seconds = seconds(began.elapsed());
-        Some(self.state().entry(record, (trial, outcome), seen, &self.choices))
+        let mut entry = self.state().entry(record, (trial, outcome), seen, &self.choices);
+        entry.note.ended_after = self.age + seconds(self.began.elapsed());
+        Some(entry)
     }
 
     /// Adds a run to the hunt, and reports progress.

@@ -95,7 +95,8 @@ impl Attempts for Replay<'_> {
         let record =
             self.crew.live(self.cell, self.system, &plan, &mut |run, results, record| {
                 if !self.counts_documented {
-                    Outcome::of(timeline, run, results, record);
+                    let mut outcome = Outcome::of(timeline, run, results, record);
+                    outcome.excuse_damage(timeline, self.system, record);
                 }
             })?;
         let shows = record.kind.as_ref() == Some(self.signature);

@@ -31,10 +31,10 @@ pub(super) fn progress(left: Duration, runs: usize, findings: usize, covered: &C
     let mut line = format!("{} left: {runs}, {findings}", time(left));
     let (calls, functions) = (covered.disk_calls, covered.functions);
     if calls.seen + functions.seen > 0 {
-        let tried = |it: PointCounts| format!("{} of {}", count(it.tried), count(it.seen));
+        let tried = |it: PointCounts| format!("{} of {}", count(it.hit), count(it.seen));
         line += &format!(
-            "; {} tried, at {} disk calls and {} functions",
-            many(covered.crashes_tried, "aimed fault"),
+            "; {}, at {} disk calls and {} functions or log lines",
+            many(covered.crashes_hit, "aimed fault"),
             tried(calls),
             tried(functions)
         );
@@ -130,8 +130,8 @@ fn coverage(covered: &Covered) -> String {
     let aimed = match covered.crashes_tried {
         0 => "no fault was aimed at a crash point".to_owned(),
         tried => format!(
-            "{}, of which {} reached the point",
-            many(tried, "fault"),
+            "{} waited for a crash point, and {} fired",
+            many(tried, "step"),
             count(covered.crashes_hit)
         ),
     };

@@ -1,0 +1,155 @@
+//! Timelines whose faults are aimed at crash points. Times are in milliseconds.
+//!
+//! Many steps wait at once and fire one at a time (`space crash-points`), so a run makes as many crashes as the
+//! store's recovery allows.
+
+use std::collections::BTreeSet;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+use rashomon_nemesis::{CrashPoint, FaultKind};
+
+use super::patterns::{self, between, election};
+use super::points::{Kind, Points};
+use super::space::Target;
+use super::trial::{Aim, Setup, Step, TAIL, Timeline, WARM_UP};
+
+/// The background step that lets a node fall behind, as [`Timeline::background`] names it.
+pub(super) const LAG: &str = "cut";
+/// The longest time that a thread is held.
+const HOLD_MAX: f64 = 2_000.0;
+/// How long a node is down if no election is intended.
+const BRIEF: u64 = 50;
+/// The number of least-tried points that a run waits for.
+const POINTS: usize = 28;
+/// How often a run tries a disk call again, with another hold, and how many times at most.
+const REPEAT_INTERVAL: usize = 400;
+const REPEATS_MAX: usize = 20;
+/// The times for which a node works between two crashes.
+const SPACINGS: [u64; 4] = [20, 100, 250, 500];
+/// The least and the greatest length of a run.
+const LENGTHS: (u64, u64) = (11_000, 25_000);
+/// The length of a run that only lists points, or that crashes a node in its first start.
+const SHORT_LENGTH: u64 = 3_500;
+
+/// The choices of one aimed run.
+pub(super) struct Aimed<'a> {
+    pub(super) target: &'a Target,
+    pub(super) setup: &'a Setup,
+    /// The background steps, as [`Timeline::background`] names them.
+    pub(super) background: BTreeSet<String>,
+    pub(super) kind: Kind,
+    pub(super) seed: u64,
+}
+
+impl Aimed<'_> {
+    /// Returns a timeline that aims at the least-tried of `points`. If none is known, it only lists points.
+    pub(super) fn timeline(
+        &self,
+        points: &Points,
+        excluded: &BTreeSet<CrashPoint>,
+        rng: &mut ChaCha8Rng,
+    ) -> Timeline {
+        let (target, run) = (self.target, (self.setup, &self.background));
+        let chosen = points.choose(self.kind, run, excluded, POINTS, rng);
+        let is_recovery = self.kind == Kind::Recovery;
+        let fails_calls = self.kind == Kind::Calls && rng.random_bool(0.2);
+        let restarts = is_recovery || fails_calls || chosen.is_empty();
+        // Each crash of the leader costs an election. Background faults must stay with one node.
+        let follows_leader = target.profile.has_leader
+            && target.nodes > 1
+            && !restarts
+            && !self.background.contains(LAG)
+            && rng.random_bool((1_200.0 / target.election_time as f64).min(0.5));
+        let node = if follows_leader { "leader".into() } else { patterns::any_node(target, rng) };
+        let crash = patterns::crash(target, rng);
+        let length = match target.nodes {
+            _ if chosen.is_empty() => SHORT_LENGTH,
+            1 => LENGTHS.0,
+            _ => (target.election_time * 5 / 2).clamp(LENGTHS.0, LENGTHS.1),
+        };
+        let victims = match target.nodes > 1 && !is_recovery && rng.random_bool(0.12) {
+            true => Vec::from_iter((1..=target.nodes).map(|it| format!("n{it}"))).join(", "),
+            false => node.clone(),
+        };
+        let crash_step = Step::new(0, format!("{crash} {victims}"), Some(BRIEF));
+        let start = if is_recovery { 2 * WARM_UP } else { WARM_UP };
+        let mut timed: Vec<_> = chosen.into_iter().map(|point| (start, point)).collect();
+        if !is_recovery && !timed.is_empty() {
+            // These come later, because they would leave no chance to the rare points.
+            let first = if self.kind == Kind::Calls { length / 4 } else { length / 2 };
+            let times = (first..length - TAIL).step_by(REPEAT_INTERVAL).map(|at| at / 10 * 10);
+            let again = |at| Some((at, points.likely_call(run, excluded, rng)?));
+            timed.extend(times.take(REPEATS_MAX).filter_map(again));
+        }
+        let mut steps = Vec::new();
+        for (at, point) in timed {
+            let mut aim = Aim { node: node.clone(), point, hold: hold(rng) };
+            let step = match fails_calls {
+                true => Step::new(0, ["fail EIO", "fail ENOSPC"][rng.random_range(0..2)], None),
+                false if is_recovery => crash_step.clone(),
+                false => self.action(&mut aim, &crash_step, rng),
+            };
+            steps.push(Step { at, aim: Some(aim), ..step });
+        }
+        let spacing = if is_recovery { 0 } else { *SPACINGS.choose(rng).expect("there are some") };
+        let spacing = (!steps.is_empty()).then_some(spacing);
+        // A store may refuse to work after a disk error until it is restarted.
+        if restarts {
+            let restart = Step::new(2 * WARM_UP, format!("{crash} {node}"), Some(BRIEF));
+            steps.push(restart.repeated((target.election_time / 2).max(TAIL)));
+        }
+        steps.extend(self.background.iter().map(|it| self.background_step(it, &node, rng)));
+        // Listing functions slows every restart down.
+        let lists_points = spacing.is_none() || rng.random_bool(0.35);
+        Timeline { lists_points, spacing, ..Timeline::new(self.seed, steps) }.with_length(length)
+    }
+
+    /// Returns what happens at a point: mostly `crash`. The longer an election takes, the fewer steps wait for one.
+    fn action(&self, aim: &mut Aim, crash: &Step, rng: &mut ChaCha8Rng) -> Step {
+        let (target, node) = (self.target, &aim.node);
+        let can = |kind| target.nodes > 1 && target.can(kind);
+        let is_log = matches!(aim.point, CrashPoint::Log(_));
+        let long = |action: String, rng: &mut _| Step::new(0, action, Some(election(target, rng)));
+        match rng.random_range(0..20 + target.election_time / 200) {
+            0 | 1 => {
+                aim.hold = aim.hold.max(100);
+                Step::new(0, "continue", None)
+            }
+            2 if can(FaultKind::Pause) => long(format!("pause {node}"), rng),
+            3 if can(FaultKind::Kill) => long(crash.action.clone(), rng),
+            4..=7 if is_log && can(FaultKind::Partition) => long(format!("cut {node} | rest"), rng),
+            _ => crash.clone(),
+        }
+    }
+
+    fn background_step(&self, name: &str, node: &str, rng: &mut ChaCha8Rng) -> Step {
+        if name == LAG {
+            let lasts = between(1_500, 2_500, rng);
+            return Step::new(WARM_UP / 2, format!("cut {node} | rest"), Some(lasts))
+                .repeated(2 * lasts);
+        }
+        // Each action must come often while the points are armed.
+        let period = between(200, 1_000, rng);
+        Step::new(period, format!("{name} on {node}"), None).repeated(period)
+    }
+}
+
+/// Returns a timeline that crashes a node when it reaches `point` in its first start.
+pub(super) fn first_start(
+    target: &Target,
+    point: &CrashPoint,
+    seed: u64,
+    rng: &mut ChaCha8Rng,
+) -> Timeline {
+    let node = patterns::any_node(target, rng);
+    let step = Step::new(0, format!("{} {node}", patterns::crash(target, rng)), None);
+    let aim = Some(Aim { node, point: point.clone(), hold: hold(rng) });
+    Timeline::new(seed, vec![Step { aim, is_first_start: true, ..step }]).with_length(WARM_UP)
+}
+
+/// Returns no time, or 1 ms to 2 s on a logarithmic scale.
+fn hold(rng: &mut ChaCha8Rng) -> u64 {
+    if rng.random_bool(0.2) { 0 } else { HOLD_MAX.powf(rng.random()).round() as u64 }
+}
