@@ -28,7 +28,7 @@ def perform(state, f, key, value):
     elif f == "fetch":
         start, offsets[key] = offsets.get(key, 0), len(state.get(key, []))
         return state.get(key, [])[start:]
-    elif f == "grant" or f == "renew" and state.get(key, 0) > time.time():
+    elif f == "grant" or (f == "renew" and state.get(key, 0) > time.time()):
         state[key] = time.time() + value / 1000
     elif f == "renew":
         raise KeyError(key)

@@ -56,7 +56,7 @@ def replace_snapshot():
 
 def respond(connection, body):
     head = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n" % len(body)
-    try:
+    try:  # noqa: SIM105 (importing contextlib would slow the start)
         connection.sendall(head + body)
     except OSError:
         pass  # The client has timed out.
