@@ -89,7 +89,9 @@ def cost(options: argparse.Namespace) -> None:
         micros = []
         for name, faults in variants.items():
             it = run(options.rashomon, [*common, *faults, "--seed", str(seed)])
-            if it.results["verdict"] != "valid" or not it.operations:
+            # On a busy machine the power loss may be skipped for being late, which changes nothing before it.
+            kinds = {finding["kind"] for finding in it.results["findings"] if not finding.get("waived")}
+            if kinds - {"no-effective-fault"} or not it.operations:
                 raise MeasurementError(f"the {name} run was not valid: {it.results['why']}")
             micros.append(it.cpu / it.operations * 1e6)
             print(f"{name:10} {it.operations:8,} operations {it.cpu:7.1f} s of CPU {micros[-1]:8,.0f} µs each")
