@@ -20,8 +20,8 @@ use crate::workload::WorkloadName;
 const STREAM: u64 = 300;
 /// How many trials are generated, at most, to find one without the trigger of a known finding.
 const ATTEMPTS: usize = 24;
-/// Rates and numbers of clients, each with its weight. No store keeps up with the last.
-const LOADS: [(u32, u16, u32); 3] = [(200, 10, 3), (1_000, 10, 4), (20_000, 24, 3)];
+/// Rates and numbers of clients. No store keeps up with the last.
+const LOADS: [(u32, u16); 3] = [(200, 10), (1_000, 10), (20_000, 24)];
 /// A workload with at least this weight gets a first run without faults.
 const MAIN_WEIGHT: u32 = 4;
 /// The kinds of crash point, each with its weight.
@@ -97,7 +97,11 @@ impl<'a> Generator<'a> {
                 Step::new(period, format!("admin {action} on {node}"), None).repeated(period),
             );
         }
-        let setup = self.setup(target, workload, pattern.name == NO_FAULTS);
+        let setup = self.setup(
+            target,
+            workload,
+            if pattern.name == NO_FAULTS { [0, 0, 1] } else { [3, 4, 3] },
+        );
         Trial { setup, pattern: pattern.name.to_owned(), timeline: Timeline::new(self.seed, steps) }
     }
 
@@ -135,7 +139,8 @@ impl<'a> Generator<'a> {
             _ => it.weight,
         };
         let target = self.target(workload, turn <= 1, weight);
-        let setup = self.setup(target, workload, false);
+        // Under full load, nodes are slow to recover.
+        let setup = self.setup(target, workload, [4, 4, 1]);
         let (possible, rng) = (background_steps(target), &mut self.rng);
         let mut background = some_of(&possible, turn == 0, rng);
         background.extend(needs.iter().flat_map(|it| it.background.iter().cloned()));
@@ -174,12 +179,11 @@ impl<'a> Generator<'a> {
         usual.filter(|_| is_usual).or(chosen).unwrap_or(&targets[0])
     }
 
-    fn setup(&mut self, target: &Target, workload: WorkloadName, saturates: bool) -> Setup {
+    /// Returns a setup with one of [`LOADS`], which have these weights.
+    fn setup(&mut self, target: &Target, workload: WorkloadName, weights: [u32; 3]) -> Setup {
         let rng = &mut self.rng;
-        let (rate, clients, _) = match saturates {
-            true => LOADS[LOADS.len() - 1],
-            false => *LOADS.choose_weighted(rng, |load| load.2).expect("there are loads"),
-        };
+        let load = [0, 1, 2].choose_weighted(rng, |it| weights[*it]).expect("a load has weight");
+        let (rate, clients) = LOADS[*load];
         Setup {
             store: target.store.clone(),
             workload: workload.to_string(),

@@ -12,6 +12,9 @@ use super::trial::{QUIET_LENGTH, Step, TAIL, Timeline, WARM_UP};
 const CANDIDATES_MAX: usize = 16;
 /// The number of runs that measure a rate.
 const MEASUREMENTS: u32 = 8;
+/// A timeline that fails this often is tried at twice its length, unless it is longer than [`DOUBLED_MAX`].
+const FAILURES_MAX: u32 = 2;
+const DOUBLED_MAX: u64 = 24_000;
 /// The longest pause between steps of a candidate, in milliseconds.
 const GAP: u64 = 1_000;
 /// A candidate repeats its steps while it stays within this length, in milliseconds.
@@ -64,28 +67,37 @@ pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attem
     // `None` only means that the search was cut short.
     let _ = search.run(&fired);
     let Search { attempts, best, .. } = search;
-    let first = measure(best, attempts);
-    let is_reliable = first.reproduced * 5 >= first.runs * 4;
-    if is_reliable
-        || first.timeline.length > 2 * REPEAT_SPAN
-        || first.timeline.crashes_first_start()
-    {
-        return first;
+    let mut last = Minimised { timeline: best, reproduced: 0, runs: 0 };
+    let mut unreliable = Vec::new();
+    while last.timeline.length <= DOUBLED_MAX && !last.timeline.crashes_first_start() {
+        measure(&mut last, FAILURES_MAX, attempts);
+        if last.runs - last.reproduced < FAILURES_MAX {
+            break;
+        }
+        let longer = Minimised { timeline: doubled(&last.timeline), reproduced: 0, runs: 0 };
+        unreliable.push(std::mem::replace(&mut last, longer));
     }
-    let second = measure(doubled(&first.timeline), attempts);
-    let is_better = second.reproduced * first.runs > first.reproduced * second.runs;
-    if is_better && 2 * second.runs >= first.runs { second } else { first }
+    measure(&mut last, FAILURES_MAX, attempts);
+    // The shortest of the best. A rate from few runs counts for less.
+    let mut best = last;
+    for shorter in unreliable.into_iter().rev() {
+        if shorter.reproduced * (best.runs + 1) >= best.reproduced * (shorter.runs + 1) {
+            best = shorter;
+        }
+    }
+    measure(&mut best, MEASUREMENTS, attempts);
+    best
 }
 
-fn measure(timeline: Timeline, attempts: &mut dyn Attempts) -> Minimised {
-    let (mut reproduced, mut runs) = (0, 0);
-    while runs < MEASUREMENTS
-        && let Some(shows) = attempts.attempt(&timeline, Phase::Measure)
+/// Runs the timeline until it has been measured, or has failed to show the violation `failures` times.
+fn measure(it: &mut Minimised, failures: u32, attempts: &mut dyn Attempts) {
+    while it.runs < MEASUREMENTS
+        && it.runs - it.reproduced < failures
+        && let Some(shows) = attempts.attempt(&it.timeline, Phase::Measure)
     {
-        reproduced += u32::from(shows);
-        runs += 1;
+        it.reproduced += u32::from(shows);
+        it.runs += 1;
     }
-    Minimised { timeline, reproduced, runs }
 }
 
 /// Returns the timeline twice in a row.

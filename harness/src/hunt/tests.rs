@@ -311,6 +311,15 @@ fn a_rate_counts_only_runs_that_were_made() {
 }
 
 #[test]
+fn an_unreliable_timeline_is_lengthened_until_it_reproduces() {
+    let mut shows = |timeline: &Timeline, phase: Phase| {
+        Some(phase == Phase::Measure && timeline.length >= 24_000)
+    };
+    let found = minimise(&Timeline::new(1, Vec::new()), &Outcome::default(), &mut shows);
+    assert_eq!((found.timeline.length, found.reproduced, found.runs), (24_000, 8, 8));
+}
+
+#[test]
 fn findings_are_grouped_by_the_point_that_minimising_kept() {
     let store = store(true);
     let template = hunt(&store, 1, |_| true).1.remove(0);
