@@ -23,6 +23,7 @@ pub(crate) async fn begin(
     let Some(pid) = process.pid() else { return Ok(false) };
     itself(pid).await;
     let mut clock = ForeignClock::of(pid)?;
+    clock.set_paused(process.is_paused());
     match node_fault {
         NodeFault::Leap(by) => clock.jump(i64::try_from(by.as_nanos()).unwrap_or(i64::MAX))?,
         NodeFault::Drift(rate) => clock.drift(rate)?,
@@ -50,4 +51,40 @@ pub(crate) async fn begin(
     node_fault: NodeFault,
 ) -> Result<bool, InjectError> {
     Err(InjectError::Deaf(node_fault))
+}
+
+#[cfg(all(test, target_os = "linux", target_arch = "x86_64"))]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::child::Environment;
+    use crate::{Launch, Node, Supervisor};
+
+    #[tokio::test]
+    async fn a_clock_fault_does_not_resume_a_paused_supervised_process() {
+        let folder = tempfile::tempdir().unwrap();
+        let (data, log) = (folder.path().join("data"), folder.path().join("log"));
+        let launch = Launch { program: "cat".into(), args: Vec::new(), data, log: log.clone() };
+        let supervisor = Some(Supervisor::new(Node(1), &launch).unwrap());
+        let environment = Environment { host: None, supervisor };
+        let mut process = NodeProcess::start_in(Node(1), launch, environment).unwrap();
+        let echoes = async |line: &str, polls: u32| {
+            for _ in 0..polls {
+                if std::fs::read_to_string(&log).unwrap().contains(line) {
+                    return true;
+                }
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            false
+        };
+        process.tell("first").await.unwrap();
+        assert!(echoes("first", 3_000).await);
+        process.pause().await.unwrap();
+        assert!(begin(&mut process, NodeFault::Leap(Duration::from_secs(1))).await.unwrap());
+        process.tell("second").await.unwrap();
+        assert!(!echoes("second", 20).await, "it was resumed");
+        process.resume().unwrap();
+        assert!(echoes("second", 3_000).await);
+    }
 }

@@ -95,6 +95,8 @@ pub struct NodeProcess {
     life_line: Option<ChildStdin>,
     /// The task that pauses a throttled process again and again. Dropping it ends the task.
     throttle: JoinSet<()>,
+    /// Whether the current process was paused and not continued.
+    is_paused: bool,
     /// The limit of the process's memory before it was squeezed.
     squeezed: Option<Rlimit>,
     /// The namespace that has the node's other processes.
@@ -154,6 +156,7 @@ impl NodeProcess {
             entry,
             life_line,
             throttle: JoinSet::new(),
+            is_paused: false,
             squeezed: None,
             namespace: None,
             status: None,
@@ -225,6 +228,7 @@ impl NodeProcess {
         let Some(pid) = self.running()? else { return Ok(false) };
         let others = self.namespace.clone();
         stop_all(pid, others.as_ref()).map_err(|error| self.failed(error))?;
+        self.is_paused = true;
         let began = Instant::now();
         let is_running = |child: &Child| {
             !child.has_stopped() || others.as_ref().is_some_and(Namespace::is_running)
@@ -236,11 +240,18 @@ impl NodeProcess {
         Ok(true)
     }
 
+    /// Whether the process was paused and has not been continued.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
     /// Continues the process by SIGCONT. Returns whether there is one.
     ///
     /// # Errors
     /// When the signal cannot be sent.
     pub fn resume(&mut self) -> Result<bool, ProcessError> {
+        self.is_paused = false;
         self.namespace.iter().for_each(Namespace::resume);
         self.signal(Signal::CONT)
     }
@@ -253,6 +264,7 @@ impl NodeProcess {
     pub fn throttle(&mut self, share: Percent) -> Result<bool, ProcessError> {
         let Some(pid) = self.running()? else { return Ok(false) };
         self.throttle.abort_all();
+        self.is_paused = false;
         let others = self.namespace.clone();
         self.throttle.spawn(async move {
             let runs = THROTTLE_PERIOD * u32::from(share.get().min(100)) / 100;
@@ -420,7 +432,7 @@ impl NodeProcess {
     /// When the process cannot be killed or started. It is then down and can be restarted later.
     pub async fn restart(&mut self) -> Result<(), ProcessError> {
         self.kill().await?;
-        self.squeezed = None;
+        (self.is_paused, self.squeezed) = (false, None);
         (self.child, self.life_line, self.entry) =
             spawn(self.node, &self.launch, &self.environment, &self.journal)?;
         self.status = None;

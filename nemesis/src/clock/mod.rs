@@ -119,6 +119,7 @@ pub struct ForeignClock {
     /// A handle instead of an id, because ids are used again.
     process: Process,
     image: Image,
+    is_paused: bool,
 }
 
 /// The latest time that a clock can be set to: 2200.
@@ -137,9 +138,15 @@ impl ForeignClock {
         let number = i32::try_from(pid).map_err(|_| ClockError::Gone { pid })?;
         let process = Process::new(number).map_err(|error| failed(pid, error))?;
         let image = Image::own().map_err(|error| error.of(pid))?;
-        let clock = ForeignClock { pid, process, image };
+        let clock = ForeignClock { pid, process, image, is_paused: false };
         clock.place()?;
         Ok(clock)
+    }
+
+    /// Declares whether the process is paused, and must stay so. A traced process has the state `t` both while it
+    /// is paused and while its tracer handles a call, so its state does not show that.
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
     }
 
     /// The id of the process.
@@ -237,7 +244,7 @@ impl ForeignClock {
     /// Until this is dropped, no thread of the process runs, and none has stopped where it would
     /// notice the change.
     fn stop(&self, place: &Place) -> Result<Standstill, ClockError> {
-        Standstill::of(self.pid, &self.process, &place.sensitive(&self.image))
+        Standstill::of(self.pid, &self.process, self.is_paused, &place.sensitive(&self.image))
     }
 
     fn wrote(&self, written: io::Result<()>) -> Result<(), ClockError> {

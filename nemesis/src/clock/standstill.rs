@@ -22,15 +22,16 @@ pub(super) struct Standstill {
 }
 
 impl Standstill {
-    /// Stops a process so that no thread is at one of these addresses.
+    /// Stops a process so that no thread is at one of these addresses. One that `is_paused` stays so.
     pub(super) fn of(
         pid: u32,
         process: &Process,
+        is_paused: bool,
         sensitive: &[Range<u64>],
     ) -> Result<Self, ClockError> {
         let began = Instant::now();
         loop {
-            let standstill = Self::begin(pid, process)?;
+            let standstill = Self::begin(pid, process, is_paused)?;
             while !still(pid, process)? {
                 if began.elapsed() > LIMIT {
                     return Err(ClockError::Restless { pid, limit: LIMIT });
@@ -51,7 +52,7 @@ impl Standstill {
         }
     }
 
-    fn begin(pid: u32, process: &Process) -> Result<Self, ClockError> {
+    fn begin(pid: u32, process: &Process, is_paused: bool) -> Result<Self, ClockError> {
         // A handle instead of the id, because ids are used again.
         let number = Pid::from_raw(process.pid()).ok_or(ClockError::Gone { pid })?;
         let handle = pidfd_open(number, PidfdFlags::empty());
@@ -59,8 +60,8 @@ impl Standstill {
         // The process still has its id, so the handle belongs to it.
         let state = process.stat().map_err(|error| failed(pid, error))?.state;
         match state {
-            'T' => return Ok(Standstill { handle: None }),
             'Z' | 'X' => return Err(ClockError::Gone { pid }),
+            _ if is_paused || state == 'T' => return Ok(Standstill { handle: None }),
             _ => {}
         }
         let sent = pidfd_send_signal(&handle, Signal::STOP);
