@@ -137,6 +137,7 @@ pub fn findings(findings: &Findings, look: &Look) -> String {
     let is_violation = findings.verdict() == VerdictWord::Violation;
     let is_listed = |finding: &&Finding| match finding.kind {
         _ if Some(*finding) == decisive => false,
+        FindingKind::Invariant if finding.waived => true,
         // The table of guarantees and the cause have these.
         FindingKind::Guarantee | FindingKind::Undecided | FindingKind::Invariant => false,
         FindingKind::RunFailed => true,
