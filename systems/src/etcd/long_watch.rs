@@ -22,8 +22,9 @@ use crate::stress;
 
 /// How long one operation reads.
 const READ: Duration = Duration::from_millis(30);
-/// The longest life of a watch, in seconds. Another one then starts at a new revision.
-const LIFE: u64 = 30;
+/// The longest life of a watch, in seconds, of which each client chooses one. Another watch then starts at a new
+/// revision. Short lives test many starts, and long ones span any fault.
+const LIVES: [u64; 3] = [1, 30, 3_600];
 /// The longest time for which a slow watch is not read, in milliseconds.
 const STALL: u64 = 5_000;
 
@@ -32,6 +33,8 @@ pub(super) struct LongWatch {
     rng: ChaCha8Rng,
     stream: Option<(Node, reqwest::Response)>,
     position: Position,
+    /// The longest life of this client's watches.
+    life: Duration,
     ends: Instant,
     is_slow: bool,
     next_read: Instant,
@@ -44,21 +47,22 @@ struct Position {
     revision: i64,
     /// Bytes that were received and not returned yet.
     buffer: Vec<u8>,
-    /// Whether the watch cannot be resumed, because its next revision was compacted.
-    is_compacted: bool,
+    /// The oldest revision left, if the watch cannot be resumed because its next revision was compacted.
+    oldest: Option<i64>,
     /// Whether the current stream has ended.
     is_closed: bool,
 }
 
 impl LongWatch {
     pub(super) fn new() -> Self {
-        let (rng, now, position) = (stress::rng(), Instant::now(), Position::default());
-        LongWatch { rng, stream: None, position, ends: now, is_slow: false, next_read: now }
+        let (mut rng, now, position) = (stress::rng(), Instant::now(), Position::default());
+        let life = Duration::from_secs(LIVES[rng.random_range(0..LIVES.len())]);
+        LongWatch { rng, stream: None, position, life, ends: now, is_slow: false, next_read: now }
     }
 
     /// Returns the node that serves the watch, and the next messages. Starts or resumes the watch if necessary.
     pub(super) async fn read(&mut self, call: &Call<'_>) -> Result<(Node, Value), Attempt> {
-        if self.position.is_compacted || Instant::now() >= self.ends {
+        if self.position.oldest.is_some() || Instant::now() >= self.ends {
             self.restart(call).await?;
         }
         let (node, mut stream) = match self.stream.take() {
@@ -83,17 +87,23 @@ impl LongWatch {
         Ok((node, messages))
     }
 
-    /// Chooses a new watch: from a recent revision, or from one up to 4,096 in the future.
+    /// Chooses a new watch: from a recent revision, or from one up to 16,384 in the future. After a compaction it
+    /// usually starts at the oldest revision left.
     async fn restart(&mut self, call: &Call<'_>) -> Result<(), Attempt> {
-        let latest = revision(&call.ask("kv/range", json!({ "key": ALL })).await?)?;
-        let offset = match self.rng.random_bool(0.3) {
-            true => 1_i64 << self.rng.random_range(0..=12_u32),
-            false => -self.rng.random_range(0..30_i64),
+        let reached = match self.position.oldest {
+            Some(oldest) if self.rng.random_bool(0.7) => oldest - 1,
+            _ => {
+                let latest = revision(&call.ask("kv/range", json!({ "key": ALL })).await?)?;
+                match self.rng.random_bool(0.3) {
+                    true => latest + (1_i64 << self.rng.random_range(0..=14_u32)),
+                    false => latest - self.rng.random_range(0..30_i64),
+                }
+            }
         };
         self.stream = None;
-        self.position = Position { revision: (latest + offset).max(1), ..Position::default() };
+        self.position = Position { revision: reached.max(1), ..Position::default() };
         self.next_read = Instant::now();
-        self.ends = self.next_read + Duration::from_secs(self.rng.random_range(1..=LIFE));
+        self.ends = self.next_read + self.life.mul_f64(self.rng.random_range(0.05..1.0));
         self.is_slow = self.rng.random_bool(0.3);
         Ok(())
     }
@@ -133,7 +143,7 @@ impl Position {
                 || result["canceled"] == true
                 || compacted(&line).is_some()
             {
-                (self.is_closed, self.is_compacted) = (true, compacted(&line).is_some());
+                (self.is_closed, self.oldest) = (true, compacted(&line));
                 break;
             } else if result["created"] != true
                 // A report of an earlier revision would seem to move the start of the watch back.
@@ -169,6 +179,6 @@ mod tests {
         );
         let canceled = r#"{"result":{"header":{"revision":"30"},"compact_revision":"20"}} "#;
         assert_eq!(read(canceled), json!([{ "revision": 8 }]));
-        assert!(position.is_compacted && position.is_closed);
+        assert_eq!((position.oldest, position.is_closed), (Some(20), true));
     }
 }
