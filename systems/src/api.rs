@@ -146,6 +146,11 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
     /// What a node says of itself, if it does within a short time.
     fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>>;
 
+    /// Like [`Self::ask`], after the work has ended. May use slower requests for an exact answer.
+    fn ask_at_rest(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+        self.ask(place)
+    }
+
     /// A client's connection, which is used at its home node first.
     ///
     /// # Errors
@@ -223,10 +228,18 @@ impl<A: Api> Contact<A> {
 
     /// What all nodes say of themselves, asked at the same time; nothing of those that are known to be mute.
     pub(crate) async fn ask(&self, mute: &BTreeSet<Node>) -> Told {
+        self.ask_with(A::ask, mute).await
+    }
+
+    async fn ask_with(
+        &self,
+        ask: fn(&A, Place) -> BoxFuture<'_, Option<Said>>,
+        mute: &BTreeSet<Node>,
+    ) -> Told {
         let places = self.members.now();
         let asked = places.iter().copied().map(|place| {
             let (api, is_mute) = (self.api.clone(), mute.contains(&place.node));
-            let ask = async move { if is_mute { None } else { api.ask(place).await } };
+            let ask = async move { if is_mute { None } else { ask(&api, place).await } };
             (place.node, tokio::spawn(ask))
         });
         let mut told = Told::new();
@@ -268,7 +281,7 @@ impl<A: Api> Contact<A> {
         nodes: &BTreeSet<Node>,
         mute: &BTreeSet<Node>,
     ) -> Result<(), Unsettled> {
-        let mut told = self.ask(mute).await;
+        let mut told = self.ask_with(A::ask_at_rest, mute).await;
         told.retain(|node, _| nodes.contains(node));
         let state = progress(&told);
         let unsettled = |why: String| Err(Unsettled { why, state });
@@ -278,7 +291,13 @@ impl<A: Api> Contact<A> {
         let mut said = told.iter().filter_map(|(node, said)| said.map(|said| (node, said)));
         let Some((first, known)) = said.next() else { return Ok(()) };
         match said.find(|(_, said)| (said.term, said.index) != (known.term, known.index)) {
-            Some((node, _)) => unsettled(format!("{first} and {node} have not applied the same")),
+            Some((node, other)) => {
+                let values = match known.term == other.term {
+                    true => format!("positions {} and {}", known.index, other.index),
+                    false => format!("terms {} and {}", known.term, other.term),
+                };
+                unsettled(format!("{first} and {node} have not applied the same ({values})"))
+            }
             None if self.lacks_leader(&told) => unsettled("no node leads".into()),
             None => Ok(()),
         }

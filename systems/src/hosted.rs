@@ -4,12 +4,13 @@
 //! A database says how a node is started ([`Database`]) and how to speak to it ([`Api`]); everything else is
 //! here.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::verdict::Finding;
 use rashomon_harness::guarantees::Guarantees;
@@ -31,8 +32,9 @@ use rashomon_nemesis::{
 use crate::api::{Api, Contact, Place, Places};
 use crate::configuration::Configuration;
 use crate::faults::Faults;
-use crate::monitor::{Monitor, Rules, failure_lines};
+use crate::monitor::{DataLoss, Monitor, Replica, Rules, failure_lines};
 use crate::supervision::{self, Supervision};
+use crate::upgrade::{self, Upgrade};
 
 /// How long a node may take to serve. Generous: a loaded machine is no fault of the database.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -127,6 +129,33 @@ pub(crate) trait Database: Api {
     /// Returns the log lines that are bugs, and the exits that the database makes by design.
     fn rules(&self) -> Rules {
         Rules::default()
+    }
+
+    /// Returns the state of a node's replica, for comparison with nodes that have applied the same log. Properties
+    /// that the node does not report are left out. `is_damaged` means that files of some node were damaged, which
+    /// justifies slower checks.
+    fn replica(&self, _at: Place, _is_damaged: bool) -> BoxFuture<'_, Replica> {
+        Box::pin(async { Replica::new() })
+    }
+
+    /// Returns the faults after which replicas may differ with these settings.
+    fn excused_losses(&self) -> &'static [DataLoss] {
+        &[]
+    }
+
+    /// Returns what clients have found out about the replicas' data since the last call.
+    fn take_findings(&self) -> Vec<Finding> {
+        Vec::new()
+    }
+
+    /// Takes the next step to undo what an interrupted admin action has left. Called repeatedly after the work.
+    fn restore<'a>(&'a self, _places: &'a Places) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
+
+    /// Returns the binaries of a rolling upgrade, if the store has a second one.
+    fn upgrade(&self) -> Option<&Upgrade> {
+        None
     }
 
     /// Returns the anomalies that its documentation describes for these settings.
@@ -234,10 +263,15 @@ fn run(
     database: &impl Database,
     supervision: &Supervision,
     node: Node,
-    launch: Launch,
+    mut launch: Launch,
 ) -> Result<NodeProcess, SystemError> {
     supervision.add(hosts, node, &launch)?;
-    let confinement = database.confinement(&launch);
+    let mut confinement = database.confinement(&launch);
+    if let Some(upgrade) = database.upgrade() {
+        let what = format!("cannot prepare the upgrade of {node}");
+        let prepared = upgrade.prepare(node, &mut launch, confinement.as_mut());
+        prepared.map_err(|source| SystemError::Io { what, source })?;
+    }
     Ok(hosts.start(node, launch, confinement)?)
 }
 
@@ -441,7 +475,10 @@ impl<D: Database> Cluster for Hosted<D> {
     }
 
     fn admin(&self, action: &str, node: Node) -> BoxFuture<'static, Result<String, String>> {
-        self.contact.admin(action, node)
+        match self.contact.api.upgrade().filter(|_| action == upgrade::ACTION) {
+            Some(upgrade) => Box::pin(std::future::ready(upgrade.switch(node))),
+            None => self.contact.admin(action, node),
+        }
     }
 
     fn patience(&self) -> Duration {
@@ -453,13 +490,34 @@ impl<D: Database> Cluster for Hosted<D> {
     }
 
     fn take_findings(&self) -> Vec<Finding> {
+        let database = &self.contact.api;
+        for finding in database.take_findings() {
+            self.faults.monitor.report(finding, database.excused_losses());
+        }
         let mut findings = self.faults.take_findings();
         findings.extend(self.supervision.take_findings());
         findings
     }
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
-        Box::pin(async { self.contact.settled(nodes, &self.mute()).await })
+        Box::pin(async {
+            let (database, places) = (&self.contact.api, self.contact.members.now());
+            database.restore(&places).await;
+            let settled = self.contact.settled(nodes, &self.mute()).await;
+            let is_damaged = self.faults.monitor.has_had(DataLoss::DamagedFiles);
+            // Without replicas, a comparison discards the difference that it was waiting for.
+            let asked = places.iter().filter(|it| settled.is_ok() && nodes.contains(&it.node));
+            let asked =
+                asked.map(|at| async move { (at.node, database.replica(*at, is_damaged).await) });
+            let replicas: BTreeMap<Node, Replica> = join_all(asked).await.into_iter().collect();
+            let compared = self.faults.monitor.compare(&replicas, database.excused_losses());
+            settled?;
+            compared.map_err(|why| {
+                let mut hasher = DefaultHasher::new();
+                why.hash(&mut hasher);
+                Unsettled { why, state: hasher.finish() }
+            })
+        })
     }
 
     fn members(&self) -> BoxFuture<'_, Vec<Member>> {

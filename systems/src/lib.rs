@@ -48,6 +48,8 @@ mod stress;
 #[cfg(target_os = "linux")]
 mod supervision;
 #[cfg(target_os = "linux")]
+mod upgrade;
+#[cfg(target_os = "linux")]
 mod zookeeper;
 
 use std::sync::Arc;

@@ -35,6 +35,13 @@ impl Program {
         stress::variants(name, &self.stresses.iter().map(|it| it.setting()).collect::<Vec<_>>())
     }
 
+    /// Resolves `path`, the value of `setting`: a file, or a folder with the program. The result is absolute,
+    /// because other processes look for it from other folders.
+    fn file_at(&self, setting: &str, path: &str) -> Result<PathBuf, String> {
+        let path = std::fs::canonicalize(path).map_err(|error| format!("{setting}: {error}"))?;
+        is_file(if path.is_dir() { path.join(self.file) } else { path })
+    }
+
     /// Where the program is: the user's own, or one on the path, or one in these folders.
     ///
     /// # Errors
@@ -66,6 +73,8 @@ pub(crate) struct Choice {
     pub(crate) program: Option<PathBuf>,
     /// The configuration that its nodes have; addresses and directories are replaced.
     pub(crate) config: Option<PathBuf>,
+    /// The second binary of a rolling upgrade.
+    pub(crate) upgrade: Option<PathBuf>,
     /// The stress settings that are on.
     pub(crate) stresses: BTreeSet<Stress>,
 }
@@ -80,12 +89,7 @@ impl Choice {
             self.stresses.insert(*stress);
             return Ok(true);
         }
-        // Other processes look for the files as well, from other folders.
-        let file = |path: &str| match std::fs::canonicalize(path) {
-            Ok(path) if path.is_dir() => Ok(path.join(program.file)).and_then(is_file),
-            Ok(path) => is_file(path),
-            Err(error) => Err(format!("{setting}: {error}")),
-        };
+        let file = |path| program.file_at(setting, path);
         match setting.split_once('=') {
             Some(("program", path)) => self.program = Some(file(path)?),
             Some(("config", path)) => self.config = Some(file(path)?),
@@ -94,12 +98,29 @@ impl Choice {
         Ok(true)
     }
 
+    /// Like [`Self::take`], for a database that also accepts `upgrade=PATH`.
+    pub(crate) fn take_with_upgrade(
+        &mut self,
+        setting: &str,
+        program: &Program,
+    ) -> Result<bool, String> {
+        let Some(path) = setting.strip_prefix("upgrade=") else {
+            return self.take(setting, program);
+        };
+        self.upgrade = Some(program.file_at(setting, path)?);
+        Ok(true)
+    }
+
     /// The settings as they are written behind a name.
     pub(crate) fn settings(&self) -> impl Iterator<Item = String> {
         let setting = |name: &str, path: &Option<PathBuf>| {
             path.as_ref().map(|path| format!("{name}={}", path.display()))
         };
-        let files = [setting("program", &self.program), setting("config", &self.config)];
+        let files = [
+            setting("program", &self.program),
+            setting("config", &self.config),
+            setting("upgrade", &self.upgrade),
+        ];
         files.into_iter().flatten().chain(self.stresses.iter().map(|it| it.setting().to_owned()))
     }
 
@@ -117,7 +138,7 @@ impl Choice {
     pub(crate) fn inputs(&self, program: Result<Option<PathBuf>, SystemError>) -> Inputs {
         let mut inputs = Inputs::default();
         inputs.files.extend(self.config.clone());
-        inputs.programs.extend(program.into_iter().flatten());
+        inputs.programs.extend(program.into_iter().flatten().chain(self.upgrade.clone()));
         inputs
     }
 

@@ -39,7 +39,7 @@ fn etcd_is_administered_while_clients_watch() {
 
 #[test]
 fn nats_is_administered_alone_and_in_a_cluster() {
-    let actions = ["snapshot", "update-stream", "scratch-stream"];
+    let actions = ["snapshot", "update-stream", "scratch-stream", "purge-subject", "consumer"];
     succeed(&Bench::new(), "nats:values=large", &actions, &["--workload", "log", "--nodes", "1"]);
     succeed(&Bench::new(), "nats", &["step-down"], &["--workload", "log"]);
 }

@@ -2,18 +2,27 @@
 
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use serde_json::{Value as Json, json};
 
+use super::watch::ALL;
 use super::{Gateway, number};
 use crate::api::{Place, unknown_action};
 
-pub(super) const ACTIONS: [&str; 3] = ["compact", "defragment", "snapshot"];
+/// Returns the actions. Members truncate their log soon enough for `compact-log` only with frequent snapshots.
+pub(super) fn actions(has_frequent_snapshots: bool) -> Vec<&'static str> {
+    let compact_log = has_frequent_snapshots.then_some("compact-log");
+    ["compact", "defragment", "snapshot"].into_iter().chain(compact_log).collect()
+}
+
+/// How many requests of `compact-log` are under way at a time.
+const WRITERS: usize = 32;
 
 /// Longer than the limit of a whole action, which ends a request first.
 const REQUEST_LIMIT: Duration = Duration::from_secs(60);
 
 impl Gateway {
-    /// Performs one of [`ACTIONS`].
+    /// Performs one of [`actions`].
     pub(super) async fn administer(&self, action: &str, at: Place) -> Result<String, String> {
         match action {
             "compact" => {
@@ -22,6 +31,22 @@ impl Gateway {
                 let request = json!({ "revision": revision, "physical": true });
                 self.call(at, "kv/compaction", request).await?;
                 Ok(format!("compacted up to revision {revision}"))
+            }
+            "compact-log" => {
+                let _alone = self.compacting.try_lock().map_err(|_| "it is under way already")?;
+                // More than the entries that members keep for slow followers, plus those between two snapshots.
+                let is_short =
+                    self.tuning.iter().any(|(name, _)| name.ends_with("catchup-entries"));
+                let rounds = if is_short { 4 } else { 160 };
+                let write = |_| async move {
+                    for _ in 0..rounds {
+                        // No client uses this key, so the revision stays the same.
+                        self.call(at, "kv/deleterange", json!({ "key": ALL })).await?;
+                    }
+                    Ok::<(), String>(())
+                };
+                try_join_all((0..WRITERS).map(write)).await?;
+                Ok(format!("appended {} log entries that change nothing", rounds * WRITERS))
             }
             "defragment" => {
                 self.call(at, "maintenance/defragment", json!({})).await?;

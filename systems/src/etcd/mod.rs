@@ -10,6 +10,7 @@ mod lease;
 mod lock;
 mod long_watch;
 mod members;
+mod replica;
 mod transaction;
 mod version;
 mod watch;
@@ -26,6 +27,7 @@ use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
 use rashomon_checker::transactions::{Isolation, Level, Order};
+use rashomon_checker::verdict::Finding;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::judge::Caveat;
 use rashomon_harness::operation::Operation;
@@ -43,11 +45,13 @@ use crate::Listed;
 use crate::api::{Api, Connection, Place, Places, Said, TIMEOUT, for_size};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted, Ordered};
-use crate::monitor::{GO_PANICS, Rules};
+use crate::monitor::{DataLoss, GO_PANICS, Replica, Rules};
 use crate::optimistic::Work;
 use crate::program::{self, Choice, Program};
 use crate::stress::{self, Stress};
+use crate::upgrade::{self, Upgrade};
 use long_watch::LongWatch;
+use replica::Revisions;
 use version::Version;
 
 /// etcd in the list of systems.
@@ -55,7 +59,7 @@ pub(crate) const ETCD: Listed = Listed {
     name: "etcd",
     summary: "etcd as installed here (Debian: etcd-server), linearizable",
     settings: "reads=linearizable|serializable, fencing=on|off, \
-               snapshots=frequent, values=large, progress=requested, program=PATH, config=FILE",
+               snapshots=frequent, values=large, progress=requested, program=PATH, config=FILE, upgrade=PATH",
     make: |text| Ok(Arc::new(text.parse::<Etcd>()?)),
 };
 
@@ -100,11 +104,11 @@ impl FromStr for Etcd {
                 "reads=serializable" => etcd.serializable = true,
                 "fencing=on" => etcd.unfenced = false,
                 "fencing=off" => etcd.unfenced = true,
-                _ if etcd.choice.take(setting, &PROGRAM)? => {}
+                _ if etcd.choice.take_with_upgrade(setting, &PROGRAM)? => {}
                 _ => {
                     return Err(format!(
                         "{setting:?}: etcd has the settings reads=linearizable, reads=serializable, \
-                         fencing=on, fencing=off, {}",
+                         fencing=on, fencing=off, upgrade=PATH, {}",
                         PROGRAM.settings()
                     ));
                 }
@@ -153,7 +157,7 @@ impl System for Etcd {
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        admin::ACTIONS.map(String::from).into()
+        upgrade::admin_actions(&admin::actions(self.choice.has(Stress::Snapshots)), &self.choice)
     }
 
     fn stress_variants(&self) -> Vec<String> {
@@ -203,7 +207,7 @@ impl System for Etcd {
                 return Err(SystemError::Missing(format!("{}: {why}", program.display())));
             }
             let tuning = match self.choice.has(Stress::Snapshots) {
-                true => frequent_snapshots(&program).await,
+                true => frequent_snapshots(&program, self.choice.upgrade.as_deref()).await,
                 false => Vec::new(),
             };
             let pads = self.choice.has(Stress::Values);
@@ -215,6 +219,9 @@ impl System for Etcd {
                 pads,
                 requests_progress: self.choice.has(Stress::Progress)
                     && version >= Version::PROGRESS,
+                upgrade: Upgrade::of(&program, &self.choice),
+                revisions: Arc::default(),
+                compacting: Arc::default(),
                 program,
                 version,
                 config,
@@ -228,11 +235,14 @@ impl System for Etcd {
 }
 
 /// Returns the settings for `snapshots=frequent`. A follower gets a snapshot if it lags by more than the catch-up
-/// entries, which older releases fix at 5,000.
-async fn frequent_snapshots(program: &Path) -> Vec<(&'static str, String)> {
+/// entries, which older releases fix at 5,000. The binary of an `upgrade` gets the same flags.
+async fn frequent_snapshots(program: &Path, upgrade: Option<&Path>) -> Vec<(&'static str, String)> {
     let mut settings = vec![("snapshot-count", "50".to_owned())];
     for flag in ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"] {
-        if version::accepts(program, &format!("--{flag}=50")).await {
+        let argument = format!("--{flag}=50");
+        if version::accepts(program, &argument).await
+            && version::accepts(upgrade.unwrap_or(program), &argument).await
+        {
             settings.push((flag, "50".into()));
             break;
         }
@@ -285,12 +295,16 @@ struct Gateway {
     /// Whether long watches request a progress report.
     requests_progress: bool,
     program: PathBuf,
+    upgrade: Option<Upgrade>,
     version: Version,
     config: Option<Configuration>,
     /// Settings that every member has in addition to its addresses.
     tuning: Vec<(&'static str, String)>,
     /// Held while members change.
     changes: Arc<Mutex<()>>,
+    /// Held during the action `compact-log`, which makes many requests.
+    compacting: Arc<Mutex<()>>,
+    revisions: Arc<Revisions>,
 }
 
 impl Database for Gateway {
@@ -304,6 +318,23 @@ impl Database for Gateway {
 
     fn port(&self) -> u16 {
         CLIENTS
+    }
+
+    fn replica(&self, at: Place, _: bool) -> BoxFuture<'_, Replica> {
+        Box::pin(self.read_replica(at))
+    }
+
+    /// etcd's corruption checks are off by default, and only raise an alarm.
+    fn excused_losses(&self) -> &'static [DataLoss] {
+        &[DataLoss::DamagedFiles]
+    }
+
+    fn take_findings(&self) -> Vec<Finding> {
+        self.revisions.take_finding().into_iter().collect()
+    }
+
+    fn upgrade(&self) -> Option<&Upgrade> {
+        self.upgrade.as_ref()
     }
 
     fn caveats(&self) -> Vec<Caveat> {
@@ -386,18 +417,25 @@ fn settings(
     ]
 }
 
+/// Reads a member's status. Returns `None` if it knows of no leader.
+fn said(status: &Json) -> Option<Said> {
+    let leader = number::<u64>(&status["leader"]).filter(|leader| *leader != 0)?;
+    Some(Said {
+        leads: Some(leader) == number(&status["header"]["member_id"]),
+        term: number(&status["raftTerm"])?,
+        index: number(&status["raftAppliedIndex"]).or(number(&status["raftIndex"]))?,
+    })
+}
+
 impl Api for Gateway {
     fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
         Box::pin(async move {
-            let (_, status) =
-                self.post(place, "maintenance/status", &json!({}), STATUS_LIMIT).await.ok()?;
-            let leader = number::<u64>(&status["leader"]).filter(|leader| *leader != 0)?;
-            Some(Said {
-                leads: Some(leader) == number(&status["header"]["member_id"]),
-                term: number(&status["raftTerm"])?,
-                index: number(&status["raftAppliedIndex"]).or(number(&status["raftIndex"]))?,
-            })
+            said(&self.query(place, "maintenance/status", &json!({}), STATUS_LIMIT).await?)
         })
+    }
+
+    fn ask_at_rest(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+        Box::pin(self.exact_status(place))
     }
 
     fn admin<'a>(
@@ -480,10 +518,14 @@ impl Call<'_> {
 
     /// The answer to a request, or what is known of its fate without one.
     async fn ask(&self, path: &str, body: Json) -> Result<Json, Attempt> {
-        match self.gateway.post(self.place, path, &body, self.left()).await {
-            Ok((status, answer)) => successful(status, answer),
-            Err(error) => Err(unanswered(&error)),
+        let floor = self.gateway.revisions.highest();
+        let answer = self.gateway.post(self.place, path, &body, self.left()).await;
+        let (status, answer) = answer.map_err(|error| unanswered(&error))?;
+        let answer = successful(status, answer)?;
+        if replica::is_linearizable(path, &body) {
+            self.gateway.revisions.observe(floor, self.place.node, &answer);
         }
+        Ok(answer)
     }
 
     /// The same for a request before the write: without an answer the operation has not happened.
@@ -637,6 +679,9 @@ mod tests {
             version: Version::STABLE_GATEWAY,
             config: None,
             changes: Arc::default(),
+            upgrade: None,
+            revisions: Arc::default(),
+            compacting: Arc::default(),
         };
         let request = |text: &str| gateway.request(&text.parse().expect(text)).expect(text);
         let (path, read) = request("read x");

@@ -1,10 +1,12 @@
-//! Finds failures of nodes that clients cannot see: exits that no fault caused, log lines that mean a bug, and
-//! terms that go back.
+//! Finds failures of nodes that clients cannot see: exits that no fault caused, log lines that mean a bug,
+//! terms that go back, and replicas that differ.
 //!
 //! The monitor only reports. It never restarts a node or ends a run.
 
 mod circumstances;
 pub(crate) mod log;
+#[cfg(target_os = "linux")]
+mod replicas;
 mod rules;
 #[cfg(target_os = "linux")]
 mod startup;
@@ -21,10 +23,12 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::system::Leader;
-use rashomon_nemesis::{Action, FileFault, Node, Outcome};
+use rashomon_nemesis::{Action, FileFault, Node, Outcome, Shutdown};
 use rustix::process::Signal;
 
 pub(crate) use circumstances::{Circumstance, Circumstances};
+#[cfg(target_os = "linux")]
+pub(crate) use replicas::Replica;
 #[cfg(target_os = "linux")]
 pub(crate) use rules::GO_PANICS;
 pub(crate) use rules::{ExpectedExit, Pattern, Rules};
@@ -33,6 +37,13 @@ pub(crate) use startup::failure_lines;
 
 /// How long a connection to a node on this machine may take. A closed port refuses it at once.
 const CONNECT_LIMIT: Duration = Duration::from_millis(20);
+
+/// A fault that can destroy data which a node has acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DataLoss {
+    DamagedFiles,
+    PowerLoss,
+}
 
 /// Watches the nodes of one cluster. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -46,6 +57,10 @@ struct State {
     /// Nodes whose state is unknown, because an action on them failed or was cancelled.
     ignored: BTreeSet<Node>,
     terms: terms::Terms,
+    #[cfg(target_os = "linux")]
+    replicas: replicas::Replicas,
+    /// The kinds of data loss that any node has had.
+    losses: BTreeSet<DataLoss>,
     findings: Vec<Finding>,
 }
 
@@ -136,7 +151,51 @@ impl Monitor {
         if matches!(&done, Action::File(fault, nodes) if *fault != FileFault::Save && !nodes.is_empty())
         {
             state.terms.disable();
+            state.losses.insert(DataLoss::DamagedFiles);
         }
+        if matches!(&done, Action::Shutdown(Shutdown::Unplug, _)) {
+            state.losses.insert(DataLoss::PowerLoss);
+        }
+    }
+
+    /// Whether any node has had this kind of data loss.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn has_had(&self, loss: DataLoss) -> bool {
+        self.state().losses.contains(&loss)
+    }
+
+    /// Records a finding about the replicas' data. It is waived after a fault in `excused`, which the store does
+    /// not claim to survive.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn report(&self, mut finding: Finding, excused: &[DataLoss]) {
+        let mut state = self.state();
+        if let Some(loss) = excused.iter().find(|loss| state.losses.contains(loss)) {
+            finding.waived = true;
+            finding.message += match loss {
+                DataLoss::DamagedFiles => "; the store does not claim to survive damaged files",
+                DataLoss::PowerLoss => "; these settings do not claim to survive a power loss",
+            };
+        }
+        state.findings.push(finding);
+    }
+
+    /// Compares replicas that have applied the same log, and [reports](Self::report) a stable difference.
+    ///
+    /// # Errors
+    /// Describes a difference that may still go away.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn compare(
+        &self,
+        replicas: &BTreeMap<Node, Replica>,
+        excused: &[DataLoss],
+    ) -> Result<(), String> {
+        let comparison = self.state().replicas.observe(replicas, Instant::now());
+        match comparison {
+            replicas::Comparison::Done => {}
+            replicas::Comparison::Pending(difference) => return Err(difference),
+            replicas::Comparison::Diverged(finding) => self.report(finding, excused),
+        }
+        Ok(())
     }
 
     /// Examines the term of `leader`, the answer to a query that was sent at `asked`.
@@ -312,6 +371,21 @@ mod tests {
         let [finding] = &monitor.take_findings()[..] else { panic!("one finding") };
         assert_eq!(finding.kind, FindingKind::RunFailed);
         assert!(finding.message.starts_with("n1 wrote more than 1"), "{}", finding.message);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_finding_is_waived_only_after_a_fault_that_excuses_it() {
+        for (action, excused, is_waived) in [
+            ("unplug n1", DataLoss::PowerLoss, true),
+            ("unplug n1", DataLoss::DamagedFiles, false),
+            ("kill n1", DataLoss::PowerLoss, false),
+        ] {
+            let monitor = Monitor::default();
+            monitor.after(&Outcome::of(&action.parse().unwrap()));
+            monitor.report(Finding::new(FindingKind::Invariant, "differ"), &[excused]);
+            assert_eq!(monitor.take_findings()[0].waived, is_waived, "{action}");
+        }
     }
 
     #[test]

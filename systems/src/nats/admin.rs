@@ -1,38 +1,68 @@
 //! Administrative actions of JetStream. The server that is asked passes each request on to the leader.
 
-use std::net::SocketAddr;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_nats::Client;
 use futures_util::StreamExt;
 use serde_json::{Value as Json, json};
 
-use super::client::{connect, json_of};
-use crate::api::unknown_action;
+use super::client::{self, connect, json_of};
+use super::{Servers, log};
+use crate::api::{Place, unknown_action};
 
-pub(super) const ACTIONS: [&str; 4] = ["snapshot", "update-stream", "step-down", "scratch-stream"];
+pub(super) const ACTIONS: [&str; 9] = [
+    "snapshot",
+    "update-stream",
+    "step-down",
+    "scratch-stream",
+    "purge-subject",
+    "consumer",
+    "compact-log",
+    "remove-peer",
+    "rescale",
+];
 
-/// A stream that clients do not use.
+/// The name of a stream, a subject and a consumer that clients do not use.
 const SCRATCH: &str = "scratch";
 
-/// Performs one of [`ACTIONS`] on `stream`. `replicas` is the replica count of the stream.
-pub(super) async fn perform(
-    action: &str,
-    address: SocketAddr,
-    stream: &str,
-    replicas: u16,
-) -> Result<String, String> {
-    let client = connect(address).await?;
+/// How long the consumer waits for a message.
+const PULL_LIMIT: Duration = Duration::from_secs(1);
+
+/// Replicas snapshot their state and truncate their Raft log once it exceeds 8 MiB (`compactSizeMin` in
+/// nats-server's `jetstream_cluster.go`).
+const LOG_BYTES: usize = 9 << 20;
+
+/// Performs one of [`ACTIONS`].
+pub(super) async fn perform(action: &str, at: Place, servers: &Servers) -> Result<String, String> {
+    let (stream, replicas) = (servers.stream_name(), servers.replicas);
+    let prefix = if servers.has_logs { log::STREAM } else { client::SUBJECTS };
+    // No key has a dot.
+    let subject = format!("{prefix}.{SCRATCH}.admin");
+    let client = connect(at.address).await?;
     match action {
         "snapshot" => snapshot(&client, stream).await,
         "update-stream" => {
-            let mut config = api(&client, "INFO", stream, Json::Null).await?["config"].take();
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            let fields = config.as_object_mut().ok_or("the stream has no configuration")?;
-            fields.insert("description".into(), format!("updated at {}", now.as_millis()).into());
-            api(&client, "UPDATE", stream, config).await?;
+            servers.peers.describe(&client, format!("updated at {}", now.as_millis())).await?;
             Ok("changed the stream's description".into())
         }
+        "purge-subject" => {
+            request(&client, subject.clone(), json!(1)).await?;
+            api(&client, "PURGE", stream, json!({ "filter": subject })).await?;
+            Ok("wrote to an unused subject and purged it".into())
+        }
+        "compact-log" => {
+            let _alone = servers.compacting.try_lock().map_err(|_| "it is under way already")?;
+            let size = (client.server_info().max_payload / 2).clamp(1, 1 << 19);
+            for _ in 0..LOG_BYTES.div_ceil(size) {
+                send(&client, subject.clone(), vec![b' '; size]).await?;
+            }
+            api(&client, "PURGE", stream, json!({ "filter": subject })).await?;
+            Ok(format!("wrote {} MiB to an unused subject and purged it", LOG_BYTES >> 20))
+        }
+        "consumer" => consumer(&client, stream).await,
+        "remove-peer" => servers.peers.replace(&client, Some(at.node)).await,
+        "rescale" => servers.peers.replace(&client, None).await,
         "step-down" => {
             api(&client, "LEADER.STEPDOWN", stream, Json::Null).await?;
             Ok("the stream's leader stepped down".into())
@@ -71,12 +101,42 @@ async fn snapshot(client: &Client, stream: &str) -> Result<String, String> {
     Err("the connection was closed".into())
 }
 
-async fn api(client: &Client, verb: &str, stream: &str, body: Json) -> Result<Json, String> {
+/// Creates a durable consumer, acknowledges a message if there is one, and deletes the consumer. The stream keeps
+/// acknowledged messages.
+async fn consumer(client: &Client, stream: &str) -> Result<String, String> {
+    let subject = |verb: &str| format!("$JS.API.CONSUMER.{verb}.{stream}.{SCRATCH}");
+    let config = json!({ "durable_name": SCRATCH, "ack_policy": "explicit" });
+    let create = json!({ "stream_name": stream, "config": config });
+    request(client, subject("DURABLE.CREATE"), create).await?;
+    let next = json_of(&json!({ "batch": 1, "no_wait": true }));
+    // A delivered message keeps its own subject, so the client would not match it to a request.
+    let inbox = client.new_inbox();
+    let mut messages = client.subscribe(inbox.clone()).await.map_err(|error| error.to_string())?;
+    let pulled = client.publish_with_reply(subject("MSG.NEXT"), inbox, next.into()).await;
+    pulled.map_err(|error| error.to_string())?;
+    let message = tokio::time::timeout(PULL_LIMIT, messages.next()).await;
+    if let Some(reply) = message.ok().flatten().and_then(|message| message.reply) {
+        client.request(reply, "+ACK".into()).await.map_err(|error| error.to_string())?;
+    }
+    request(client, subject("DELETE"), Json::Null).await?;
+    Ok("created, used and deleted a consumer".into())
+}
+
+pub(super) async fn api(
+    client: &Client,
+    verb: &str,
+    stream: &str,
+    body: Json,
+) -> Result<Json, String> {
     request(client, format!("$JS.API.STREAM.{verb}.{stream}"), body).await
 }
 
-async fn request(client: &Client, subject: String, body: Json) -> Result<Json, String> {
-    let reply = client.request(subject, json_of(&body).into()).await;
+pub(super) async fn request(client: &Client, subject: String, body: Json) -> Result<Json, String> {
+    send(client, subject, json_of(&body)).await
+}
+
+async fn send(client: &Client, subject: String, payload: Vec<u8>) -> Result<Json, String> {
+    let reply = client.request(subject, payload.into()).await;
     let reply = reply.map_err(|error| error.to_string())?;
     let answer: Json = serde_json::from_slice(&reply.payload).map_err(|error| error.to_string())?;
     match &answer["error"] {

@@ -28,7 +28,7 @@ use crate::stress;
 
 /// The stream that a bucket is, and the subjects in it.
 pub(super) const STREAM: &str = "KV_rashomon";
-const SUBJECTS: &str = "$KV.rashomon";
+pub(super) const SUBJECTS: &str = "$KV.rashomon";
 
 /// How long a connection may take.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);

@@ -8,7 +8,9 @@
 mod admin;
 mod client;
 mod config;
+mod contents;
 mod log;
+mod peers;
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,17 +34,19 @@ use crate::Listed;
 use crate::api::{Api, Connection, Place, Places, Said, for_size};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
-use crate::monitor::{GO_PANICS, Rules};
+use crate::monitor::{DataLoss, GO_PANICS, Replica, Rules};
 use crate::program::{self, Choice, Program};
 use crate::stress::Stress;
+use crate::upgrade::{self, Upgrade};
 use client::Link;
+use peers::Peers;
 
 /// NATS in the list of systems.
 pub(crate) const NATS: Listed = Listed {
     name: "nats",
     summary: "NATS JetStream as installed here (Debian: nats-server), its key-value store and streams",
     settings: "reads=direct|leader, replicas=1, sync_interval=always, \
-               values=large, program=PATH, config=FILE",
+               values=large, program=PATH, config=FILE, upgrade=PATH",
     make: |text| Ok(Arc::new(text.parse::<Nats>()?)),
 };
 
@@ -99,11 +103,11 @@ impl FromStr for Nats {
                 Some(("sync_interval", text)) if config::is_interval(text) => {
                     nats.sync_interval = Some(text.to_owned());
                 }
-                _ if nats.choice.take(setting, &PROGRAM)? => {}
+                _ if nats.choice.take_with_upgrade(setting, &PROGRAM)? => {}
                 _ => {
                     return Err(format!(
                         "{setting:?}: nats has the settings reads=direct, reads=leader, replicas=1 to \
-                         {MOST_REPLICAS}, sync_interval=always or a time such as 10s, {}",
+                         {MOST_REPLICAS}, sync_interval=always or a time such as 10s, upgrade=PATH, {}",
                         PROGRAM.settings()
                     ));
                 }
@@ -150,7 +154,7 @@ impl System for Nats {
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        admin::ACTIONS.map(String::from).into()
+        upgrade::admin_actions(&admin::ACTIONS, &self.choice)
     }
 
     fn stress_variants(&self) -> Vec<String> {
@@ -202,6 +206,9 @@ impl System for Nats {
             let has_logs = plan.workload.functions.contains(&"send");
             let servers = Servers {
                 settings,
+                upgrade: Upgrade::of(&program, &self.choice),
+                peers: Arc::new(Peers::new(stream_name(has_logs), replicas)),
+                compacting: Arc::default(),
                 program,
                 config,
                 http,
@@ -222,6 +229,11 @@ fn folders() -> Vec<PathBuf> {
     vec!["/usr/sbin".into()]
 }
 
+/// Returns the name of the stream that clients use.
+fn stream_name(has_logs: bool) -> &'static str {
+    if has_logs { log::STREAM } else { client::STREAM }
+}
+
 /// The servers of a cluster.
 #[derive(Clone, Debug)]
 struct Servers {
@@ -237,6 +249,10 @@ struct Servers {
     /// Whether the stream holds logs, and is no bucket.
     has_logs: bool,
     seen: Arc<Mutex<Seen>>,
+    upgrade: Option<Upgrade>,
+    peers: Arc<Peers>,
+    /// Held during the action `compact-log`, which writes much.
+    compacting: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// What servers have said last. They do not tell the term of a leader, so leaders are counted.
@@ -259,6 +275,36 @@ impl Database for Servers {
 
     fn port(&self) -> u16 {
         CLIENTS
+    }
+
+    fn replica(&self, at: Place, is_damaged: bool) -> BoxFuture<'_, Replica> {
+        Box::pin(async move {
+            let (status, name) = (self.status(at).await.unwrap_or_default(), self.stream_name());
+            let Some(state) = stream(&status, name).map(|it| &it["state"]) else {
+                return Replica::new();
+            };
+            let mut replica = replica(state, self.upgrade.is_none());
+            if is_damaged
+                && self.replicas > 1
+                && let Some(digest) = contents::digest(at, name, state).await
+            {
+                replica
+                    .insert(format!("readable content at sequence {}", state["last_seq"]), digest);
+            }
+            replica
+        })
+    }
+
+    fn excused_losses(&self) -> &'static [DataLoss] {
+        if self.may_sync_every_write() { &[] } else { &[DataLoss::PowerLoss] }
+    }
+
+    fn restore<'a>(&'a self, places: &'a Places) -> BoxFuture<'a, ()> {
+        Box::pin(self.peers.restore(places))
+    }
+
+    fn upgrade(&self) -> Option<&Upgrade> {
+        self.upgrade.as_ref()
     }
 
     fn caveats(&self) -> Vec<Caveat> {
@@ -320,9 +366,7 @@ impl Database for Servers {
 impl Api for Servers {
     fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
         Box::pin(async move {
-            let monitor = SocketAddr::new(place.address.ip(), MONITOR);
-            let url = format!("http://{monitor}/jsz?accounts=true&streams=true");
-            let status: Json = self.http.get(url).send().await.ok()?.json().await.ok()?;
+            let status = self.status(place).await?;
             // While the servers have no leader of their own, they know of no stream.
             if !self.is_alone {
                 status["meta_cluster"]["leader"].as_str().filter(|leader| !leader.is_empty())?;
@@ -337,7 +381,7 @@ impl Api for Servers {
         at: Place,
         _: &'a Places,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(admin::perform(action, at.address, self.stream_name(), self.replicas))
+        Box::pin(admin::perform(action, at, self))
     }
 
     fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
@@ -347,9 +391,15 @@ impl Api for Servers {
 }
 
 impl Servers {
-    /// Returns the name of the stream that clients use.
     fn stream_name(&self) -> &'static str {
-        if self.has_logs { log::STREAM } else { client::STREAM }
+        stream_name(self.has_logs)
+    }
+
+    /// Returns what a server's monitoring endpoint reports of its own streams.
+    async fn status(&self, place: Place) -> Option<Json> {
+        let monitor = SocketAddr::new(place.address.ip(), MONITOR);
+        let url = format!("http://{monitor}/jsz?accounts=true&streams=true");
+        self.http.get(url).send().await.ok()?.json().await.ok()
     }
 
     /// Whether `sync_interval` is `always`, or might be in the user's configuration or in a file that it includes.
@@ -383,6 +433,17 @@ fn stream<'a>(status: &'a Json, name: &str) -> Option<&'a Json> {
     streams.flatten().find(|stream| stream["name"] == name)
 }
 
+/// Describes a replica by its stream's `state`. Sizes are comparable only if one release has stored all messages.
+fn replica(state: &Json, has_one_release: bool) -> Replica {
+    let size = has_one_release.then_some(("bytes", "size in bytes"));
+    let properties = [("messages", "message count"), ("num_subjects", "subject count")];
+    let property = |(field, name): (&str, &str)| {
+        let name = format!("{name} at sequence {}", state["last_seq"].as_u64()?);
+        Some((name, state[field].as_u64()?.to_string()))
+    };
+    properties.into_iter().chain(size).filter_map(property).collect()
+}
+
 /// Whether a node leads the others that have a copy: it says so, and a majority follows it.
 fn leads(node: Node, cluster: &Json) -> bool {
     let others = cluster["replicas"].as_array().map_or(&[][..], Vec::as_slice);
@@ -411,6 +472,14 @@ mod tests {
             let error = format!("nats:{wrong}").parse::<Nats>().unwrap_err();
             assert!(error.contains(wrong) && error.contains("sync_interval=always"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_replica_is_described_at_its_last_sequence() {
+        let state = json!({ "last_seq": 9, "messages": 4, "bytes": 200 });
+        let described = |has_one_release| json!(replica(&state, has_one_release));
+        assert_eq!(described(false), json!({ "message count at sequence 9": "4" }));
+        assert_eq!(described(true)["size in bytes at sequence 9"], "200");
     }
 
     #[test]

@@ -1,0 +1,179 @@
+//! What etcd reveals of its members' data: revisions and hashes.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_nemesis::Node;
+use serde_json::{Value as Json, json};
+
+use super::watch::ALL;
+use super::{Gateway, STATUS_LIMIT, number, said};
+use crate::api::{Place, Said};
+use crate::monitor::Replica;
+
+/// How long a member may take to list or hash its keys.
+const LIMIT: Duration = Duration::from_secs(5);
+
+impl Gateway {
+    pub(super) async fn query(
+        &self,
+        at: Place,
+        path: &str,
+        body: &Json,
+        within: Duration,
+    ) -> Option<Json> {
+        let (status, answer) = self.post(at, path, body, within).await.ok()?;
+        (status == 200 && answer["header"].is_object()).then_some(answer)
+    }
+
+    /// Returns a member's status with an exact applied index, and no term.
+    ///
+    /// After installing a snapshot, a member reports its old index and term until the next entry. A linearizable
+    /// read proves that it has applied all committed entries, and the index of a committed entry implies its term.
+    pub(super) async fn exact_status(&self, at: Place) -> Option<Said> {
+        let status = self.query(at, "maintenance/status", &json!({}), STATUS_LIMIT).await?;
+        let (mut said, committed) = (said(&status)?, number(&status["raftIndex"])?);
+        let read = json!({ "key": ALL });
+        if said.index < committed && self.query(at, "kv/range", &read, STATUS_LIMIT).await.is_some()
+        {
+            said.index = committed;
+        }
+        Some(Said { term: 0, ..said })
+    }
+
+    /// Returns a member's revision and hashes, from its own data.
+    pub(super) async fn read_replica(&self, at: Place) -> Replica {
+        let all = json!({ "key": ALL, "range_end": ALL, "keys_only": true, "serializable": true });
+        let keys = self.query(at, "kv/range", &all, LIMIT).await.unwrap_or_default();
+        // The gateways of older releases do not have this path. Members of two releases may hash differently.
+        let hash = match self.upgrade {
+            None => self.query(at, "maintenance/hashkv", &json!({}), LIMIT).await,
+            Some(_) => None,
+        };
+        replica(&keys, &hash.unwrap_or_default())
+    }
+}
+
+/// Describes a replica by the answers to a range request for all keys and to a HashKV request.
+fn replica(keys: &Json, hash: &Json) -> Replica {
+    let mut replica = Replica::new();
+    if let Some(revision) = number::<i64>(&keys["header"]["revision"]) {
+        replica.insert("revision".into(), revision.to_string());
+        let mut hasher = DefaultHasher::new();
+        for entry in keys["kvs"].as_array().into_iter().flatten() {
+            let fields = ["key", "create_revision", "mod_revision", "version"];
+            fields.map(|name| entry[name].as_str()).hash(&mut hasher);
+        }
+        let name = format!("digest of the keys and their versions at revision {revision}");
+        replica.insert(name, format!("{:08x}", hasher.finish() >> 32));
+    }
+    // The hash covers the history since the last compaction.
+    if let Some(revision) = number::<i64>(&hash["header"]["revision"])
+        && let Some(compacted) = number::<i64>(&hash["compact_revision"])
+    {
+        let name = format!("KV hash of revisions {} to {revision}", compacted.max(0));
+        replica.insert(name, hash["hash"].to_string());
+    }
+    replica
+}
+
+/// Checks that a linearizable answer has at least the revision of every one that ended before its request began.
+#[derive(Debug, Default)]
+pub(super) struct Revisions(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    highest: Option<(i64, Node)>,
+    has_reported: bool,
+    finding: Option<Finding>,
+}
+
+impl Revisions {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the highest revision so far, and the node that answered with it.
+    pub(super) fn highest(&self) -> Option<(i64, Node)> {
+        self.state().highest
+    }
+
+    /// Examines an answer of `node`. `floor` is the result of [`Self::highest`] before the request was sent.
+    pub(super) fn observe(&self, floor: Option<(i64, Node)>, node: Node, answer: &Json) {
+        let Some(revision) = number::<i64>(&answer["header"]["revision"]) else { return };
+        let mut state = self.state();
+        state.highest = state.highest.max(Some((revision, node)));
+        if let Some((earlier, other)) = floor.filter(|(earlier, _)| revision < *earlier)
+            && !std::mem::replace(&mut state.has_reported, true)
+        {
+            let message = format!(
+                "the revision went back: {node} answered a linearizable request at revision {revision}, after \
+                 {other} had answered one at revision {earlier}"
+            );
+            let finding = Finding::new(FindingKind::Invariant, message);
+            state.finding = Some(finding.named("revision-went-back"));
+        }
+    }
+
+    pub(super) fn take_finding(&self) -> Option<Finding> {
+        self.state().finding.take()
+    }
+}
+
+/// Whether etcd orders a request with all others. A transaction is exempt if any of its reads is serializable.
+pub(super) fn is_linearizable(path: &str, body: &Json) -> bool {
+    let requests =
+        ["success", "failure"].into_iter().filter_map(|it| body[it].as_array()).flatten();
+    let mut reads = requests.map(|request| &request["request_range"]).chain([body]);
+    ["kv/range", "kv/put", "kv/deleterange", "kv/txn"].contains(&path)
+        && reads.all(|read| read["serializable"] != true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(revision: i64) -> Json {
+        json!({ "header": { "revision": revision.to_string() } })
+    }
+
+    #[test]
+    fn only_a_revision_below_an_earlier_answer_is_reported() {
+        let revisions = Revisions::default();
+        revisions.observe(None, Node(1), &at(7));
+        let floor = revisions.highest();
+        revisions.observe(floor, Node(2), &at(9));
+        revisions.observe(floor, Node(3), &at(7));
+        assert_eq!(revisions.take_finding(), None, "these requests were concurrent");
+        revisions.observe(revisions.highest(), Node(3), &at(8));
+        let message = revisions.take_finding().unwrap().message;
+        assert!(message.ends_with("at revision 8, after n2 had answered one at revision 9"));
+        revisions.observe(revisions.highest(), Node(3), &at(8));
+        assert_eq!(revisions.take_finding(), None, "it is reported once");
+    }
+
+    #[test]
+    fn serializable_reads_and_lease_requests_are_exempt() {
+        let stale = json!({ "serializable": true });
+        assert!(is_linearizable("kv/range", &json!({ "serializable": false })));
+        assert!(is_linearizable("kv/txn", &json!({ "success": [{ "request_put": {} }] })));
+        assert!(!is_linearizable("kv/range", &stale));
+        assert!(!is_linearizable("kv/txn", &json!({ "success": [{ "request_range": stale }] })));
+        assert!(!is_linearizable("lease/keepalive", &json!({})));
+    }
+
+    #[test]
+    fn hashes_are_named_after_the_revisions_that_they_cover() {
+        let hash = json!({ "header": { "revision": "9" }, "hash": 5, "compact_revision": "4" });
+        let expected = [("KV hash of revisions 4 to 9".to_owned(), "5".to_owned())];
+        assert_eq!(replica(&Json::Null, &hash), Replica::from(expected));
+        let keys = |version: &str| {
+            let kvs = json!([{ "key": "eA==", "version": version }]);
+            replica(&json!({ "header": { "revision": "9" }, "kvs": kvs }), &Json::Null)
+        };
+        assert_eq!(keys("1")["revision"], "9");
+        assert!(keys("1").keys().eq(keys("2").keys()) && keys("1") != keys("2"));
+    }
+}

@@ -1,0 +1,53 @@
+//! Reads the messages of one replica. A server's figures come from an index, and do not show damaged messages.
+//!
+//! No request addresses a follower. But a consumer with one replica reads from the server that it is placed on, which
+//! NATS chooses at random, so consumers are created until one is on the right server. Unused ones expire.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use serde_json::{Value as Json, json};
+use tokio::time::timeout;
+
+use super::admin::request;
+use super::client::connect;
+use crate::api::Place;
+
+/// The largest stream that is read. Delivery has no flow control, so the stream must fit the buffers of server and
+/// client.
+const MESSAGES_MAX: u64 = 50_000;
+const BYTES_MAX: u64 = 32 << 20;
+/// How many consumers are created at most.
+const ATTEMPTS: usize = 30;
+/// How long a server may take to create a consumer, and to deliver the next message.
+const SILENCE: Duration = Duration::from_secs(2);
+
+/// Returns the count and a digest of the messages that the replica `at` delivers. `state` is its state of `stream`.
+/// Returns `None` if the stream is too large, or nothing was delivered.
+pub(super) async fn digest(at: Place, stream: &str, state: &Json) -> Option<String> {
+    let expected = state["messages"].as_u64().filter(|count| (1..=MESSAGES_MAX).contains(count))?;
+    state["bytes"].as_u64().filter(|bytes| *bytes <= BYTES_MAX)?;
+    let client = connect(at.address).await.ok()?;
+    for _ in 0..ATTEMPTS {
+        let inbox = client.new_inbox();
+        let config = json!({ "deliver_subject": inbox, "ack_policy": "none", "num_replicas": 1, "mem_storage": true });
+        let create = json!({ "stream_name": stream, "config": config });
+        let created = request(&client, format!("$JS.API.CONSUMER.CREATE.{stream}"), create);
+        let created = timeout(SILENCE, created).await.ok()?.ok()?;
+        if created["cluster"]["leader"].as_str()? != at.node.to_string() {
+            continue;
+        }
+        let mut messages = client.subscribe(inbox).await.ok()?;
+        let (mut count, mut hasher) = (0, DefaultHasher::new());
+        while count < expected
+            && let Ok(Some(message)) = timeout(SILENCE, messages.next()).await
+        {
+            (message.subject.as_str(), &message.payload[..]).hash(&mut hasher);
+            count += 1;
+        }
+        return (count > 0)
+            .then(|| format!("{count} messages with digest {:08x}", hasher.finish() >> 32));
+    }
+    None
+}

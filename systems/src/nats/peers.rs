@@ -1,0 +1,174 @@
+//! Admin actions that take a replica out of the stream and bring one back.
+//!
+//! Only one replica is out at a time, and only while the others are current, as a careful operator would do it. A
+//! fault may interrupt an action, so the recovery after the work completes it.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use async_nats::Client;
+use rashomon_nemesis::Node;
+use serde_json::{Value as Json, json};
+use tokio::sync::Mutex;
+
+use super::admin::api;
+use super::client::connect;
+use crate::api::Places;
+
+/// How long a change may take to show in the stream's state, and how long the replica stays out.
+const PAUSE: Duration = Duration::from_millis(500);
+/// How long one step of the recovery may take at one server.
+const STEP_LIMIT: Duration = Duration::from_secs(2);
+
+/// The replicas of a stream.
+#[derive(Debug)]
+pub(super) struct Peers {
+    stream: &'static str,
+    /// The number of replicas that the stream should have.
+    wanted: u64,
+    /// Held during a change.
+    changing: Mutex<()>,
+    was_changed: AtomicBool,
+}
+
+impl Peers {
+    pub(super) fn new(stream: &'static str, replicas: u16) -> Self {
+        let (changing, was_changed) = Default::default();
+        Peers { stream, wanted: replicas.into(), changing, was_changed }
+    }
+
+    /// Removes the replica of `node`, or for `None` scales the stream down by one. Then restores the replica count.
+    pub(super) async fn replace(
+        &self,
+        client: &Client,
+        node: Option<Node>,
+    ) -> Result<String, String> {
+        if self.wanted < 3 {
+            return Err("the stream has fewer than three replicas".into());
+        }
+        let _alone = self.changing.try_lock().map_err(|_| "another change is under way")?;
+        let info = self.info(client).await?;
+        if let Some(count) = next_count(&info, self.wanted) {
+            self.scale(client, info, count).await?;
+            return Err("an earlier change was not complete".into());
+        }
+        let leaving = node.map(|node| node.to_string());
+        let stays = |peer: &&Json| peer["name"].as_str() != leaving.as_deref();
+        if peer_count(&info) != Some(self.wanted)
+            || followers(&info).iter().filter(stays).any(|peer| peer["current"] != true)
+        {
+            return Err("not all other replicas are current".into());
+        }
+        self.was_changed.store(true, Ordering::Relaxed);
+        let mut result = match &leaving {
+            Some(peer) => {
+                api(client, "PEER.REMOVE", self.stream, json!({ "peer": peer })).await.map(drop)
+            }
+            None => self.scale(client, info, self.wanted - 1).await,
+        };
+        loop {
+            tokio::time::sleep(PAUSE).await;
+            // The stream may be electing a leader. The caller limits the time.
+            let Ok(info) = self.info(client).await else { continue };
+            match next_count(&info, self.wanted) {
+                // Without a spare server, some releases report an error although they remove the peer.
+                Some(count) => result = self.scale(client, info, count).await,
+                None if peer_count(&info).is_some() => break,
+                None => {}
+            }
+        }
+        result.map(|()| match leaving {
+            Some(peer) => format!("removed the replica of {peer}, and added a new one"),
+            None => format!("scaled the stream to {} replicas and back", self.wanted - 1),
+        })
+    }
+
+    /// Takes the next step to the wanted number of replicas, at the first server that answers.
+    pub(super) async fn restore(&self, places: &Places) {
+        if !self.was_changed.load(Ordering::Relaxed) {
+            return;
+        }
+        let _alone = self.changing.lock().await;
+        for place in places.iter() {
+            let step = async {
+                let client = connect(place.address).await?;
+                let info = self.info(&client).await?;
+                if let Some(count) = next_count(&info, self.wanted) {
+                    self.scale(&client, info, count).await?;
+                    tokio::time::sleep(PAUSE).await;
+                }
+                Ok::<(), String>(())
+            };
+            if tokio::time::timeout(STEP_LIMIT, step).await == Ok(Ok(())) {
+                return;
+            }
+        }
+    }
+
+    /// Changes the stream's description. The request has the whole configuration, with the replica count.
+    pub(super) async fn describe(&self, client: &Client, text: String) -> Result<(), String> {
+        let _alone = self.changing.try_lock().map_err(|_| "another change is under way")?;
+        self.update(client, self.info(client).await?, "description", text.into()).await
+    }
+
+    /// A stream without a leader answers late or never.
+    async fn info(&self, client: &Client) -> Result<Json, String> {
+        let info = tokio::time::timeout(STEP_LIMIT, api(client, "INFO", self.stream, Json::Null));
+        info.await.map_err(|_| "the stream does not answer")?
+    }
+
+    async fn scale(&self, client: &Client, info: Json, count: u64) -> Result<(), String> {
+        self.update(client, info, "num_replicas", count.into()).await
+    }
+
+    async fn update(
+        &self,
+        client: &Client,
+        mut info: Json,
+        name: &str,
+        value: Json,
+    ) -> Result<(), String> {
+        let config = info.get_mut("config").and_then(Json::as_object_mut);
+        let config = config.ok_or("the stream has no configuration")?;
+        config.insert(name.into(), value);
+        api(client, "UPDATE", self.stream, std::mem::take(config).into()).await.map(drop)
+    }
+}
+
+fn followers(info: &Json) -> &[Json] {
+    info["cluster"]["replicas"].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Returns the number of peers of a stream that has a leader.
+fn peer_count(info: &Json) -> Option<u64> {
+    info["cluster"]["leader"].as_str().filter(|leader| !leader.is_empty())?;
+    Some(followers(info).len() as u64 + 1)
+}
+
+/// Returns the replica count to configure next, if the stream lacks a replica. A server adds peers only when the
+/// count changes, so a stream that has lost one is first scaled down to those that it has.
+fn next_count(info: &Json, wanted: u64) -> Option<u64> {
+    let (peers, configured) = (peer_count(info)?, info["config"]["num_replicas"].as_u64()?);
+    if configured < wanted { Some(wanted) } else { (peers + 1 == wanted).then_some(peers) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_that_lacks_a_peer_is_scaled_down_and_up() {
+        for (leader, followers, configured, expected) in [
+            ("n1", 2, 3, None),
+            ("n1", 1, 3, Some(2)),
+            ("n1", 1, 2, Some(3)),
+            // Scaling down to a single replica would put the data at risk.
+            ("n1", 0, 3, None),
+            ("", 1, 3, None),
+        ] {
+            let cluster = json!({ "leader": leader, "replicas": vec![json!({}); followers] });
+            let info = json!({ "cluster": cluster, "config": { "num_replicas": configured } });
+            assert_eq!(next_count(&info, 3), expected, "{info}");
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! A rolling upgrade to a second binary.
+//!
+//! Each node is started through a symbolic link in its folder. The admin action points that link at the second
+//! binary, which the node runs from its next start on, whichever fault causes that.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::{fs, io};
+
+use rashomon_nemesis::hosts::Confinement;
+use rashomon_nemesis::{Launch, Node};
+
+use crate::program::Choice;
+
+/// The name of the admin action.
+pub(crate) const ACTION: &str = "upgrade";
+
+/// Returns `actions`, and [`ACTION`] if `choice` has a second binary.
+pub(crate) fn admin_actions(actions: &[&str], choice: &Choice) -> Vec<String> {
+    let upgrade = choice.upgrade.as_ref().map(|_| ACTION);
+    actions.iter().copied().chain(upgrade).map(String::from).collect()
+}
+
+/// The two binaries of a cluster. Clones share their state.
+#[derive(Clone, Debug)]
+pub(crate) struct Upgrade {
+    old: PathBuf,
+    new: PathBuf,
+    links: Arc<Mutex<BTreeMap<Node, PathBuf>>>,
+}
+
+impl Upgrade {
+    /// Returns the upgrade from `program` that `choice` asks for.
+    pub(crate) fn of(program: &Path, choice: &Choice) -> Option<Self> {
+        let new = choice.upgrade.clone()?;
+        Some(Upgrade { old: program.to_owned(), new, links: Arc::default() })
+    }
+
+    /// Makes `launch` start the binary through a link. A node that joins after the upgrade has begun gets the new
+    /// binary, because an upgraded cluster may refuse the old one.
+    pub(crate) fn prepare(
+        &self,
+        node: Node,
+        launch: &mut Launch,
+        confinement: Option<&mut Confinement>,
+    ) -> io::Result<()> {
+        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_begun = links.values().any(|link| self.is_switched(link));
+        let name = self.old.file_name().unwrap_or_default();
+        let link = std::path::absolute(launch.log.with_file_name(name))?;
+        point(&link, if has_begun { &self.new } else { &self.old })?;
+        if launch.program == self.old {
+            launch.program.clone_from(&link);
+        }
+        for argument in launch.args.iter_mut().filter(|it| **it == self.old.as_os_str()) {
+            *argument = link.clone().into();
+        }
+        if let Some(confinement) = confinement {
+            confinement.keep_visible(&self.new);
+        }
+        links.insert(node, link);
+        Ok(())
+    }
+
+    /// Performs [`ACTION`].
+    pub(crate) fn switch(&self, node: Node) -> Result<String, String> {
+        let links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let link = links.get(&node).ok_or_else(|| format!("{node} is not a member"))?;
+        if self.is_switched(link) {
+            return Err(format!("{node} was upgraded already"));
+        }
+        point(link, &self.new).map_err(|error| format!("{}: {error}", link.display()))?;
+        Ok(format!("its next start runs {}", self.new.display()))
+    }
+
+    fn is_switched(&self, link: &Path) -> bool {
+        fs::read_link(link).is_ok_and(|target| target == self.new)
+    }
+}
+
+/// Creates or replaces `link` atomically, because the node may be starting.
+fn point(link: &Path, target: &Path) -> io::Result<()> {
+    let temporary = link.with_file_name("next-binary");
+    symlink(std::path::absolute(target)?, &temporary)?;
+    fs::rename(temporary, link)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_upgraded_nodes_and_later_members_start_the_new_binary() {
+        let folder = tempfile::tempdir().unwrap();
+        let (old, new) = (Path::new("/old/db"), Path::new("/new/db"));
+        let choice = Choice { upgrade: Some(new.into()), ..Choice::default() };
+        assert_eq!(admin_actions(&["compact"], &choice), ["compact", "upgrade"]);
+        assert_eq!(admin_actions(&["compact"], &Choice::default()), ["compact"]);
+        let upgrade = Upgrade::of(old, &choice).unwrap();
+        let start = |node: u16| {
+            let data = folder.path().join(node.to_string());
+            fs::create_dir(&data).unwrap();
+            let log = data.join("log");
+            let mut launch = Launch { program: old.into(), args: vec![old.into()], data, log };
+            upgrade.prepare(Node(node), &mut launch, None).unwrap();
+            assert_eq!(launch.program, launch.args[0]);
+            launch.program
+        };
+        let (first, second) = (start(1), start(2));
+        assert_eq!(upgrade.switch(Node(2)).unwrap(), "its next start runs /new/db");
+        assert_eq!(upgrade.switch(Node(2)).unwrap_err(), "n2 was upgraded already");
+        let targets = [first, second, start(3)].map(|link| fs::read_link(link).unwrap());
+        assert_eq!(targets, [old, new, new]);
+    }
+}
