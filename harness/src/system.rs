@@ -82,6 +82,11 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// Whether an administrative action takes seconds or reduces redundancy, so that hunts use it sparingly.
+    fn is_disruptive(&self, _action: &str) -> bool {
+        false
+    }
+
     /// Returns store names, with settings, that stress this system in other ways: frequent snapshots, other
     /// statements, other kinds of read. Each keeps the user's program and configuration, and is safe to check by
     /// its own guarantees.

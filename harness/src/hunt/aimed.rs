@@ -130,6 +130,10 @@ impl Aimed<'_> {
             return Step::new(WARM_UP / 2, format!("cut {node} | rest"), Some(lasts))
                 .repeated(2 * lasts);
         }
+        let mut disruptive = self.target.disruptive_actions.iter();
+        if let Some(action) = disruptive.find(|it| name.strip_prefix("admin ") == Some(it)) {
+            return patterns::disruption(self.target, action, rng);
+        }
         // Each action must come often while the points are armed.
         let period = between(200, 1_000, rng);
         Step::new(period, format!("{name} on {node}"), None).repeated(period)

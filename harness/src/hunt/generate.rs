@@ -9,7 +9,7 @@ use rashomon_nemesis::{CrashPoint, FaultKind};
 
 use super::SEEDS;
 use super::aimed::{self, Aimed, LAG};
-use super::patterns::{self, CRASH_POINTS, NO_FAULTS, TIMED, between};
+use super::patterns::{self, CRASH_POINTS, DAMAGE, NO_FAULTS, TIMED, between};
 use super::points::{Kind, Points};
 use super::space::{Space, Target, weights};
 use super::state::Hunt;
@@ -24,6 +24,8 @@ const ATTEMPTS: usize = 24;
 const LOADS: [(u32, u16); 3] = [(200, 10), (1_000, 10), (20_000, 24)];
 /// A workload with at least this weight gets a first run without faults.
 const MAIN_WEIGHT: u32 = 4;
+/// The chance that a run of a cluster has a certain disruptive action.
+const DISRUPTION_CHANCE: f64 = 0.3;
 /// The kinds of crash point, each with its weight.
 const KINDS: [(Kind, u32); 5] = [
     (Kind::Calls, 8),
@@ -97,6 +99,12 @@ impl<'a> Generator<'a> {
                 Step::new(period, format!("admin {action} on {node}"), None).repeated(period),
             );
         }
+        // With less redundancy, damage could cost the quorum.
+        if !is_quiet && pattern.name != DAMAGE {
+            for action in disruptions(target, rng) {
+                steps.push(patterns::disruption(target, action, rng));
+            }
+        }
         let setup = self.setup(
             target,
             workload,
@@ -143,8 +151,12 @@ impl<'a> Generator<'a> {
         let setup = self.setup(target, workload, [4, 4, 1]);
         let (possible, rng) = (background_steps(target), &mut self.rng);
         let mut background = some_of(&possible, turn == 0, rng);
+        background.extend(disruptions(target, rng).iter().map(|it| format!("admin {it}")));
         background.extend(needs.iter().flat_map(|it| it.background.iter().cloned()));
-        background.retain(|it| turn != 1 && possible.contains(it));
+        let is_disruptive = |it: &str| {
+            target.disruptive_actions.iter().any(|action| it.strip_prefix("admin ") == Some(action))
+        };
+        background.retain(|it| turn != 1 && (possible.contains(it) || is_disruptive(it)));
         let aimed = Aimed { target, setup: &setup, background, kind, seed: self.seed };
         let mut timeline = aimed.timeline(points, &self.excluded, rng);
         timeline.lists_points |= turn < 4;
@@ -184,6 +196,7 @@ impl<'a> Generator<'a> {
         let rng = &mut self.rng;
         let load = [0, 1, 2].choose_weighted(rng, |it| weights[*it]).expect("a load has weight");
         let (rate, clients) = LOADS[*load];
+        let clients = clients * [1, 2, 2, 3][rng.random_range(0..4)] / 2;
         Setup {
             store: target.store.clone(),
             workload: workload.to_string(),
@@ -199,6 +212,12 @@ impl<'a> Generator<'a> {
 fn background_steps(target: &Target) -> Vec<String> {
     let lag = (target.nodes >= 3 && target.can(FaultKind::Partition)).then(|| LAG.to_owned());
     target.admin_actions.iter().map(|action| format!("admin {action}")).chain(lag).collect()
+}
+
+/// Returns a few of the disruptive actions, which are all about replicas.
+fn disruptions<'a>(target: &'a Target, rng: &mut ChaCha8Rng) -> Vec<&'a String> {
+    let is_taken = |_: &&String| target.nodes > 1 && rng.random_bool(DISRUPTION_CHANCE);
+    target.disruptive_actions.iter().filter(is_taken).collect()
 }
 
 /// Returns all of `actions`, none, or some: one action can mask what another does.

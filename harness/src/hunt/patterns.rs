@@ -12,8 +12,11 @@ use super::trial::{POWER_LOSS, Step, WARM_UP};
 const SPAN: u64 = 10_000;
 /// How long a node is down if no election is intended.
 const BRIEF: u64 = 200;
+/// How long a node is away if it is to fall far behind.
+const LONG: u64 = 7_000;
 
 pub(super) const NO_FAULTS: &str = "no faults";
+pub(super) const DAMAGE: &str = "damage";
 pub(super) const CRASH_POINTS: &str = "crash points";
 
 /// The verbs that damage files.
@@ -44,7 +47,7 @@ pub(super) const TIMED: [Pattern; 7] = [
         fits: |it| it.nodes >= 3 && it.profile.changes_members,
         steps: membership,
     },
-    Pattern { name: "damage", weight: 2, fits: Target::can_be_damaged, steps: damage },
+    Pattern { name: DAMAGE, weight: 2, fits: Target::can_be_damaged, steps: damage },
     Pattern { name: "rolling upgrade", weight: 6, fits: |it| it.can_upgrade, steps: upgrade },
 ];
 
@@ -94,6 +97,15 @@ fn respite(target: &Target, rng: &mut ChaCha8Rng) -> u64 {
     between(target.election_time / 3, target.election_time * 2 / 3, rng)
 }
 
+/// Returns a step that repeats a disruptive action throughout the run. The leader gets it, because a node that is cut
+/// off cannot change the cluster.
+pub(super) fn disruption(target: &Target, action: &str, rng: &mut ChaCha8Rng) -> Step {
+    let node = if rng.random_bool(0.7) { leader(target) } else { "random 1" };
+    let step =
+        Step::new(between(WARM_UP, 3 * WARM_UP, rng), format!("admin {action} on {node}"), None);
+    step.repeated(between(2_000, 5_000, rng))
+}
+
 /// Returns the faults that can be repeated, each with its weight.
 fn faults(target: &Target) -> Vec<(String, u32)> {
     let (leader, is_cluster) = (leader(target), target.nodes > 1);
@@ -101,6 +113,7 @@ fn faults(target: &Target) -> Vec<(String, u32)> {
     let links = is_cluster && target.can(FaultKind::Link);
     let all = [
         (cuts, format!("cut {leader} | rest"), 6),
+        (cuts, "cut random 1 | rest".into(), 4),
         (cuts, format!("cut {leader} -> rest"), 1),
         (cuts, format!("cut rest -> {leader}"), 1),
         (cuts && target.nodes >= 3, "cut minority | rest".into(), 1),
@@ -111,6 +124,7 @@ fn faults(target: &Target) -> Vec<(String, u32)> {
         (target.can(FaultKind::Kill), "kill random 1".into(), 2),
         (target.can(FaultKind::Restart), format!("stop {leader}"), 2),
         (target.can(FaultKind::Pause), format!("pause {leader}"), 4),
+        (is_cluster && target.can(FaultKind::Pause), "pause random 1".into(), 3),
         (target.can(FaultKind::Clock), format!("drift {leader} at 25%"), 1),
         (target.can_lose_power(), format!("{POWER_LOSS} {leader}"), 2),
     ];
@@ -131,7 +145,11 @@ fn repeated(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
         return Vec::new();
     };
     let elects = target.nodes > 1 && rng.random_bool(0.8);
-    let lasts = if elects { election(target, rng) } else { between(BRIEF, 800, rng) };
+    let mut lasts = if elects { election(target, rng) } else { between(BRIEF, 800, rng) };
+    // A node that is away for long needs a snapshot.
+    if elects && rng.random_bool(0.3) {
+        lasts = lasts.max(LONG);
+    }
     repeat(action.clone(), lasts, respite(target, rng))
 }
 
@@ -231,8 +249,8 @@ fn upgrade(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let (mut steps, mut now) = (Vec::new(), 2 * WARM_UP);
     for node in nodes {
         steps.push(Step::new(now, format!("admin {UPGRADE} on n{node}"), None));
-        steps.push(Step::new(now + BRIEF, format!("stop n{node}"), Some(BRIEF)));
-        now += 2 * BRIEF + election(target, rng);
+        steps.push(Step::new(now + 3 * BRIEF, format!("stop n{node}"), Some(BRIEF)));
+        now += 4 * BRIEF + election(target, rng);
     }
     steps
 }
@@ -240,10 +258,16 @@ fn upgrade(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
 /// The files of one node are damaged while it is down. It then gets its chance to lead.
 fn damage(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let node = rng.random_range(1..=target.nodes);
-    let (at, lasts) = (between(2 * WARM_UP, 4 * WARM_UP, rng), 4 * BRIEF);
-    let mut steps = vec![Step::new(at, format!("kill n{node}"), Some(lasts))];
+    let (at, lasts) = (between(2 * WARM_UP, 4 * WARM_UP, rng), 6 * BRIEF);
+    // A store may check its files only after a crash.
+    let stops = target.can(FaultKind::Restart) && rng.random_bool(0.6);
+    let mut steps = vec![Step::new(
+        at,
+        format!("{} n{node}", if stops { "stop" } else { "kill" }),
+        Some(lasts),
+    )];
     let verb = if rng.random_bool(0.7) { FLIP } else { TRUNCATE };
-    let damage = Step::new(at + BRIEF, format!("{verb} n{node}"), None);
+    let damage = Step::new(at + 4 * BRIEF, format!("{verb} n{node}"), None);
     steps.extend(std::iter::repeat_n(damage, rng.random_range(1..=4)));
     steps.extend(promotion(target, node, at + lasts + respite(target, rng), rng));
     steps

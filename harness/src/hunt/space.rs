@@ -60,8 +60,10 @@ pub(super) struct Target {
     pub(super) nodes: u16,
     pub(super) weight: u32,
     pub(super) profile: Profile,
-    /// Those that can be repeated: all but [`UPGRADE`].
+    /// Those that can be repeated often.
     pub(super) admin_actions: Vec<String>,
+    /// The others, apart from [`UPGRADE`].
+    pub(super) disruptive_actions: Vec<String>,
     pub(super) can_upgrade: bool,
     pub(super) resumes_first_start: bool,
     /// In milliseconds.
@@ -95,7 +97,8 @@ impl Target {
     }
 
     fn all_admin_actions(&self) -> impl Iterator<Item = String> {
-        self.admin_actions.iter().cloned().chain(self.can_upgrade.then(|| UPGRADE.to_owned()))
+        let repeated = self.admin_actions.iter().chain(&self.disruptive_actions);
+        repeated.cloned().chain(self.can_upgrade.then(|| UPGRADE.to_owned()))
     }
 
     pub(super) fn supports(&self, workload: WorkloadName) -> bool {
@@ -127,8 +130,10 @@ impl Space {
             }
             for (nodes, weight) in sizes {
                 let Ok((_, profile)) = profile(*system, Some(nodes)) else { continue };
-                let (upgrade, admin_actions): (Vec<_>, _) =
+                let (upgrade, actions): (Vec<_>, _) =
                     system.admin_actions().into_iter().partition(|it| it == UPGRADE);
+                let (disruptive_actions, admin_actions) =
+                    actions.into_iter().partition(|it: &String| system.is_disruptive(it));
                 // The user's settings, and all stress settings together.
                 let is_main = place == 0 || place + 1 == systems.len();
                 targets.push(Target {
@@ -137,6 +142,7 @@ impl Space {
                     weight: if is_main { 3 * weight } else { weight },
                     profile,
                     admin_actions,
+                    disruptive_actions,
                     can_upgrade: !upgrade.is_empty(),
                     resumes_first_start: system.resumes_first_start(),
                     election_time: (system.election_time().as_millis() as u64)

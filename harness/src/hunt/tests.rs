@@ -52,10 +52,14 @@ impl System for Store {
 
     fn admin_actions(&self) -> Vec<String> {
         if self.has_hosts {
-            ["compact", "defrag", "upgrade"].map(str::to_owned).into()
+            ["compact", "defrag", "rescale", "upgrade"].map(str::to_owned).into()
         } else {
             Vec::new()
         }
+    }
+
+    fn is_disruptive(&self, action: &str) -> bool {
+        action == "rescale"
     }
 
     fn resumes_first_start(&self) -> bool {
@@ -132,6 +136,8 @@ fn every_trial_can_be_planned_and_all_choices_are_made() {
             assert!(planned.is_ok(), "{planned:?}: {trial:?}");
             assert!(trial.timeline.length <= 40_000, "{trial:?}");
         }
+        let damaging = log.iter().map(|it| &it.note.trial).filter(|it| it.pattern == "damage");
+        assert!(damaging.into_iter().all(|it| !it.timeline.background().contains("admin rescale")));
         let Covered { tested, untested, .. } = hunt.coverage();
         assert_eq!(untested, Choices::default());
         assert_eq!(Vec::from_iter(&tested.sizes), ["1", "3", "5"]);

@@ -170,6 +170,10 @@ impl System for Etcd {
             * 3
     }
 
+    fn is_disruptive(&self, action: &str) -> bool {
+        action == "compact-log"
+    }
+
     fn resumes_first_start(&self) -> bool {
         true
     }

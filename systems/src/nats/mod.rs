@@ -166,6 +166,10 @@ impl System for Nats {
         Duration::from_secs(11)
     }
 
+    fn is_disruptive(&self, action: &str) -> bool {
+        ["compact-log", "remove-peer", "rescale"].contains(&action)
+    }
+
     fn resumes_first_start(&self) -> bool {
         true
     }
