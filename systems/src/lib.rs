@@ -13,6 +13,8 @@ pub mod builtin;
 mod command_line;
 #[cfg(target_os = "linux")]
 mod configuration;
+#[cfg(target_os = "linux")]
+mod connecting;
 mod described;
 pub mod embedded;
 #[cfg(target_os = "linux")]

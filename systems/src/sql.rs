@@ -16,6 +16,7 @@ use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::workload::bank::ACCOUNTS;
 
 use crate::api::TIMEOUT;
+use crate::connecting::Connecting;
 use crate::program::Choice;
 use crate::stress::{self, Stress};
 
@@ -146,6 +147,7 @@ pub(crate) struct Link<S> {
     settings: String,
     /// The connection, and where it leads.
     session: Option<(SocketAddr, S)>,
+    connecting: Connecting<Option<S>>,
     stage: Stage,
     varies: bool,
     reconnects: bool,
@@ -158,6 +160,7 @@ impl<S: Session> Link<S> {
         Link {
             settings: settings.into(),
             session: None,
+            connecting: Connecting::default(),
             stage: Stage::Idle,
             varies: choice.has(Stress::Statements),
             reconnects: choice.has(Stress::Connections),
@@ -181,8 +184,10 @@ impl<S: Session> Link<S> {
         let mut session = match open {
             Some((_, session)) => session,
             None => {
-                let opened = S::open(address, &self.settings);
-                let Ok(Ok(session)) = tokio::time::timeout(within, opened).await else {
+                let settings = self.settings.clone();
+                let open = async move { S::open(address, &settings).await.ok() };
+                let Some(session) = self.connecting.wait(address, within, open).await.flatten()
+                else {
                     return Attempt::Elsewhere { leader: None, why: "no connection".into() };
                 };
                 session
@@ -290,8 +295,21 @@ async fn read<S: Session>(session: &mut S, key: &str) -> Result<Value, S::Error>
 
 async fn write<S: Session>(session: &mut S, key: &str, value: &Value) -> Result<u64, S::Error> {
     match value {
-        Value::Nil => session.change(session.dialect().delete, &[key]).await,
+        Value::Nil => delete(session, key).await,
         value => session.change(session.dialect().write, &[key, &json(value)]).await,
+    }
+}
+
+/// Deletes a key. A `DELETE` that finds no row is only a read: it is neither replicated nor checked for conflicts,
+/// and the row may be missing because the node lags. So a missing row is inserted first.
+async fn delete<S: Session>(session: &mut S, key: &str) -> Result<u64, S::Error> {
+    let Dialect { write, delete, .. } = session.dialect();
+    match session.change(delete, &[key]).await? {
+        0 => {
+            session.change(write, &[key, &json(&Value::Nil)]).await?;
+            session.change(delete, &[key]).await
+        }
+        rows => Ok(rows),
     }
 }
 
@@ -349,16 +367,22 @@ mod tests {
         }
     }
 
-    /// A server whose settings are the command that fails, and the kind of its error.
-    struct Mock(String);
+    /// A server whose settings are the command that fails, and the kind of its error. It records changes.
+    struct Mock(String, Vec<&'static str>);
 
     impl Session for Mock {
         type Error = String;
-        const DIALECT: Dialect =
-            Dialect { read: "", write: "INSERT", delete: "", append: "", increment: "", swap: "" };
+        const DIALECT: Dialect = Dialect {
+            read: "",
+            write: "INSERT",
+            delete: "DELETE",
+            append: "",
+            increment: "",
+            swap: "",
+        };
 
         async fn open(_: SocketAddr, settings: &str) -> Result<Self, String> {
-            Ok(Mock(settings.into()))
+            Ok(Mock(settings.into(), Vec::new()))
         }
 
         fn is_closed(&self) -> bool {
@@ -374,7 +398,8 @@ mod tests {
         }
 
         async fn change(&mut self, statement: &'static str, _: &[&str]) -> Result<u64, String> {
-            self.command(statement).await.map(|()| 1)
+            self.1.push(statement);
+            self.command(statement).await.map(|()| u64::from(self.0 != "no rows"))
         }
 
         fn said(error: &String) -> Said {
@@ -384,6 +409,15 @@ mod tests {
 
         async fn confirm_rejection(&mut self) -> bool {
             !self.0.ends_with("unconfirmed")
+        }
+    }
+
+    #[tokio::test]
+    async fn a_delete_always_changes_a_row() {
+        for (state, expected) in [("a row", "DELETE"), ("no rows", "DELETE INSERT DELETE")] {
+            let mut session = Mock(state.into(), Vec::new());
+            write(&mut session, "x", &Value::Nil).await.unwrap();
+            assert_eq!(session.1.join(" "), expected);
         }
     }
 

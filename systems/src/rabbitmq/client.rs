@@ -26,9 +26,12 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::{QUEUE, status};
 use crate::api::{Connection, Place, Places, TIMEOUT, unanswered};
+use crate::connecting::Connecting;
 
-/// How long a connection may take.
+/// How long an operation waits for a connection to one server.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
+/// How long opening a connection may take in all.
+const OPEN_LIMIT: Duration = Duration::from_secs(5);
 /// How long it is waited for messages that are on their way back into the queue.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -43,6 +46,7 @@ pub(super) struct Link {
     places: Places,
     drained: Drained,
     line: Option<(SocketAddr, Line)>,
+    connecting: Connecting<Result<Line, Error>>,
     /// Whether a message is under way that may arrive.
     is_sent: bool,
 }
@@ -71,14 +75,23 @@ impl Connection for Link {
 impl Link {
     pub(super) fn new(confirms: bool, places: &Places, drained: &Drained) -> Self {
         let (places, drained) = (places.clone(), drained.clone());
-        Link { confirms, places, drained, line: None, is_sent: false }
+        Link {
+            confirms,
+            places,
+            drained,
+            line: None,
+            connecting: Connecting::default(),
+            is_sent: false,
+        }
     }
 
     async fn perform(&mut self, place: Place, operation: &Operation) -> Result<Attempt, Error> {
         if self.line.as_ref().is_none_or(|(address, _)| *address != place.address) {
             // The old one ends first.
             self.line = None;
-            self.line = Some((place.address, Line::open(place.address).await?));
+            let opened =
+                self.connecting.wait(place.address, CONNECT_LIMIT, Line::open(place.address));
+            self.line = Some((place.address, opened.await.ok_or_else(late)??));
         }
         let (_, line) = self.line.as_mut().expect("it was just opened");
         match &*operation.f {
@@ -114,6 +127,10 @@ async fn drain(line: &Line, places: &Places, drained: &Drained) -> Result<(), Er
     }
 }
 
+fn late() -> Error {
+    Error::ConnectionOpenError(TIMEOUT.into())
+}
+
 /// An open connection.
 struct Line {
     // Dropped first: closing the channel alone would leave it open.
@@ -134,8 +151,7 @@ impl Line {
             channel.confirm_select(ConfirmSelectArguments::default()).await?;
             Ok(Line { connection, channel, told })
         });
-        let late = |_| Err(Error::ConnectionOpenError(TIMEOUT.into()));
-        tokio::time::timeout(CONNECT_LIMIT, opening).await.unwrap_or_else(late)
+        tokio::time::timeout(OPEN_LIMIT, opening).await.map_err(|_| late())?
     }
 
     async fn put(&self, message: &Value) -> Result<(), Error> {

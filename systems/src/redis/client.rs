@@ -30,6 +30,10 @@ for i, key in ipairs(KEYS) do
 end
 return 1";
 
+/// Deletes a key, and changes the data even if it is missing. `WAIT` and `WAITAOF` cover only a client's own changes,
+/// so after a `DEL` without effect they would not wait for the earlier deletion.
+const DELETE: &str = "redis.call('SET', KEYS[1], '') return redis.call('DEL', KEYS[1])";
+
 /// Errors with which a server rejects a command before it changes anything: see `processCommand` in Redis's
 /// `src/server.c`, and `clusterRedirectClient` in `src/cluster.c`. A script gets them only before its
 /// first write: see `scriptVerifyWriteCommandAllow` in `src/script.c`.
@@ -259,6 +263,9 @@ impl Link {
             }
             ("write", _) => {
                 let mut write = match &operation.value {
+                    Value::Nil if self.wait > 0 || self.waitaof => {
+                        cmd("EVAL").arg(DELETE).arg(1).arg(&key).clone()
+                    }
                     Value::Nil => cmd("DEL").arg(&key).clone(),
                     value => cmd("SET").arg(&key).arg(json(value)).clone(),
                 };
@@ -367,6 +374,10 @@ mod tests {
 
     /// Performs a write with `wait=1` at a mock server that answers `SET` and `WAIT` as given, the latter late.
     async fn write(set: &'static str, wait: &'static str) -> Attempt {
+        perform("write x 5", set, wait).await
+    }
+
+    async fn perform(operation: &str, set: &'static str, wait: &'static str) -> Attempt {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let place = Place { node: Node(1), address: listener.local_addr().unwrap() };
         tokio::spawn(async move {
@@ -375,7 +386,8 @@ mod tests {
             while let Ok(Some(line)) = lines.next_line().await {
                 let answer = match &*line {
                     "CLIENT" => "+OK",
-                    "SET" => set,
+                    "SET" | DELETE => set,
+                    "DEL" => "-ERR a DEL may change nothing",
                     "WAIT" => {
                         tokio::time::sleep(Duration::from_millis(700)).await;
                         wait
@@ -387,7 +399,7 @@ mod tests {
         });
         let redis = Redis { wait: 1, ..Redis::default() };
         let mut link = Link::of_cluster(&redis, &[place].into_iter().collect());
-        link.send(place, &"write x 5".parse().unwrap(), Duration::from_secs(60)).await
+        link.send(place, &operation.parse().unwrap(), Duration::from_secs(60)).await
     }
 
     #[tokio::test]
@@ -397,6 +409,11 @@ mod tests {
         assert!(matches!(&late, Attempt::Unsure(why) if why.contains("dataset")), "{late:?}");
         let early = write("-LOADING the dataset", ":1").await;
         assert!(matches!(early, Attempt::Elsewhere { .. }), "{early:?}");
+    }
+
+    #[tokio::test]
+    async fn a_delete_that_waits_for_replicas_always_changes_the_key() {
+        assert_eq!(perform("delete x", ":1", ":1").await, Attempt::Done(Value::Nil));
     }
 
     #[tokio::test]

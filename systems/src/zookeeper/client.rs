@@ -18,9 +18,10 @@ use rashomon_harness::system::BoxFuture;
 use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
 
 use crate::api::{Connection, Place, TIMEOUT, mismatch, unanswered};
+use crate::connecting::Connecting;
 use crate::optimistic::{State, Work};
 
-/// How long a connection may take. A server that has just lost the others accepts it and says nothing.
+/// How long an operation waits for a connection to one server. A server that has just lost the others accepts it and says nothing.
 const CONNECT_LIMIT: Duration = Duration::from_millis(700);
 
 /// A client's connection.
@@ -29,6 +30,7 @@ pub(super) struct Link {
     /// Whether a server has to catch up before it answers a read.
     sync: bool,
     line: Option<(SocketAddr, Client)>,
+    connecting: Connecting<Result<Client, Error>>,
     /// Whether a write is under way that may take effect.
     is_writing: bool,
 }
@@ -63,7 +65,7 @@ impl Connection for Link {
 
 impl Link {
     pub(super) fn new(sync: bool) -> Self {
-        Link { sync, line: None, is_writing: false }
+        Link { sync, line: None, connecting: Connecting::default(), is_writing: false }
     }
 
     async fn perform(&mut self, place: Place, operation: &Operation) -> Result<Attempt, Error> {
@@ -71,10 +73,8 @@ impl Link {
             *address == place.address && client.state() == SessionState::SyncConnected
         };
         if !self.line.as_ref().is_some_and(is_open) {
-            let address = place.address.to_string();
-            let opened = Client::connector().with_fail_eagerly().connect(&address);
-            let opened = tokio::time::timeout(CONNECT_LIMIT, opened).await;
-            let client = opened.map_err(|_| Error::Timeout)??;
+            let opened = self.connecting.wait(place.address, CONNECT_LIMIT, open(place.address));
+            let client = opened.await.ok_or(Error::Timeout)??;
             client.sync("/").await?;
             self.line = Some((place.address, client));
         }
@@ -186,6 +186,11 @@ impl Link {
         let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
         self.change(self.client()?.create(&path(key), &json(value), &options)).await
     }
+}
+
+/// Opens a session at one server.
+pub(super) async fn open(address: SocketAddr) -> Result<Client, Error> {
+    Client::connector().with_fail_eagerly().connect(&address.to_string()).await
 }
 
 fn path(key: &str) -> String {

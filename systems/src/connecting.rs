@@ -1,0 +1,75 @@
+//! Connection attempts that outlive the operation which started them.
+//!
+//! A busy or traced server may need longer to accept a connection than an operation may take. If each operation
+//! started over, no client would ever connect, and the abandoned attempts would keep the server busy.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use tokio::task::JoinHandle;
+
+/// The age at which an attempt is replaced. After a partition, a new one succeeds sooner than a retransmission.
+const MAX_AGE: Duration = Duration::from_secs(5);
+
+/// The unfinished attempts of one client, by server. `T` is the result of an attempt.
+#[derive(Debug)]
+pub(crate) struct Connecting<T>(BTreeMap<SocketAddr, Pending<T>>);
+
+#[derive(Debug)]
+struct Pending<T> {
+    started: Instant,
+    task: JoinHandle<T>,
+}
+
+impl<T> Drop for Pending<T> {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl<T> Default for Connecting<T> {
+    fn default() -> Self {
+        Connecting(BTreeMap::new())
+    }
+}
+
+impl<T: Send + 'static> Connecting<T> {
+    /// Waits up to `limit` for the attempt to reach `address`, and starts `open` if there is none. Returns `None` if
+    /// the attempt has not finished.
+    pub(crate) async fn wait(
+        &mut self,
+        address: SocketAddr,
+        limit: Duration,
+        open: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        self.0.retain(|_, pending| pending.started.elapsed() < MAX_AGE);
+        let start = || Pending { started: Instant::now(), task: tokio::spawn(open) };
+        let pending = self.0.entry(address).or_insert_with(start);
+        let result = tokio::time::timeout(limit, &mut pending.task).await.ok()?;
+        self.0.remove(&address);
+        result.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_slow_attempt_serves_a_later_operation_until_it_is_too_old() {
+        let (mut connecting, address) = (Connecting::default(), ([10, 0, 0, 1], 1).into());
+        for (started, expected) in [
+            (Instant::now() + Duration::from_secs(3_600), "first"),
+            (Instant::now().checked_sub(MAX_AGE).unwrap(), "second"),
+        ] {
+            let (accept, accepted) = tokio::sync::oneshot::channel();
+            let first = async { accepted.await.unwrap() };
+            assert_eq!(connecting.wait(address, Duration::ZERO, first).await, None);
+            connecting.0.get_mut(&address).unwrap().started = started;
+            accept.send("first").unwrap();
+            let result = connecting.wait(address, Duration::MAX, async { "second" }).await;
+            assert_eq!(result, Some(expected));
+        }
+    }
+}
