@@ -286,6 +286,8 @@ pub(crate) struct Hosted<D> {
     supervision: Supervision,
     /// The data directories of the nodes.
     data: Vec<PathBuf>,
+    /// How long the cluster took to serve for the first time.
+    start_time: Duration,
 }
 
 impl<D: Database> Hosted<D> {
@@ -323,8 +325,11 @@ impl<D: Database> Hosted<D> {
             has_disks,
             supervision,
             data,
+            start_time: Duration::ZERO,
         };
+        let began = Instant::now();
         let served = cluster.wait_until_it_serves(set_up).await;
+        cluster.start_time = served.as_ref().map_or(Duration::ZERO, |()| began.elapsed());
         cluster.supervision.end_first_start(served)?;
         // A cluster that has been there for a while: only what is written from now on can be lost.
         cluster.faults.injector.hosts().sync_disks().map_err(InjectError::from)?;
@@ -482,7 +487,8 @@ impl<D: Database> Cluster for Hosted<D> {
     }
 
     fn patience(&self) -> Duration {
-        self.contact.api.patience()
+        // A restart shows no progress, and on a busy machine it can take as long as the first start.
+        self.contact.api.patience().max(2 * self.start_time)
     }
 
     fn processes(&self) -> Vec<(Node, u32)> {
