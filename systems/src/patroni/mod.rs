@@ -215,7 +215,7 @@ const START: &str = r#"
 patroni=$1 config=$2 etcd=$3
 shift 3
 for name in $(env | sed -n 's/^\(PATRONI_[A-Z0-9_]*\)=.*/\1/p'); do unset "$name"; done
-mkdir -p "$0"
+[ -d "$0" ] || mkdir -p "$0"
 rm -f "$0"/.s.PGSQL.*
 # It ends when its disk is full; wherever it matters somebody starts it again.
 while :; do "$etcd" "$@"; sleep 1; done > "$config/etcd.log" 2>&1 &

@@ -248,6 +248,11 @@ impl Database for Server {
         5432
     }
 
+    /// Crash recovery syncs every file and replays the log, and shows no progress meanwhile.
+    fn patience(&self) -> Duration {
+        Duration::from_secs(90)
+    }
+
     fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
         let data = hosted::data(directory, node);
         let user = ["--user", "--map-user=1000", "--map-group=1000", "sh", "-c", START];

@@ -5,6 +5,7 @@
 //! once, so some come twice (rabbitmq.com/docs/reliability). Classic queues can be mirrored until RabbitMQ 3.13; what
 //! they lose when the network is partitioned is said in rabbitmq.com/docs/3.13/partitions.
 
+mod admin;
 mod client;
 mod status;
 mod version;
@@ -137,6 +138,10 @@ impl System for RabbitMq {
         })
     }
 
+    fn admin_actions(&self) -> Vec<String> {
+        if self.is_mirrored { Vec::new() } else { admin::ACTIONS.map(String::from).into() }
+    }
+
     fn stress_variants(&self) -> Vec<String> {
         PROGRAM.variants(&self.name())
     }
@@ -261,7 +266,7 @@ data=$0 folder=$1 name=$2 program=$3
 for variable in $(env | sed -n 's/^\(RABBITMQ_[A-Z0-9_]*\)=.*/\1/p'); do unset "$variable"; done
 # conda has the matching Erlang beside the server.
 case $program in */lib/rabbitmq/sbin/*) PATH=${program%/rabbitmq/sbin/*}/erlang/bin:$PATH ;; esac
-mkdir -p "$data"
+[ -d "$data" ] || mkdir -p "$data"
 [ -e "$data/.erlang.cookie" ] || (umask 277 && printf rashomon > "$data/.erlang.cookie")
 export HOME="$data" ERL_CRASH_DUMP_SECONDS=0 ERL_INETRC="$folder/inetrc" RUNNING_UNDER_SYSTEMD=true
 export RABBITMQ_NODENAME="$name" RABBITMQ_USE_LONGNAME=true RABBITMQ_CONF_ENV_FILE="$folder/none"
@@ -306,8 +311,8 @@ impl Database for Servers {
     fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
         let data = hosted::data(directory, node);
         let folder = std::path::absolute(directory.node(&node.to_string()))?;
-        let mirroring = if self.settings.is_mirrored { MIRRORING } else { "" };
-        std::fs::write(folder.join("status.erl"), format!("{}{mirroring}", status::SCRIPT))?;
+        let rest = if self.settings.is_mirrored { MIRRORING } else { admin::SCRIPT };
+        std::fs::write(folder.join("status.erl"), format!("{}{rest}", status::SCRIPT))?;
         std::fs::write(folder.join("plugins"), "[].\n")?;
         // There are no names in the network of a run, and a server would ask for some until it gives up.
         std::fs::write(folder.join("inetrc"), "{lookup, [file]}.\n")?;
@@ -395,6 +400,15 @@ async fn create(places: &Places, is_mirrored: bool, version: Version) -> Result<
 impl Api for Servers {
     fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
         Box::pin(async move { status::ask(place).await?.queue.map(|(said, _)| said) })
+    }
+
+    fn admin<'a>(
+        &'a self,
+        action: &'a str,
+        at: Place,
+        _: &'a Places,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(admin::administer(action, (at.address.ip(), admin::PORT).into()))
     }
 
     fn connect(&self, _home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError> {

@@ -208,7 +208,7 @@ END
 const ARGUMENTS: &str = r#"
 own=$1 first=$2 majority=$3 program=$4 config=$5
 shift 5
-mkdir -p "$0"
+[ -d "$0" ] || mkdir -p "$0"
 "#;
 
 /// The settings that the run overrides: locations, replication, authentication, and how the server is supervised.

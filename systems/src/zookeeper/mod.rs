@@ -5,6 +5,7 @@
 //! catch up with the leader before each read. That "does not strictly guarantee up-to-date data" either, for the
 //! leader does not ask the others whether it still leads, so the guarantees stay the same.
 
+mod admin;
 mod client;
 
 use std::ffi::OsString;
@@ -135,6 +136,10 @@ impl System for ZooKeeper {
         Ok(Profile { name: self.name(), guarantees, ..hosted::profile() })
     }
 
+    fn admin_actions(&self) -> Vec<String> {
+        admin::ACTIONS.map(String::from).into()
+    }
+
     fn stress_variants(&self) -> Vec<String> {
         PROGRAM.variants(&self.name())
     }
@@ -178,6 +183,7 @@ impl System for ZooKeeper {
             let (java, jar) = (java()?, PROGRAM.find(&self.choice, folders())?);
             let config = self.choice.configuration()?;
             let tuning = if self.choice.has(Stress::Snapshots) { FREQUENT_SNAPSHOTS } else { "" };
+            let tuning = [tuning, admin::settings(plan)].concat();
             let servers = Servers { sync: self.sync, tuning, java, jar, config };
             let cluster = Hosted::start(servers, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
@@ -200,14 +206,15 @@ fn folders() -> Vec<PathBuf> {
 struct Servers {
     sync: bool,
     /// Lines that end each server's configuration.
-    tuning: &'static str,
+    tuning: String,
     java: PathBuf,
     jar: PathBuf,
     config: Option<Configuration>,
 }
 
-/// Small, for several run on one machine.
-const JAVA_OPTIONS: [&str; 5] = [
+/// Small, because several servers run on one machine. Performance counters would add crash points of the JVM's own.
+const JAVA_OPTIONS: [&str; 6] = [
+    "-XX:-UsePerfData",
     "-Xmx96m",
     "-XX:+UseSerialGC",
     "-XX:TieredStopAtLevel=1",
@@ -219,8 +226,9 @@ const JAVA_OPTIONS: [&str; 5] = [
 /// ZooKeeper, so a server notices after five seconds that it is alone.
 const DEFAULTS: &str = "tickTime=1000\ninitLimit=10\nsyncLimit=5\n";
 
-/// A snapshot and a new log after 50 to 100 transactions. Logs grow in steps of 64 KB instead of 64 MB.
-const FREQUENT_SNAPSHOTS: &str = "snapCount=100\npreAllocSize=64\n";
+/// A snapshot and a new log after 50 to 100 transactions. Logs grow in steps of 64 KB instead of 64 MB. Each
+/// start purges all but the last three snapshots, and their logs.
+const FREQUENT_SNAPSHOTS: &str = "snapCount=100\npreAllocSize=64\nautopurge.purgeInterval=1\n";
 
 /// What a configuration says of places outside the run, of the cluster that it was written for, and of who may
 /// connect.
@@ -250,15 +258,18 @@ fn configuration(node: Node, places: &Places, data: &Path, users: Option<&str>) 
         "dataDir={}\nclientPort={CLIENTS}\nclientPortAddress={own}\nadmin.enableServer=false\n",
         data.display()
     );
-    for place in places.iter() {
-        let (number, ip) = (place.node.0, place.address.ip());
-        text += &format!("server.{number}={ip}:{FOLLOWERS}:{ELECTIONS}\n");
-    }
+    text.extend(places.iter().map(|place| server_line(*place) + "\n"));
     text
 }
 
+/// Returns the line that declares a member of the ensemble.
+fn server_line(place: Place) -> String {
+    format!("server.{}={}:{FOLLOWERS}:{ELECTIONS}", place.node.0, place.address.ip())
+}
+
 /// The number of a server must lie in its data.
-const START: &str = r#"mkdir -p "$0" && echo "$1" > "$0/myid" && shift && exec "$@""#;
+const START: &str =
+    r#"[ -s "$0/myid" ] || { mkdir -p "$0" && echo "$1" > "$0/myid"; } && shift && exec "$@""#;
 
 impl Database for Servers {
     fn configuration(&self) -> Option<&Configuration> {
@@ -267,6 +278,12 @@ impl Database for Servers {
 
     fn port(&self) -> u16 {
         CLIENTS
+    }
+
+    /// An election shows no progress. Servers repeat their votes at intervals that grow to a minute
+    /// (`fastleader.maxNotificationInterval`), and a failed attempt to follow a leader takes `initLimit` ticks.
+    fn patience(&self) -> Duration {
+        Duration::from_secs(120)
     }
 
     fn caveats(&self) -> Vec<Caveat> {
@@ -285,7 +302,7 @@ impl Database for Servers {
         std::fs::write(
             &file,
             configuration(node, places, &data, self.config.as_ref().map(Configuration::text))
-                + self.tuning,
+                + &self.tuning,
         )?;
         let mut args: Vec<OsString> = vec!["-c".into(), START.into(), data.clone().into()];
         args.push(node.0.to_string().into());
@@ -318,6 +335,15 @@ impl Api for Servers {
             let said = status(place);
             parsed(&tokio::time::timeout(STATUS_LIMIT, said).await.ok()?.ok()?)
         })
+    }
+
+    fn admin<'a>(
+        &'a self,
+        action: &'a str,
+        at: Place,
+        _: &'a Places,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(admin::administer(action, at))
     }
 
     fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {

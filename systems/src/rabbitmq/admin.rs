@@ -1,0 +1,64 @@
+//! Administrative actions on a quorum queue. `admin.erl` performs them inside the server, because RabbitMQ's
+//! command-line tools need a second of processor time for each.
+
+use std::io;
+use std::net::SocketAddr;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::api::unknown_action;
+
+/// What servers evaluate after the status script.
+pub(super) const SCRIPT: &str = include_str!("admin.erl");
+
+/// The port that [`SCRIPT`] listens on.
+pub(super) const PORT: u16 = 5674;
+
+pub(super) const ACTIONS: [&str; 4] =
+    ["checkpoint", "roll-wal", "transfer-leader", "change-policy"];
+
+/// Performs one of [`ACTIONS`].
+pub(super) async fn administer(action: &str, address: SocketAddr) -> Result<String, String> {
+    if !ACTIONS.contains(&action) {
+        return Err(unknown_action(action));
+    }
+    let answer = request(action, address).await.map_err(|error| error.to_string())?;
+    match &*answer {
+        "ok" => Ok(format!("performed {action}")),
+        "undef" => Err(format!("this release of RabbitMQ cannot perform {action}")),
+        _ => Err(format!("the server answered {answer:?}")),
+    }
+}
+
+async fn request(action: &str, address: SocketAddr) -> io::Result<String> {
+    let (mut stream, mut answer) = (TcpStream::connect(address).await?, String::new());
+    stream.write_all(format!("{action}\n").as_bytes()).await?;
+    stream.read_to_string(&mut answer).await?;
+    Ok(answer)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_ok_is_a_success() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        for (action, answer) in ACTIONS.into_iter().zip(["ok", "undef", "already_leader", ""]) {
+            let server = async {
+                let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+                let mut line = String::new();
+                stream.read_line(&mut line).await.unwrap();
+                assert!(SCRIPT.contains(&format!("({line:?}) ->")), "{line}");
+                stream.write_all(answer.as_bytes()).await.unwrap();
+            };
+            let (result, ()) = tokio::join!(administer(action, address), server);
+            assert_eq!(result.is_ok(), answer == "ok", "{result:?}");
+        }
+    }
+}
