@@ -206,6 +206,12 @@ if [ -e "$0/data" ]; then
   # If none knew it, they would agree that they have the same, whatever they have. Half a copy has none.
   position=$("$server" "$@" --wsrep-recover 2>&1 | sed -n 's/.*WSREP: Recovered position: *//p')
   set -- "$@" ${position:+--wsrep-start-position="$position"}
+  # The last node of a cluster that was stopped must found it again ("Restarting the Cluster" in Galera's manual).
+  # A node that has never joined has the same mark, but no sequence number.
+  state=$0/data/grastate.dat
+  if grep -qs '^safe_to_bootstrap: 1' "$state" && grep -q '^seqno: *[0-9]' "$state"; then
+    set -- "$@" --wsrep-new-cluster
+  fi
 else
   mkdir -p "$0/data" "$0/tmp"
   if [ "$own" = "${all%%,*}" ]; then
@@ -221,7 +227,7 @@ exec "$server" "$@"
 /// How long a node may take to say how it is.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 /// How long all nodes may take to start: the first makes its data, and the others copy them one after the other.
-const START_LIMIT: Duration = Duration::from_secs(120);
+const START_LIMIT: Duration = Duration::from_secs(300);
 
 impl Galera {
     /// With the programs that it needs.
@@ -253,6 +259,11 @@ impl Galera {
                 .chain(["gcache.size=128K", "gcache.page_size=1M"])
                 .collect::<Vec<_>>()
                 .join(";");
+        }
+        if !provider.contains("pc.wait_prim_timeout") {
+            // After the default of 30 s a node without a primary component exits, and would need another start.
+            provider += if provider.is_empty() { "" } else { ";" };
+            provider += "pc.wait_prim_timeout=PT3600S";
         }
         options.push(format!("--wsrep-provider-options={provider}").into());
         options.extend(self.sync_wait.map(|wait| format!("--wsrep-sync-wait={wait}").into()));
@@ -409,6 +420,27 @@ mod tests {
         let last = "wsrep-provider-options = \"c=3; socket.ssl_key=/k;ist.recv_addr=x; d=4\" # e";
         assert_eq!(provider_options(&format!("{config}{last}")), "c=3;d=4");
         assert_eq!(provider_options("[mysqld]"), "");
+    }
+
+    #[test]
+    fn nodes_keep_waiting_for_a_primary_component() {
+        let expected = "--wsrep-provider-options=gcache.size=32M;pc.wait_prim_timeout=PT3600S";
+        assert_eq!(Galera::default().options().last().unwrap(), expected);
+    }
+
+    #[test]
+    fn only_the_last_node_of_a_stopped_cluster_founds_it_again() {
+        let node = tempfile::tempdir().unwrap();
+        std::fs::create_dir(node.path().join("data")).unwrap();
+        for (seqno, mark, founds) in [(7, 1, true), (7, 0, false), (-1, 1, false)] {
+            let state = format!("seqno:   {seqno}\nsafe_to_bootstrap: {mark}\n");
+            std::fs::write(node.path().join("data/grastate.dat"), state).unwrap();
+            let mut start = std::process::Command::new("sh");
+            start.args(["-c", START]).arg(node.path()).args(["echo", "", "a", "a,b", ""]);
+            let arguments = String::from_utf8(start.output().unwrap().stdout).unwrap();
+            assert!(arguments.contains("gcomm://a,b"), "{arguments}");
+            assert_eq!(arguments.contains("--wsrep-new-cluster"), founds, "{seqno} {mark}");
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::sql::{Link, Session as _};
 /// How long a Patroni may take to answer.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 /// How long it may take until all servers are there: the first is made, and then copied.
-const START_LIMIT: Duration = Duration::from_secs(120);
+const START_LIMIT: Duration = Duration::from_secs(300);
 
 pub(super) fn http() -> Result<reqwest::Client, SystemError> {
     let http = reqwest::Client::builder().no_proxy().timeout(ASK_LIMIT).build();
