@@ -102,7 +102,9 @@ fn varies(word: &str) -> bool {
     // ZooKeeper numbers its logs `log.a`, `log.1f` and so on.
     let is_hexadecimal = !word.is_empty() && word.chars().all(|it| it.is_ascii_hexdigit());
     let capitals = word.chars().skip(1).filter(char::is_ascii_uppercase).count();
-    let is_random = capitals >= 2 && word.contains(|it: char| it.is_ascii_lowercase());
+    // `mkstemp` adds six characters.
+    let least = if word.len() == 6 { 1 } else { 2 };
+    let is_random = capitals >= least && word.contains(|it: char| it.is_ascii_lowercase());
     word.contains(|it: char| it.is_ascii_digit()) || is_hexadecimal && word != "db" || is_random
 }
 
@@ -164,6 +166,7 @@ mod tests {
             ("jetstream/$G/msgs/1.blk", "jetstream/$G/msgs/*.blk"),
             ("my file (é);x", "my*file*x"),
             ("_js_/S-R3F-YAPGFsLt/currentEpoch", "_js_/S-*-*/currentEpoch"),
+            ("sentinel.conf.abcxYz", "sentinel.conf.*"),
             (".", "."),
         ] {
             assert_eq!(pattern(path), expected);

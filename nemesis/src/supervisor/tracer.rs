@@ -218,6 +218,12 @@ impl Tracer {
                 |point: &CrashPoint| matches!(point, CrashPoint::Log(it) if text.contains(it));
             return self.hold(state, thread, is_reached, || names(&stack()));
         }
+        // Such a call fails, and changes nothing.
+        if matches!(name, "mkdir" | "unlink")
+            && call.path.symlink_metadata().is_ok() == (name == "mkdir")
+        {
+            return false;
+        }
         let path = call.path.strip_prefix(&state.data).unwrap_or(&call.path).to_string_lossy();
         let path = match path.trim_end_matches(" (deleted)") {
             "" => ".",
