@@ -143,7 +143,7 @@ impl<'a> Generator<'a> {
             _ if !it.can_aim() || needed_store.is_some_and(|store| *store != it.store) => 0,
             1 if has_peers => 0,
             // A single node has no replica to hide its losses, and restarts without an election.
-            1 if turn > 1 => 4 * it.weight,
+            1 if turn > 1 => (space.election_time() / 1_000).clamp(4, 10) as u32 * it.weight,
             _ => it.weight,
         };
         let target = self.target(workload, turn <= 1, weight);
@@ -169,7 +169,7 @@ impl<'a> Generator<'a> {
         let (point, known) = self.points.first_start(&self.excluded, rng)?;
         let is_it = |it: &&Target| it.store == known.store && it.nodes == known.nodes;
         let target = self.space.targets.iter().find(is_it)?;
-        (target.resumes_first_start && rng.random_bool(0.2)).then(|| Trial {
+        (target.resumes_first_start && rng.random_bool(0.12)).then(|| Trial {
             setup: Setup { rate: LOADS[0].0, concurrency: LOADS[0].1, ..known.clone() },
             pattern: CRASH_POINTS.to_owned(),
             timeline: aimed::first_start(target, point, self.seed, rng),

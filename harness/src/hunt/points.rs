@@ -121,6 +121,18 @@ fn is_call(point: &CrashPoint) -> bool {
     matches!(point, CrashPoint::Call { .. })
 }
 
+/// Returns how much attention other points get before this one. Renames and syncs end the steps of an update that must be
+/// atomic, and a call with a function only refines the call without one.
+fn handicap(point: &CrashPoint) -> u32 {
+    let CrashPoint::Call { call, within, .. } = point else { return 6 };
+    let of_call = match &**call {
+        "rename" | "fsync" | "fdatasync" | "msync" | "truncate" => 0,
+        "unlink" | "mkdir" => 3,
+        _ => 2,
+    };
+    of_call + u32::from(within.is_some())
+}
+
 impl Points {
     /// Keeps those of the points that `trial` reached which add to what is known.
     pub(super) fn retain_news(&self, trial: &Trial, seen: &mut Vec<SeenPoint>) {
@@ -176,7 +188,12 @@ impl Points {
     ) -> Option<&Needs> {
         let attention = |stats: &Stats| stats.attention(false) + stats.attention(true);
         let open = self.open(kind, excluded);
-        Some(open.min_by_key(|(_, stats, _)| (attention(stats), rng.random::<u32>()))?.2)
+        Some(
+            open.min_by_key(|(point, stats, _)| {
+                (attention(stats) + 2 * handicap(point), rng.random::<u32>())
+            })?
+            .2,
+        )
     }
 
     /// Returns up to `count` of the least-tried points of `kind`, preferring those that the run is likely to reach.
@@ -190,7 +207,7 @@ impl Points {
     ) -> Vec<CrashPoint> {
         let mut ranked = Vec::new();
         for (point, stats, needs) in self.open(kind, excluded) {
-            let penalty = 2 * needs.distance(setup, background) + 6 * u32::from(!is_call(point));
+            let penalty = 2 * needs.distance(setup, background) + handicap(point);
             let score = stats.attention(setup.nodes == 1) + penalty;
             ranked.push((score, rng.random::<u32>(), point));
         }

@@ -16,8 +16,6 @@ const SIZES: [(u16, u32); 3] = [(1, 1), (3, 4), (5, 1)];
 pub(super) const UPGRADE: &str = "upgrade";
 /// The weight of a store's usual size, if it is none of [`SIZES`].
 const USUAL_WEIGHT: u32 = 4;
-/// The least election time of a slow store, in milliseconds.
-const SLOW_ELECTION: u64 = 5_000;
 /// A single node holds no election, so its faults are paced by at most this time, in milliseconds.
 const ALONE_MAX: u64 = 3_000;
 
@@ -160,9 +158,9 @@ impl Space {
         Ok(Space { targets, rotation: rotation(&workloads), workloads })
     }
 
-    /// Whether runs spend most of their time waiting for elections, so that more of them fit on a processor.
-    pub fn is_slow(&self) -> bool {
-        self.targets.iter().any(|target| target.election_time >= SLOW_ELECTION)
+    /// Returns the longest election time, in milliseconds.
+    pub(super) fn election_time(&self) -> u64 {
+        self.targets.iter().map(|target| target.election_time).max().unwrap_or(0)
     }
 
     /// Returns the choices by name.

@@ -180,7 +180,7 @@ impl<'a> Crew<'a> {
     }
 
     /// Whether no more runs are to begin.
-    fn is_over(&self) -> bool {
+    pub(in crate::cli) fn is_over(&self) -> bool {
         let is_late = self.bounds.deadline.is_some_and(|deadline| Instant::now() >= deadline);
         let is_found = self.bounds.until_violation && self.found.load(Ordering::Relaxed);
         let is_hopeless = |job: &Job| matches!(&job.work, Work::Hunt(it) if it.is_hopeless());

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::campaign::{Cell, Ending, Record};
@@ -23,6 +24,9 @@ const MINIMISING_SHARE: f64 = 0.4;
 const FINDING_SHARE: f64 = 0.2;
 /// The hunt gives up when this many runs have failed and none has had a verdict.
 const FAILURES_MAX: usize = 4;
+/// How long after a run has begun the load average is asked whether another fits, and how often.
+const SETTLING: Duration = Duration::from_secs(3);
+const ADMISSION_POLL: Duration = Duration::from_millis(200);
 /// The least time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -33,7 +37,9 @@ pub(in crate::cli) struct Hunter {
     space: Space,
     choices: Choices,
     bounds: Bounds,
-    /// The time budget, times the number of jobs.
+    /// The number of jobs that work whatever the load. Further ones need an idle processor.
+    steady: usize,
+    /// The time budget, times the number of steady jobs.
     working_time: Duration,
     began: Instant,
     /// How long the hunt had worked before it was resumed, in seconds.
@@ -49,9 +55,26 @@ struct Session {
     claimed: BTreeSet<u64>,
     /// The time that minimising has taken or reserved.
     minimising: Duration,
+    /// The number of jobs at work, and when the latest began.
+    active: usize,
+    last_start: Instant,
     runs: usize,
     verdicts: usize,
     last_progress: Instant,
+}
+
+/// A job at work.
+struct Active<'a>(&'a Hunter);
+
+impl Drop for Active<'_> {
+    fn drop(&mut self) {
+        self.0.session().active -= 1;
+    }
+}
+
+/// Returns the machine's load over the last minute, where it is known.
+fn load_average() -> Option<f64> {
+    fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
 }
 
 impl Hunter {
@@ -61,10 +84,13 @@ impl Hunter {
         hunt: Hunt,
         budget: Duration,
         bounds: Bounds,
+        steady: usize,
     ) -> Self {
         let session = Session {
             claimed: BTreeSet::new(),
             minimising: Duration::ZERO,
+            active: 0,
+            last_start: Instant::now(),
             runs: 0,
             verdicts: 0,
             last_progress: Instant::now(),
@@ -74,7 +100,8 @@ impl Hunter {
             choices: space.choices(),
             space,
             bounds,
-            working_time: budget.saturating_mul(bounds.jobs as u32),
+            steady,
+            working_time: budget.saturating_mul(steady as u32),
             began: Instant::now(),
             age: hunt.age(),
             hunt: Mutex::new(hunt),
@@ -104,6 +131,13 @@ impl Hunter {
         seed: u64,
         log: &dyn Fn(&Entry),
     ) {
+        while !self.admit() {
+            if crew.is_over() {
+                return;
+            }
+            thread::sleep(ADMISSION_POLL);
+        }
+        let _active = Active(self);
         let Some(entry) = self.run(crew, cell, seed) else { return };
         log(&entry);
         self.add(entry);
@@ -116,6 +150,18 @@ impl Hunter {
             let mut session = self.session();
             session.minimising = (session.minimising + began.elapsed()).saturating_sub(allowance);
         }
+    }
+
+    /// Counts a job as active, if there is room for it.
+    fn admit(&self) -> bool {
+        let mut session = self.session();
+        let is_idle = || load_average().is_some_and(|load| load < self.steady as f64);
+        let has_room =
+            session.active < self.steady || session.last_start.elapsed() >= SETTLING && is_idle();
+        if has_room {
+            (session.active, session.last_start) = (session.active + 1, Instant::now());
+        }
+        has_room
     }
 
     fn plan(&self, trial: &Trial, cell: &Cell) -> Result<(&dyn System, Plan), Unsuitable> {

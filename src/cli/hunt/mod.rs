@@ -44,7 +44,7 @@ pub(super) struct HuntArguments {
     /// Stop when the first finding has been minimised
     #[arg(long, help_heading = "How far")]
     until_violation: bool,
-    /// Number of runs at the same time; if not given, one per processor, or two if elections are slow, and at most 8
+    /// Number of runs at the same time; if not given, one per processor, more while the machine is idle, and at most 8
     #[arg(long, help_heading = "How far")]
     jobs: Option<NonZeroU16>,
     /// Make only a part of the runs, such as 3/64, for `rashomon merge` (docs/campaigns.md)
@@ -111,8 +111,10 @@ fn carry_out(
     let (log, known) = Log::open(&directory, &plan, shard)?;
     let places = [directory.clone()];
     let processors = thread::available_parallelism().map_or(1, usize::from);
-    let usual = if space.is_slow() { 2 * processors } else { processors };
-    let jobs = arguments.jobs.map_or(usual.min(JOBS_MAX), |jobs| jobs.get().into());
+    let asked = arguments.jobs.map(|jobs| usize::from(jobs.get()));
+    let steady = asked.unwrap_or(processors.min(JOBS_MAX));
+    // Runs that wait for elections leave room for others.
+    let jobs = asked.unwrap_or((3 * processors).min(JOBS_MAX));
     let bounds = Bounds {
         until_violation: arguments.until_violation,
         ..Bounds::of_hunt(jobs, arguments.time_budget, arguments.recovery.timeout)
@@ -123,7 +125,8 @@ fn carry_out(
         text::time(arguments.time_budget),
         directory.display()
     );
-    let hunter = Hunter::new(stores, space, read(&plan, &places)?, arguments.time_budget, bounds);
+    let hunter =
+        Hunter::new(stores, space, read(&plan, &places)?, arguments.time_budget, bounds, steady);
     let jobs = [Job { part: plan.parts[0].clone(), work: Work::Hunt(Box::new(hunter)) }];
     let crew = Crew::new(&directory, &jobs, bounds)?;
     let (records, written) = crew.work(&plan, shard, log, known);
