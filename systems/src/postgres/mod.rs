@@ -224,7 +224,7 @@ fn without_locales(config: &str) -> String {
 }
 
 /// How long the server may take to say that it serves.
-const ASK_LIMIT: Duration = Duration::from_millis(500);
+const ASK_LIMIT: Duration = Duration::from_secs(2);
 
 /// The server, and the level that its clients ask for.
 #[derive(Clone, Debug)]

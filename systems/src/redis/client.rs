@@ -53,7 +53,7 @@ const REJECTIONS: [&str; 9] = [
 const WAIT_LIMIT: Duration = Duration::from_secs(3_600);
 
 /// How long a node may take to say how it is.
-pub(super) const ASK_LIMIT: Duration = Duration::from_millis(500);
+pub(super) const ASK_LIMIT: Duration = Duration::from_secs(2);
 
 impl Api for Redis {
     fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {

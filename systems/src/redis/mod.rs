@@ -277,6 +277,11 @@ impl Database for Redis {
         Vec::from_iter(applies.then(|| caveat.after(Trigger::Partition)))
     }
 
+    /// After a pause or a clock jump, a sentinel is in TILT mode for 30 s, and starts no failover.
+    fn patience(&self) -> Duration {
+        Duration::from_secs(75)
+    }
+
     fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
         let script = [if self.is_alone { "" } else { SENTINEL_START }, START].concat();
         self.command(&script, self.options(), node, places, directory)
