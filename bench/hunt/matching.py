@@ -47,7 +47,7 @@ def ingredients(steps: Iterable[str]) -> set[str]:
             found |= {"crash point", "fault"}
         if verb == "admin":
             found.add(f"admin {arguments[0]}")
-        elif verb not in ("seed", "list"):
+        elif verb not in ("seed", "list", "space"):
             found |= {"fault", verb} | {name for name, verbs in FAULT_CLASSES.items() if verb in verbs}
             if arguments[:1] == ["everyone"] and not is_aimed:
                 found.add(f"{verb} everyone")
@@ -79,12 +79,13 @@ class Observation:
     def of(cls, item: dict[str, Any], is_finding: bool) -> "Observation":
         """Reads an item of the summary. Without `setup` or `schedule`, its command supplies them."""
         words, setup = shlex.split(item["command"]), item.get("setup") or {}
+        anomaly = item.get("anomaly", "").removesuffix(" after damage to a file")
         if is_finding:
             cause, guarantee = item["cause"], item["guarantee"]
-        elif parts := re.fullmatch(r"(.+) \(([^()]+)\)", item["anomaly"]):
+        elif parts := re.fullmatch(r"(.+) \(([^()]+)\)", anomaly):
             cause, guarantee = parts.groups()
         else:
-            cause = guarantee = item["anomaly"].removesuffix(" broken")
+            cause = guarantee = anomaly.removesuffix(" broken")
         settings = setup.get("store", option(words, "--store")).partition(":")[2].split(",")
         settings = [it for it in settings if it and not it.startswith(("program=", "config="))]
         roam = ["--roam"] if setup.get("roam", "--roam" in words) else []
