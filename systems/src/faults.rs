@@ -1,15 +1,15 @@
 //! Faults on real processes, for every cluster that is made of some: carries actions out, and remembers
 //! what each fault did until it ends.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_checker::verdict::Finding;
 use rashomon_harness::system::{Applied, Ended, SystemError};
 use rashomon_nemesis::{
-    Action, Bite, InjectError, Injector, KeptFaults, Network, Node, Outcome, Part,
+    Action, Bite, InjectError, Injector, KeptFaults, Network, Node, Outcome, Part, Shutdown,
 };
 
-use crate::monitor::Monitor;
+use crate::monitor::{Circumstance, Monitor};
 
 /// The processes of a cluster and what joins them.
 #[derive(Debug)]
@@ -18,11 +18,13 @@ pub(crate) struct Faults<W> {
     pub(crate) monitor: Monitor,
     /// The faults that stand, by their numbers.
     standing: BTreeMap<u64, (Action, Outcome)>,
+    /// The nodes that were reported as lost.
+    lost: BTreeSet<Node>,
 }
 
 impl<W: Network> Faults<W> {
     pub(crate) fn new(injector: Injector<W>, monitor: Monitor) -> Self {
-        Faults { injector, monitor, standing: BTreeMap::new() }
+        Faults { injector, monitor, standing: BTreeMap::new(), lost: BTreeSet::new() }
     }
 
     /// Returns the crashes and log matches since the last call.
@@ -80,6 +82,7 @@ impl<W: Network> Faults<W> {
             Ok(mut outcome) => {
                 if matches!(action, Action::Heal | Action::Cure(_) | Action::Restart(_)) {
                     outcome.restarted.extend(self.restart_after_expected_exits().await?);
+                    outcome.lost.extend(self.take_lost()?);
                 }
                 Ok(self.concluded(action, outcome, (fault, ends)))
             }
@@ -103,15 +106,38 @@ impl<W: Network> Faults<W> {
         Ok(applied)
     }
 
-    /// Restarts the nodes that exited by design, as a supervisor would, and returns them.
+    /// Restarts the nodes that exited by design, as a supervisor would, and returns them. A node with a failed disk call
+    /// is restarted even if it runs, because it may refuse to work until then.
     async fn restart_after_expected_exits(&mut self) -> Result<Vec<Node>, InjectError> {
+        let mut failed = self.monitor.nodes_in(Circumstance::FailedCall);
+        let down = self.injector.cluster(None).down;
+        failed.retain(|node| !down.contains(node));
+        if !failed.is_empty() {
+            let kill = Action::Shutdown(Shutdown::Kill, failed.clone());
+            self.inject(&kill, &KeptFaults::default()).await?;
+        }
         let mut nodes = self.monitor.take_restartable();
         let exited = self.injector.crashed()?;
         nodes.retain(|node| exited.iter().any(|(exited, _)| exited == node));
+        nodes.extend(failed);
         if nodes.is_empty() {
             return Ok(Vec::new());
         }
         Ok(self.inject(&Action::Restart(nodes), &KeptFaults::default()).await?.restarted)
+    }
+
+    /// Returns the nodes that have newly refused to start with damaged files. The run goes on without them, if they are a
+    /// minority.
+    fn take_lost(&mut self) -> Result<Vec<Node>, InjectError> {
+        let damaged = self.monitor.nodes_in(Circumstance::DamagedFiles);
+        let mut lost: Vec<Node> =
+            self.injector.crashed()?.into_iter().map(|(node, _)| node).collect();
+        lost.retain(|node| damaged.contains(node));
+        if 2 * lost.len() >= self.injector.cluster(None).nodes.len() {
+            return Ok(Vec::new());
+        }
+        lost.retain(|node| self.lost.insert(*node));
+        Ok(lost)
     }
 
     /// What an outcome says of this fault and of those that it ends.
@@ -169,7 +195,7 @@ pub(crate) fn ran_into(action: &Action, bites: &[Bite]) -> bool {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use rashomon_nemesis::{ClockError, Links, ProcessError};
+    use rashomon_nemesis::{ClockError, Links, ProcessError, Shutdown};
 
     use super::*;
     use crate::monitor::Rules;

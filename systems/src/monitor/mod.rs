@@ -229,6 +229,13 @@ impl Monitor {
         self.state().nodes.iter_mut().filter_map(take).collect()
     }
 
+    /// Returns the nodes that are in `circumstance`.
+    pub(crate) fn nodes_in(&self, circumstance: Circumstance) -> BTreeSet<Node> {
+        let (state, now) = (self.state(), Instant::now());
+        let is_in = |node: &Node| state.circumstances.of(*node, now).contains(&circumstance);
+        state.nodes.keys().copied().filter(is_in).collect()
+    }
+
     pub(crate) fn take_findings(&self) -> Vec<Finding> {
         std::mem::take(&mut self.state().findings)
     }
