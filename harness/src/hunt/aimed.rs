@@ -21,6 +21,8 @@ pub(super) const LAG: &str = "cut";
 const HOLD_MAX: f64 = 2_000.0;
 /// How long a node is down if no election is intended.
 const BRIEF: u64 = 50;
+/// How long a node is down in a background restart.
+const RESTART: u64 = 300;
 /// The number of least-tried points that a run waits for.
 const POINTS: usize = 28;
 /// How often a run tries a disk call again, with another hold, and how many times at most.
@@ -66,15 +68,16 @@ impl Aimed<'_> {
         let crash = patterns::crash(target, rng);
         let length = match target.nodes {
             _ if chosen.is_empty() => SHORT_LENGTH,
-            1 => LENGTHS.0,
-            _ => (target.election_time * 5 / 2).clamp(LENGTHS.0, LENGTHS.1),
+            1 => (target.pace * 3 / 2).clamp(LENGTHS.0, LENGTHS.1),
+            _ => (target.pace * 5 / 2).clamp(LENGTHS.0, LENGTHS.1),
         };
         let victims = match target.nodes > 1 && !is_recovery && rng.random_bool(0.12) {
             true => Vec::from_iter((1..=target.nodes).map(|it| format!("n{it}"))).join(", "),
             false => node.clone(),
         };
         let crash_step = Step::new(0, format!("{crash} {victims}"), Some(BRIEF));
-        let start = if is_recovery { 2 * WARM_UP } else { WARM_UP };
+        // Points of recovery are armed while the node is down for the first time.
+        let start = if is_recovery { 2 * WARM_UP + RESTART / 2 } else { WARM_UP };
         let mut timed: Vec<_> = chosen.into_iter().map(|point| (start, point)).collect();
         if !is_recovery && !timed.is_empty() {
             // These come later, because they would leave no chance to the rare points.
@@ -95,10 +98,9 @@ impl Aimed<'_> {
         }
         let spacing = if is_recovery { 0 } else { *SPACINGS.choose(rng).expect("there are some") };
         let spacing = (!steps.is_empty()).then_some(spacing);
-        // A store may refuse to work after a disk error until it is restarted.
         if restarts {
-            let restart = Step::new(2 * WARM_UP, format!("{crash} {node}"), Some(BRIEF));
-            steps.push(restart.repeated((target.election_time / 2).max(TAIL)));
+            let restart = Step::new(2 * WARM_UP, format!("{crash} {node}"), Some(RESTART));
+            steps.push(restart.repeated((target.pace / 2).max(TAIL)));
         }
         steps.extend(self.background.iter().map(|it| self.background_step(it, &node, rng)));
         // Listing functions slows every restart down.

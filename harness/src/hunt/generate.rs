@@ -143,12 +143,13 @@ impl<'a> Generator<'a> {
             _ if !it.can_aim() || needed_store.is_some_and(|store| *store != it.store) => 0,
             1 if has_peers => 0,
             // A single node has no replica to hide its losses, and restarts without an election.
-            1 if turn > 1 => (space.election_time() / 1_000).clamp(4, 10) as u32 * it.weight,
+            1 if turn > 1 => (it.pace / 500).clamp(10, 20) as u32 * it.weight,
+            3 => 2 * it.weight,
             _ => it.weight,
         };
         let target = self.target(workload, turn <= 1, weight);
         // Under full load, nodes are slow to recover.
-        let setup = self.setup(target, workload, [4, 4, 1]);
+        let setup = self.setup(target, workload, [6, 3, 1]);
         let (possible, rng) = (background_steps(target), &mut self.rng);
         let mut background = some_of(&possible, turn == 0, rng);
         background.extend(disruptions(target, rng).iter().map(|it| format!("admin {it}")));

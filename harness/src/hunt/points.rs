@@ -89,7 +89,7 @@ pub(super) enum Kind {
     RareFunctions,
     /// Log lines.
     Logs,
-    /// Any point that a restart reaches, disk calls first.
+    /// Disk calls, and any other point that a restart reaches.
     Recovery,
 }
 
@@ -102,7 +102,8 @@ impl Stats {
             Kind::CommonFunctions => is_function && self.in_work && needs.background.is_empty(),
             Kind::RareFunctions => is_function && self.in_work && !needs.background.is_empty(),
             Kind::Logs => matches!(point, CrashPoint::Log(_)) && self.in_work,
-            Kind::Recovery => self.in_recovery,
+            // The first call after a restart often has a new file.
+            Kind::Recovery => self.in_recovery || is_call(point),
         }
     }
 

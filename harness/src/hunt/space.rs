@@ -66,6 +66,8 @@ pub(super) struct Target {
     pub(super) resumes_first_start: bool,
     /// In milliseconds.
     pub(super) election_time: u64,
+    /// The election time that a cluster would have. Stores that elect slowly mostly start slowly too.
+    pub(super) pace: u64,
     /// Whether its nodes can be supervised.
     pub(super) has_hosts: bool,
     pub(super) has_client_processes: bool,
@@ -121,6 +123,7 @@ impl Space {
     pub fn of(systems: &[&dyn System]) -> Result<Self, Unsuitable> {
         let mut targets = Vec::new();
         for (place, system) in systems.iter().enumerate() {
+            let pace = (system.election_time().as_millis() as u64).max(100);
             let mut sizes = SIZES.to_vec();
             let usual = profile(*system, None)?.0;
             if sizes.iter().all(|(nodes, _)| *nodes != usual) {
@@ -143,8 +146,8 @@ impl Space {
                     disruptive_actions,
                     can_upgrade: !upgrade.is_empty(),
                     resumes_first_start: system.resumes_first_start(),
-                    election_time: (system.election_time().as_millis() as u64)
-                        .clamp(100, if nodes == 1 { ALONE_MAX } else { u64::MAX }),
+                    election_time: if nodes == 1 { pace.min(ALONE_MAX) } else { pace },
+                    pace,
                     has_hosts: system.needs_hosts(),
                     has_client_processes: system.has_client_processes(),
                 });
@@ -156,11 +159,6 @@ impl Space {
             return Err(Unsuitable("the store supports no workload".into()));
         }
         Ok(Space { targets, rotation: rotation(&workloads), workloads })
-    }
-
-    /// Returns the longest election time, in milliseconds.
-    pub(super) fn election_time(&self) -> u64 {
-        self.targets.iter().map(|target| target.election_time).max().unwrap_or(0)
     }
 
     /// Returns the choices by name.

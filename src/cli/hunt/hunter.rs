@@ -13,6 +13,7 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{System, Unsuitable};
 use rashomon_report::campaign::short;
 
+use super::load::{doubt_if_overloaded, load_average};
 use super::replay::Replay;
 use super::text;
 use crate::cli::campaign::crew::{Bounds, Crew, seconds};
@@ -21,7 +22,7 @@ use crate::cli::system::Chosen;
 /// The share of all working time that minimising may take. Findings with a known symptom get only half of it.
 const MINIMISING_SHARE: f64 = 0.4;
 /// The share that one finding may take.
-const FINDING_SHARE: f64 = 0.2;
+const FINDING_SHARE: f64 = 0.14;
 /// The hunt gives up when this many runs have failed and none has had a verdict.
 const FAILURES_MAX: usize = 4;
 /// How long after a run has begun the load average is asked whether another fits, and how often.
@@ -70,11 +71,6 @@ impl Drop for Active<'_> {
     fn drop(&mut self) {
         self.0.session().active -= 1;
     }
-}
-
-/// Returns the machine's load over the last minute, where it is known.
-fn load_average() -> Option<f64> {
-    fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
 }
 
 impl Hunter {
@@ -182,6 +178,7 @@ impl Hunter {
                     crew.live(cell, system, &plan, &mut |directory, results, record| {
                         outcome = Outcome::of(&trial.timeline, directory, results, record);
                         outcome.excuse_damage(&trial.timeline, system, record);
+                        doubt_if_overloaded(record);
                         // Only supervised runs have this file.
                         let file = fs::read(directory.crash_points()).unwrap_or_default();
                         seen = serde_json::from_slice(&file).unwrap_or_default();

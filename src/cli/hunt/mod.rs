@@ -1,6 +1,7 @@
 //! `rashomon hunt`: a campaign that chooses its own runs, and minimises what it finds.
 
 mod hunter;
+mod load;
 mod replay;
 pub(super) mod shrink;
 mod text;
