@@ -105,3 +105,8 @@ fn a_kill_in_the_first_start_exposes_half_created_data() {
     assert!(buggy.everything().contains("the data is incomplete"), "{}", buggy.everything());
     passes("log", schedule, 1);
 }
+
+#[test]
+fn a_node_that_stops_serving_after_a_failed_call_is_restarted() {
+    passes("log", "at 1s when n1 calls fsync on log then fail EIO", 1);
+}

@@ -140,6 +140,23 @@ fn exits_of_built_in_nodes_that_faults_cause_are_not_findings() {
     assert_eq!(findings(&bench), [""; 0], "{}", run.everything());
 }
 
+#[test]
+fn a_node_that_refuses_damaged_files_is_left_out() {
+    let bench = Bench::new();
+    bench.write("store.py", STORE);
+    // Nodes by another name do not fail by themselves.
+    let start = "mkdir -p $1; [ -e $1/f ] || printf whole > $1/f; grep -qx whole $1/f && exec python3 store.py node $2";
+    bench.write("start.sh", start);
+    bench.write(
+        "store.toml",
+        "start = 'sh start.sh {data} {address}'\nclient = 'python3 store.py client'\n",
+    );
+    let run =
+        test(&bench, "store.toml", "3", "at 0.5s kill n2; at 0.7s truncate n2; at 0.9s restart");
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    assert!(run.stderr.contains("n2 is damaged and does not start"), "{}", run.everything());
+}
+
 /// Runs two nodes of [`STORE`] outside of the run. Their processes are killed at the end.
 fn test_running_nodes(faults: &str, schedule: &str) -> (Bench, Finished) {
     struct Nodes(Vec<Running>);

@@ -170,8 +170,15 @@ impl<'a> Generator<'a> {
         let (point, known) = self.points.first_start(&self.excluded, rng)?;
         let is_it = |it: &&Target| it.store == known.store && it.nodes == known.nodes;
         let target = self.space.targets.iter().find(is_it)?;
+        // The first of the workloads is the simplest.
+        let workload = *self.space.workloads.iter().find(|it| target.supports(**it))?;
         (target.resumes_first_start && rng.random_bool(0.12)).then(|| Trial {
-            setup: Setup { rate: LOADS[0].0, concurrency: LOADS[0].1, ..known.clone() },
+            setup: Setup {
+                workload: workload.to_string(),
+                rate: LOADS[0].0,
+                concurrency: LOADS[0].1,
+                ..known.clone()
+            },
             pattern: CRASH_POINTS.to_owned(),
             timeline: aimed::first_start(target, point, self.seed, rng),
         })

@@ -53,16 +53,14 @@ pub struct Minimised {
 
 /// Minimises `original`, a timeline whose run had a violation and this `outcome`.
 pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attempts) -> Minimised {
-    let has_begun = |step: &&Step| outcome.stopped_after.is_none_or(|last| step.at <= last + 1);
+    let best = outcome.trimmed(original);
     let (background, mut faults): (Vec<Step>, Vec<Step>) =
-        original.steps.iter().filter(has_begun).cloned().partition(Step::is_background);
+        best.steps.iter().cloned().partition(Step::is_background);
     let fired = outcome.steps(original).filter(|step| !step.is_background());
     let fired: Vec<Step> = fired.cloned().collect();
     if original.spacing.is_some() {
         faults.clone_from(&fired);
     }
-    let steps = original.steps.iter().filter(has_begun).cloned().collect();
-    let best = Timeline { steps, ..original.clone() };
     let mut search = Search { attempts, best, faults, background, tried: Vec::new() };
     // `None` only means that the search was cut short.
     let _ = search.run(&fired);
@@ -100,14 +98,17 @@ fn measure(it: &mut Minimised, failures: u32, attempts: &mut dyn Attempts) {
     }
 }
 
-/// Returns the timeline twice in a row.
+/// Returns the timeline at twice the length: steps that repeat go on, and the others come again.
 fn doubled(timeline: &Timeline) -> Timeline {
-    let is_extended =
-        |step: &Step| step.is_background() || step.every.is_some() && step.aim.is_some();
-    let faults = timeline.steps.iter().filter(|step| !is_extended(step));
-    let again = faults.map(|step| step.moved_to(step.at + timeline.length));
-    let steps = timeline.steps.iter().cloned().chain(again).collect();
-    Timeline { steps, ..timeline.clone() }.with_length(2 * timeline.length)
+    let (mut steps, length) = (timeline.steps.clone(), timeline.length);
+    for step in &mut steps {
+        if let (Some(period), Some(until)) = (step.every, &mut step.until) {
+            *until += length / period * period;
+        }
+    }
+    let single = timeline.steps.iter().filter(|step| step.every.is_none());
+    steps.extend(single.map(|step| step.moved_to(step.at + length)));
+    Timeline { steps, ..timeline.clone() }.with_length(2 * length)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

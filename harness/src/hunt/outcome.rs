@@ -107,6 +107,20 @@ impl Outcome {
             format!("after damage that the store does not claim to survive: {}", record.why);
     }
 
+    /// Returns `timeline` without the steps that cannot have mattered: those after the run had ended, and the spaced
+    /// steps that did not fire.
+    pub fn trimmed(&self, timeline: &Timeline) -> Timeline {
+        let matters = |(index, step): &(usize, &Step)| match timeline.spacing.and(step.aim.as_ref())
+        {
+            Some(_) => self.effective.contains(index),
+            None => self.stopped_after.is_none_or(|last| step.at <= last + 1),
+        };
+        let steps = timeline.steps.iter().enumerate().filter(matters).map(|(_, step)| step.clone());
+        let trimmed = Timeline { steps: steps.collect(), ..timeline.clone() };
+        let spacing = timeline.spacing.filter(|_| trimmed.points().next().is_some());
+        Timeline { spacing, ..trimmed }
+    }
+
     /// Returns the steps of `timeline` that took effect.
     pub(super) fn steps<'a>(&'a self, timeline: &'a Timeline) -> impl Iterator<Item = &'a Step> {
         self.effective.iter().filter_map(|index| timeline.steps.get(*index))

@@ -71,8 +71,11 @@ impl Stats {
             return;
         }
         self.runs = COMMON.min(self.runs + 1);
-        self.in_work |= seen.work > 0;
-        self.in_recovery |= seen.recovery > 0;
+        // The end of a slow recovery is counted as work. A function is counted once for each process.
+        let of_starts = seen.first_start
+            + if is_call(&seen.point) && seen.first_start > 0 { seen.recovery + 1 } else { 0 };
+        self.in_work |= seen.work >= of_starts.max(1);
+        self.in_recovery |= seen.recovery > 0 || seen.first_start > 0;
         self.needs.get_or_insert_with(|| needs.clone()).narrow(needs);
     }
 }
@@ -98,7 +101,10 @@ impl Stats {
         let Some(needs) = &self.needs else { return false };
         let is_function = matches!(point, CrashPoint::Function(_));
         match kind {
-            Kind::Calls => is_call(point) && (self.in_work || !needs.background.is_empty()),
+            Kind::Calls => {
+                let needs_background = self.first_start.is_none() && !needs.background.is_empty();
+                is_call(point) && (self.in_work || needs_background)
+            }
             Kind::CommonFunctions => is_function && self.in_work && needs.background.is_empty(),
             Kind::RareFunctions => is_function && self.in_work && !needs.background.is_empty(),
             Kind::Logs => matches!(point, CrashPoint::Log(_)) && self.in_work,

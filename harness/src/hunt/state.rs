@@ -83,14 +83,16 @@ impl Entry {
     }
 
     /// Returns the shortest timeline that is known to show its violation.
-    pub(super) fn timeline(&self) -> &Timeline {
-        let reproduction = self.note.reproduction.as_ref();
-        reproduction.map_or(&self.note.trial.timeline, |it| &it.minimised.timeline)
+    pub(super) fn timeline(&self) -> Timeline {
+        let Note { trial, outcome, reproduction, .. } = &self.note;
+        let minimised = reproduction.as_ref().map(|it| it.minimised.timeline.clone());
+        minimised.unwrap_or_else(|| outcome.trimmed(&trial.timeline))
     }
 
     /// Returns the last crash point that fired, of those which minimising has kept.
     fn point(&self) -> Option<&CrashPoint> {
-        self.hits().filter(|hit| self.timeline().points().any(|kept| kept == *hit)).last()
+        let timeline = self.timeline();
+        self.hits().filter(|hit| timeline.points().any(|kept| kept == *hit)).last()
     }
 }
 

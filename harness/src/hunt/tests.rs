@@ -308,6 +308,15 @@ fn the_timeline_of_a_plan_has_its_steps() {
 }
 
 #[test]
+fn spaced_steps_that_did_not_fire_are_dropped_without_a_run() {
+    let timeline = Timeline { spacing: Some(100), ..six_crashes().0 };
+    let outcome = Outcome { effective: vec![4, 1], ..Outcome::default() };
+    let late = minimise(&timeline, &outcome, &mut |_: &Timeline, _: Phase| None);
+    assert_eq!(Vec::from_iter(late.timeline.points().cloned()), [call(1), call(4)]);
+    assert_eq!(late.timeline.background(), timeline.background());
+}
+
+#[test]
 fn a_rate_counts_only_runs_that_were_made() {
     let (timeline, outcome) = six_crashes();
     let late = minimise(&timeline, &outcome, &mut |_: &Timeline, _: Phase| None);

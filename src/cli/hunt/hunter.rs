@@ -14,7 +14,7 @@ use rashomon_harness::system::{System, Unsuitable};
 use rashomon_report::campaign::short;
 
 use super::load::{doubt_if_overloaded, load_average};
-use super::replay::Replay;
+use super::replay::{Replay, command};
 use super::text;
 use crate::cli::campaign::crew::{Bounds, Crew, seconds};
 use crate::cli::system::Chosen;
@@ -183,7 +183,13 @@ impl Hunter {
                         let file = fs::read(directory.crash_points()).unwrap_or_default();
                         seen = serde_json::from_slice(&file).unwrap_or_default();
                     })?;
-                record.command = trial.timeline.shorten_command(&record.command, &plan);
+                let is_checked = matches!(record.ending, Ending::Valid | Ending::Violation);
+                let shown = if is_checked {
+                    outcome.trimmed(&trial.timeline)
+                } else {
+                    trial.timeline.clone()
+                };
+                record.command = command(&shown, &plan, crew);
                 record
             }
             Err(error) => Record::new(cell, seed, Ending::Bug, error.0, String::new()),

@@ -13,6 +13,18 @@ use crate::cli::campaign::crew::Crew;
 /// The share of the time that the search may take. The rest measures the rate.
 const SEARCH_SHARE: f64 = 0.55;
 
+/// Returns the command that runs `plan` with `timeline`.
+pub(super) fn command(timeline: &Timeline, plan: &Plan, crew: &Crew<'_>) -> String {
+    let mut command = match timeline.apply_to(plan) {
+        Ok(plan) => timeline.shorten_command(&plan.command(), &plan),
+        Err(_) => plan.command(),
+    };
+    if let Some(timeout) = crew.recovery_timeout() {
+        command += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
+    }
+    command
+}
+
 /// Minimises one violation.
 pub(super) struct Replay<'a> {
     crew: &'a Crew<'a>,
@@ -57,13 +69,7 @@ impl<'a> Replay<'a> {
     pub(super) fn minimise(mut self, original: &Timeline, outcome: &Outcome) -> Reproduction {
         let minimised = minimise(original, outcome, &mut self);
         let timeline = &minimised.timeline;
-        let mut command = match timeline.apply_to(self.plan) {
-            Ok(plan) => timeline.shorten_command(&plan.command(), &plan),
-            Err(_) => self.plan.command(),
-        };
-        if let Some(timeout) = self.crew.recovery_timeout() {
-            command += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
-        }
+        let command = command(timeline, self.plan, self.crew);
         let (kept, obsolete): (Vec<_>, Vec<_>) =
             self.shown.iter().partition(|(shown, _)| shown == timeline);
         obsolete.iter().for_each(|(_, run)| self.remove(run));

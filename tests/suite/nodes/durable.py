@@ -80,7 +80,10 @@ def serve(connection):
             lines.append(prefix + body + b"\n")
             if bug == "early-ack":
                 respond(connection, b"")
-            {"log": append_to_log, "snapshot": replace_snapshot}[storage]()
+            try:
+                {"log": append_to_log, "snapshot": replace_snapshot}[storage]()
+            except OSError:
+                lock.acquire()  # After a disk error it answers nothing until it is restarted.
             if bug != "early-ack":
                 respond(connection, b"")
 
