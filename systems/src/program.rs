@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::system::SystemError;
@@ -179,6 +180,14 @@ pub(crate) fn named(name: &str, settings: impl IntoIterator<Item = String>) -> S
 pub(crate) fn settings(text: &str) -> impl Iterator<Item = &str> {
     let settings = text.split_once(':').map_or("", |(_, settings)| settings);
     settings.split(',').filter(|setting| !setting.is_empty())
+}
+
+/// Returns the major and minor version that `program --version` prints after `prefix`.
+pub(crate) fn version(program: &Path, prefix: &str) -> Option<(u32, u32)> {
+    let output = Command::new(program).arg("--version").stdin(Stdio::null()).output().ok()?;
+    let output = String::from_utf8_lossy(&output.stdout);
+    let mut numbers = output.split_once(prefix)?.1.split('.').map(|it| it.parse().ok());
+    Some((numbers.next()??, numbers.next()??))
 }
 
 #[cfg(test)]

@@ -158,7 +158,16 @@ impl System for Nats {
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        PROGRAM.variants(&self.name())
+        let mut variants = PROGRAM.variants(&self.name());
+        // Only this setting, which came with 2.10, claims to survive a power loss.
+        let program = PROGRAM.find(&self.choice, folders()).ok();
+        if self.sync_interval.is_none()
+            && self.choice.config.is_none()
+            && program.and_then(|it| crate::program::version(&it, ": v")) >= Some((2, 10))
+        {
+            variants.push(Nats { sync_interval: Some("always".into()), ..self.clone() }.name());
+        }
+        variants
     }
 
     /// A follower campaigns after four to nine seconds, which cannot be configured.

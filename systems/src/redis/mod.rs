@@ -13,7 +13,6 @@ use std::ffi::OsString;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -306,16 +305,8 @@ impl Redis {
 
     /// Returns whether the server's binary is 7.2 or newer.
     fn has_waitaof(&self) -> bool {
-        let version = || {
-            let program = PROGRAM.find(&self.choice, Vec::new()).ok()?;
-            let output =
-                Command::new(program).arg("--version").stdin(Stdio::null()).output().ok()?;
-            let output = String::from_utf8_lossy(&output.stdout);
-            let mut numbers =
-                output.split_once(" v=")?.1.split('.').map(|it| it.parse::<u32>().ok());
-            Some((numbers.next()??, numbers.next()??))
-        };
-        version() >= Some((7, 2))
+        let program = PROGRAM.find(&self.choice, Vec::new());
+        program.ok().and_then(|it| crate::program::version(&it, " v=")) >= Some((7, 2))
     }
 
     /// The same with the program that is installed, unless another was asked for.
