@@ -195,7 +195,7 @@ pub(crate) fn ran_into(action: &Action, bites: &[Bite]) -> bool {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use rashomon_nemesis::{ClockError, Links, ProcessError, Shutdown};
+    use rashomon_nemesis::{ClockError, Links, ProcessError};
 
     use super::*;
     use crate::monitor::Rules;

@@ -20,6 +20,7 @@ pub mod embedded;
 #[cfg(target_os = "linux")]
 mod etcd;
 mod faults;
+#[cfg(target_os = "linux")]
 mod first_start;
 #[cfg(target_os = "linux")]
 mod galera;

@@ -174,6 +174,11 @@ impl System for Described {
             } else {
                 self.reach(store, plan, directory).await?
             };
+            // After a crash in the first start, a store that does not answer has a bug, and not a wrong store file.
+            #[cfg(target_os = "linux")]
+            if crate::first_start::FirstStart::of(plan).is_some() {
+                return Ok(cluster);
+            }
             let mut client = cluster.client(0, 0)?;
             // What has just been started may have to choose a leader first.
             let patience = Duration::from_secs(if self.needs_hosts() { 15 } else { 3 });
