@@ -66,6 +66,8 @@ struct Held {
     stack: Vec<String>,
 }
 
+/// How often one action may be running on one node. More would only pile up while the node is down.
+const RUNNING_MAX: usize = 3;
 const NOT_LIVE: &str = "only live runs can do that";
 
 impl Directives {
@@ -154,7 +156,14 @@ impl Faults {
     fn administer(&mut self, number: usize, action: &str, node: Node, out: &mut Outbox) {
         let sentence = format!("{action} on {node}");
         let fault = self.record(ADMIN, number, Some(node), &sentence, out);
-        if self.is_live {
+        let running = self.directives.actions.values().filter(|it| **it == sentence).count();
+        if running >= RUNNING_MAX {
+            out.record(chronicle::healed(
+                fault,
+                false,
+                "not started: earlier ones are still running",
+            ));
+        } else if self.is_live {
             self.directives.actions.insert(fault, sentence);
             out.requests.push_back(Request::Admin { fault, action: action.to_owned(), node });
         } else {
