@@ -113,10 +113,12 @@ impl<'a> Generator<'a> {
         Trial { setup, pattern: pattern.name.to_owned(), timeline: Timeline::new(self.seed, steps) }
     }
 
-    /// Generates a trial with aimed faults. The first has all the stress and the second none, which shows what each
-    /// point needs.
+    /// Generates a trial with aimed faults. The first has all the stress, the second none, and the third a single
+    /// node, which shows what each point needs.
     fn aimed(&mut self, turn: usize) -> Trial {
-        if let Some(trial) = self.first_start() {
+        if turn > 2
+            && let Some(trial) = self.first_start()
+        {
             return trial;
         }
         let (space, points, excluded, rng) =
@@ -125,8 +127,9 @@ impl<'a> Generator<'a> {
         let kinds: Vec<_> = KINDS.into_iter().filter(is_open).collect();
         let kind = kinds.choose_weighted(rng, |it| it.1).map_or(Kind::Calls, |it| it.0);
         // Some runs go where the least-tried point is. The others explore, and find new points.
+        let kind = if turn == 2 { Kind::Calls } else { kind };
         let is_rare = matches!(kind, Kind::RareFunctions | Kind::Logs);
-        let follows = turn > 1 && (is_rare || rng.random_bool(0.4));
+        let follows = turn > 2 && (is_rare || rng.random_bool(0.4));
         let needs = follows.then(|| points.least_tried(kind, excluded, rng)).flatten();
         // Runs often share their workload and settings by chance, so these needs are doubted.
         let needed_workload =
@@ -142,6 +145,7 @@ impl<'a> Generator<'a> {
         let weight = |it: &Target| match it.nodes {
             _ if !it.can_aim() || needed_store.is_some_and(|store| *store != it.store) => 0,
             1 if has_peers => 0,
+            2.. if turn == 2 => 0,
             // A single node has no replica to hide its losses, and restarts without an election.
             1 if turn > 1 => (it.pace / 500).clamp(10, 20) as u32 * it.weight,
             3 => 2 * it.weight,
@@ -151,7 +155,7 @@ impl<'a> Generator<'a> {
         // Under full load, nodes are slow to recover.
         let setup = self.setup(target, workload, [6, 3, 1]);
         let (possible, rng) = (background_steps(target), &mut self.rng);
-        let mut background = some_of(&possible, turn == 0, rng);
+        let mut background = some_of(&possible, turn == 0 || turn == 2, rng);
         background.extend(disruptions(target, rng).iter().map(|it| format!("admin {it}")));
         background.extend(needs.iter().flat_map(|it| it.background.iter().cloned()));
         let is_disruptive = |it: &str| {

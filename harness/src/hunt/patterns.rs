@@ -123,7 +123,7 @@ fn faults(target: &Target) -> Vec<(String, u32)> {
         (target.can(FaultKind::Kill), format!("kill {leader}"), 3),
         (target.can(FaultKind::Kill), "kill random 1".into(), 2),
         (target.can(FaultKind::Restart), format!("stop {leader}"), 2),
-        (target.can(FaultKind::Pause), format!("pause {leader}"), 4),
+        (target.can(FaultKind::Pause), format!("pause {leader}"), if is_cluster { 4 } else { 1 }),
         (is_cluster && target.can(FaultKind::Pause), "pause random 1".into(), 3),
         (target.can(FaultKind::Clock), format!("drift {leader} at 25%"), 1),
         (target.can_lose_power(), format!("{POWER_LOSS} {leader}"), 2),
