@@ -175,7 +175,7 @@ pub struct SeenPoint {
     pub first_start: u64,
     /// In the first two seconds after a node's restart.
     pub recovery: u64,
-    /// At any other time. A function is counted only once for each process.
+    /// At any other time. A function is counted only about once for each start of a node.
     pub work: u64,
 }
 

@@ -71,7 +71,7 @@ impl Stats {
             return;
         }
         self.runs = COMMON.min(self.runs + 1);
-        // The end of a slow recovery is counted as work. A function is counted once for each process.
+        // The end of a slow recovery is counted as work. A function is counted once for each start.
         let of_starts = seen.first_start
             + if is_call(&seen.point) && seen.first_start > 0 { seen.recovery + 1 } else { 0 };
         self.in_work |= seen.work >= of_starts.max(1);

@@ -64,6 +64,12 @@ impl Image {
         }
     }
 
+    /// Removes the breakpoint of a function of the image, if it has one.
+    pub(super) fn remove(&self, function: &Function) {
+        let _ =
+            self.memory.write_at(&[function.first_byte], function.start.wrapping_add(self.bias));
+    }
+
     /// If `thread` has stopped at a breakpoint, removes it, steps the thread back and returns the function.
     pub(super) fn take_breakpoint(
         &self,
@@ -74,7 +80,7 @@ impl Image {
         let start = address.wrapping_sub(self.bias);
         let function = self.symbols.containing(start)?;
         (function.start == start && function.first_byte != BREAKPOINT).then_some(())?;
-        let _ = self.memory.write_at(&[function.first_byte], address);
+        self.remove(function);
         registers.jump(thread, address);
         Some(function)
     }

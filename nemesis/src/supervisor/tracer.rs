@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::rc::Rc;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
@@ -154,12 +154,17 @@ impl Tracer {
         if wanted != self.planted {
             let all =
                 state.lists_functions && wanted.0 == Phase::Work && self.planted.0 != Phase::Work;
-            let mut images: Vec<&Rc<Image>> = self.images.values().flatten().collect();
-            images.sort_by_key(|image| Rc::as_ptr(image));
-            images.dedup_by_key(|image| Rc::as_ptr(image));
-            images.iter().for_each(|image| plant(image, state, all));
+            self.distinct_images().iter().for_each(|image| plant(image, state, all));
             self.planted = wanted;
         }
+    }
+
+    /// Returns the image of each process once.
+    fn distinct_images(&self) -> Vec<&Rc<Image>> {
+        let mut images: Vec<&Rc<Image>> = self.images.values().flatten().collect();
+        images.sort_by_key(|image| Rc::as_ptr(image));
+        images.dedup_by_key(|image| Rc::as_ptr(image));
+        images
     }
 
     /// Handles a breakpoint. Returns `false` if the thread has stopped for another reason.
@@ -176,6 +181,12 @@ impl Tracer {
             self.held.insert(thread, None);
         } else {
             sys::resume(thread, Resume::Run(0));
+        }
+        // Otherwise each process that a server forks would stop at every function again.
+        let is_armed = state.armed.iter().any(|armed| is_reached(&armed.point));
+        let others = self.distinct_images().into_iter().filter(|it| !Rc::ptr_eq(it, &image));
+        for other in others.filter(|it| !is_armed && Arc::ptr_eq(&it.symbols, &image.symbols)) {
+            other.remove(function);
         }
         true
     }
