@@ -23,6 +23,8 @@ const HOLD_MAX: f64 = 2_000.0;
 const BRIEF: u64 = 50;
 /// How long a node is down in a background restart.
 const RESTART: u64 = 300;
+/// The least period of background restarts.
+const RESTART_PERIOD: u64 = 2_500;
 /// The number of least-tried points that a run waits for.
 const POINTS: usize = 28;
 /// How often a run tries a disk call again, with another hold, and how many times at most.
@@ -100,7 +102,7 @@ impl Aimed<'_> {
         let spacing = (!steps.is_empty()).then_some(spacing);
         if restarts {
             let restart = Step::new(2 * WARM_UP, format!("{crash} {node}"), Some(RESTART));
-            steps.push(restart.repeated((target.pace / 2).max(TAIL)));
+            steps.push(restart.repeated((target.pace / 2).max(RESTART_PERIOD)));
         }
         steps.extend(self.background.iter().map(|it| self.background_step(it, &node, rng)));
         // Listing functions slows every restart down.

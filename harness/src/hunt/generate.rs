@@ -13,7 +13,7 @@ use super::patterns::{self, CRASH_POINTS, DAMAGE, NO_FAULTS, TIMED, between};
 use super::points::{Kind, Points};
 use super::space::{Space, Target, weights};
 use super::state::Hunt;
-use super::trial::{Setup, Step, Timeline, Trial};
+use super::trial::{QUIET_LENGTH, Setup, Step, Timeline, Trial};
 use crate::workload::WorkloadName;
 
 /// The stream of random numbers, which no [`Stream`](crate::streams::Stream) uses.
@@ -26,6 +26,8 @@ const LOADS: [(u32, u16); 3] = [(200, 10), (1_000, 10), (20_000, 24)];
 const MAIN_WEIGHT: u32 = 4;
 /// The chance that a run of a cluster has a certain disruptive action.
 const DISRUPTION_CHANCE: f64 = 0.3;
+/// The time that aimed runs may take, as a multiple of the time of the others.
+const AIMED_RATIO: f64 = 1.3;
 /// The kinds of crash point, each with its weight.
 const KINDS: [(Kind, u32); 5] = [
     (Kind::Calls, 8),
@@ -45,9 +47,19 @@ impl Hunt {
         let mut generator = Generator { space, points: self.points(), excluded, seed, rng };
         // Runs with timed and with aimed faults take turns.
         let kinds = 1 + u64::from(space.targets.iter().any(Target::can_aim));
-        let (turn, aims) = ((seed % SEEDS / kinds) as usize, seed % SEEDS % kinds == 1);
+        let (turn, mut aims) = ((seed % SEEDS / kinds) as usize, seed % SEEDS % kinds == 1);
         let mut workload = space.rotation[turn % space.rotation.len()];
         let is_first = !space.rotation.iter().take(turn).any(|it| *it == workload);
+        // Where aimed runs are slow, they must not take most of the time.
+        let time = |is_aimed: bool| -> f64 {
+            let entries =
+                self.entries().filter(|it| (it.note.trial.pattern == CRASH_POINTS) == is_aimed);
+            entries.map(|it| it.record.seconds).sum()
+        };
+        if aims && turn > 2 && time(true) > AIMED_RATIO * time(false) {
+            aims = false;
+            workload = *space.rotation.choose(&mut generator.rng).expect("there are workloads");
+        }
         // A trigger is only a guess, so a few runs ignore it.
         let attempts = if generator.rng.random_bool(0.1) { 0 } else { ATTEMPTS };
         let mut attempt = 0;
@@ -89,7 +101,11 @@ impl<'a> Generator<'a> {
         let fits =
             |it: &&patterns::Pattern| (it.fits)(target) && (!is_quiet || it.name == NO_FAULTS);
         let patterns: Vec<_> = TIMED.iter().filter(fits).collect();
-        let pattern = patterns.choose_weighted(rng, |it| it.weight).expect("no faults always fits");
+        // A single node has few kinds of fault, and most of its bugs are races between clients.
+        let is_likely = |it: &patterns::Pattern| it.name == NO_FAULTS && target.nodes == 1;
+        let pattern = patterns
+            .choose_weighted(rng, |it| if is_likely(it) { 4 * it.weight } else { it.weight })
+            .expect("no faults always fits");
         let mut steps = (pattern.steps)(target, rng);
         for action in some_of(&target.admin_actions, is_quiet, rng) {
             let node = if rng.random_bool(0.5) { patterns::leader(target) } else { "random 1" };
@@ -110,7 +126,11 @@ impl<'a> Generator<'a> {
             workload,
             if pattern.name == NO_FAULTS { [0, 0, 1] } else { [3, 4, 3] },
         );
-        Trial { setup, pattern: pattern.name.to_owned(), timeline: Timeline::new(self.seed, steps) }
+        let mut timeline = Timeline::new(self.seed, steps);
+        if pattern.name == NO_FAULTS && !is_first {
+            timeline = timeline.with_length(2 * QUIET_LENGTH);
+        }
+        Trial { setup, pattern: pattern.name.to_owned(), timeline }
     }
 
     /// Generates a trial with aimed faults. The first has all the stress, the second none, and the third a single

@@ -5,7 +5,7 @@ use std::{fs, thread};
 use rashomon_harness::campaign::{Ending, Record};
 
 /// The load for each processor above which healthy nodes miss their own timeouts. A hunt alone stays well below it.
-const OVERLOAD: f64 = 8.0;
+const OVERLOAD: f64 = 12.0;
 
 /// Returns the machine's load over the last minute, where it is known.
 pub(super) fn load_average() -> Option<f64> {
