@@ -195,12 +195,16 @@ programs=$1 address=$2
 shift 3
 # In 9.5, backends outlive a killed server while their clients stay connected. Their titles contain this name.
 cluster=rashomon-$(echo "$0" | cksum | tr ' ' -)
+tries=0
 until said=$(echo "$schema" |
   "$programs/postgres" --single "$@" postgres 2>&1); do
   case $said in
     *"lock file"* | *"shared memory block"*)
       kill -QUIT $(grep -las "^postgres: $cluster: " /proc/[0-9]*/cmdline | cut -d/ -f3) 2>/dev/null
-      sleep 0.1 ;;
+      sleep 0.1
+      # A crash can leave the lock file empty or half written. PostgreSQL then asks the operator to remove it.
+      tries=$((tries + 1))
+      [ $((tries % 10)) != 0 ] || { echo "$said"; rm -f "$0/postmaster.pid"; } ;;
     *) echo "$said"; exit 1 ;;
   esac
 done
