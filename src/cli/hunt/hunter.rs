@@ -230,19 +230,21 @@ impl Hunter {
     /// Takes a finding to minimise, and reserves time for it.
     fn claim(&self) -> Option<(Entry, Duration)> {
         let (hunt, mut session) = (self.state(), self.session());
-        let is_open = |(entry, _): &(&Entry, bool)| !session.claimed.contains(&entry.record.seed);
-        let (entry, is_new) = hunt.unminimised().into_iter().find(is_open)?;
-        let allowance = if self.bounds.until_violation {
-            // Nothing else is left to do, but other jobs may have found the same bug.
-            if session.claimed.is_empty() { self.time_left() } else { Duration::ZERO }
-        } else {
+        let allowance = |is_new: bool| {
+            if self.bounds.until_violation {
+                // Nothing else is left to do, but other jobs may have found the same bug.
+                return if session.claimed.is_empty() { self.time_left() } else { Duration::ZERO };
+            }
             let share = if is_new { MINIMISING_SHARE } else { MINIMISING_SHARE / 2.0 };
             let left = self.working_time.mul_f64(share).saturating_sub(session.minimising);
             left.min(self.working_time.mul_f64(FINDING_SHARE)).min(self.time_left())
         };
-        if allowance.as_secs_f64() <= 2.0 * entry.record.seconds {
-            return None;
-        }
+        let mut open =
+            hunt.unminimised().into_iter().map(|(entry, is_new)| (entry, allowance(is_new)));
+        let (entry, allowance) = open.find(|(entry, allowance)| {
+            !session.claimed.contains(&entry.record.seed)
+                && allowance.as_secs_f64() > 2.0 * entry.record.seconds
+        })?;
         session.claimed.insert(entry.record.seed);
         session.minimising += allowance;
         Some((entry.clone(), allowance))
