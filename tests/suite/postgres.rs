@@ -74,3 +74,11 @@ fn a_configuration_that_the_server_refuses_ends_the_run_with_its_words() {
     assert_eq!(run.code(), Some(4), "{}", run.everything());
     assert!(run.stderr.contains("\"synchronous_comit\" in file"), "{}", run.everything());
 }
+
+#[test]
+fn a_kill_that_leaves_the_lock_file_empty_is_no_violation() {
+    let schedule = "at 500ms kill n1 for 300ms; at 600ms when n1 calls write on postmaster.pid then kill n1 for 50ms";
+    let arguments = ["--time-limit", "3s", "--schedule", schedule];
+    let Some(run) = Bench::new().test_installed("postgres", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+}
