@@ -543,7 +543,10 @@ impl Run {
             Alarm::Step(number) if working => self.faults.due(number, self.clients.count(), out),
             Alarm::Triggered(number) if working => self.faults.triggered(number, out),
             Alarm::Schedule if working => self.faults.draw_steps(out),
-            Alarm::Watch => out.push(Effect::Ask(Query::Watch)),
+            Alarm::Watch => {
+                out.push(Effect::Ask(Query::Watch));
+                self.revive();
+            }
             Alarm::Order { number, age } => {
                 self.faults.wake_order((number, age), out);
                 self.go_on(Event::Ordered);

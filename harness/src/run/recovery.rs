@@ -19,6 +19,8 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 const LIMIT: Duration = Duration::from_secs(600);
 /// How long it is waited before something is tried again.
 const POLL: Duration = Duration::from_millis(100);
+/// How often a stuck recovery looks for nodes to restart.
+const REVIVAL: Duration = Duration::from_secs(1);
 /// How long the last orders to the cluster may take to arrive and to be carried out.
 const LAST_ORDERS: Duration = Duration::from_secs(1);
 /// The least time between two operations of the last reads: the second comes after.
@@ -73,6 +75,8 @@ pub(super) struct Recovering {
     is_first_round: bool,
     /// When the system was healed, or last answered a read of the first round.
     since: u64,
+    /// When nodes that exited by design were last restarted.
+    revived: u64,
     /// What the run is waiting for.
     obstacle: Option<String>,
     missing: Option<String>,
@@ -133,6 +137,18 @@ impl Run {
         Some(Waiting { obstacle, since: recovering.since, limit: recovering.limit })
     }
 
+    /// While the recovery is stuck, restarts nodes that have exited by design. A node may do so only when it rejoins.
+    pub(super) fn revive(&mut self) {
+        let now = self.out.now;
+        if let Phase::Recovering(recovering) = &mut self.phase
+            && recovering.obstacle.is_some()
+            && now >= recovering.revived.saturating_add(nanoseconds(REVIVAL))
+        {
+            recovering.revived = now;
+            self.faults.revive(&mut self.out);
+        }
+    }
+
     /// Goes on after something happened.
     pub(super) fn go_on(&mut self, event: Event) {
         match (&self.phase, event) {
@@ -184,6 +200,7 @@ impl Run {
             rewards_progress: self.rewards_progress,
             is_first_round: true,
             since: now,
+            revived: now,
             obstacle: None,
             missing: None,
             readers: Vec::new(),

@@ -336,6 +336,13 @@ impl Faults {
         self.next(out);
     }
 
+    /// Lets a live cluster restart the nodes that have exited by design, which it does with any restart.
+    pub(super) fn revive(&mut self, out: &mut Outbox) {
+        if self.is_live && self.is_idle() {
+            self.undo(Action::Restart(BTreeSet::new()), None, out);
+        }
+    }
+
     /// Gives up the orders to the cluster that are under way, and lets the surroundings become calm.
     pub(super) fn calm(&mut self, out: &mut Outbox) {
         for given_up in self.orders.give_up() {
