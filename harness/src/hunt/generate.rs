@@ -109,7 +109,8 @@ impl<'a> Generator<'a> {
         let mut steps = (pattern.steps)(target, rng);
         for action in some_of(&target.admin_actions, is_quiet, rng) {
             let node = if rng.random_bool(0.5) { patterns::leader(target) } else { "random 1" };
-            let (least, most) = if rng.random_bool(0.4) { (150, 500) } else { (1_000, 3_000) };
+            let (least, most) =
+                if !is_quiet && rng.random_bool(0.4) { (150, 500) } else { (1_000, 3_000) };
             let period = between(least, most, rng);
             steps.push(
                 Step::new(period, format!("admin {action} on {node}"), None).repeated(period),
@@ -127,8 +128,10 @@ impl<'a> Generator<'a> {
             if pattern.name == NO_FAULTS { [0, 0, 1] } else { [3, 4, 3] },
         );
         let mut timeline = Timeline::new(self.seed, steps);
-        if pattern.name == NO_FAULTS && !is_first {
-            timeline = timeline.with_length(2 * QUIET_LENGTH);
+        if pattern.name == NO_FAULTS {
+            // A cluster that is slow to start is worth a longer run.
+            let length = (2 * target.pace).clamp(QUIET_LENGTH, 2 * QUIET_LENGTH);
+            timeline = timeline.with_length(if is_first { length } else { length + QUIET_LENGTH });
         }
         Trial { setup, pattern: pattern.name.to_owned(), timeline }
     }
