@@ -19,6 +19,8 @@ struct Mock {
     log: Arc<Mutex<Vec<String>>>,
     is_held: Arc<AtomicBool>,
     lacks_hosts: bool,
+    /// How many more restarts it takes until the nodes agree.
+    restarts_needed: usize,
 }
 
 impl Mock {
@@ -88,6 +90,8 @@ impl Cluster for Mock {
         if !action.is_empty() && !matches!(action, Action::Heal | Action::Cure(_)) {
             self.log(action.to_string());
         }
+        self.restarts_needed =
+            self.restarts_needed.saturating_sub(matches!(action, Action::Restart(_)).into());
         let end = |&fault| Ended { fault, took_effect: true, observed: String::new() };
         let ended = ends.iter().map(end).collect();
         Box::pin(async { Ok(Applied { took_effect: true, ended, ..Applied::default() }) })
@@ -131,7 +135,8 @@ impl Cluster for Mock {
     }
 
     fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
-        Box::pin(async { Ok(()) })
+        let unsettled = Unsettled { why: "n1 has exited".into(), state: 0 };
+        Box::pin(async { if self.restarts_needed == 0 { Ok(()) } else { Err(unsettled) } })
     }
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
@@ -156,6 +161,7 @@ struct Ran {
     faults: Vec<FaultSpan>,
     hits: Vec<RecordedHit>,
     lacks_faults: bool,
+    has_recovered: bool,
 }
 
 impl Ran {
@@ -165,7 +171,11 @@ impl Ran {
 }
 
 async fn live(schedule: &str) -> Ran {
-    let (mock, plan) = (Mock::default(), plan(schedule));
+    live_on(Mock::default(), schedule).await
+}
+
+async fn live_on(mock: Mock, schedule: &str) -> Ran {
+    let plan = plan(schedule);
     let parent = tempfile::tempdir().unwrap();
     let directory = RunDir::create(parent.path(), "mock", SystemTime::now()).unwrap();
     let run = record(Control::default(), &mock, &plan, &directory, &(), Arc::default());
@@ -178,8 +188,15 @@ async fn live(schedule: &str) -> Ran {
         log: mock.log.lock().unwrap().clone(),
         faults: chronicle::faults(&events),
         hits: hits_in(&events),
+        has_recovered: ending.recovery.missing.is_none(),
         lacks_faults: ending.findings.iter().any(|it| it.kind == FindingKind::NoEffectiveFault),
     }
+}
+
+#[tokio::test]
+async fn a_stuck_recovery_lets_the_cluster_restart_nodes() {
+    // The first restart is the one that undoes all faults.
+    assert!(live_on(Mock { restarts_needed: 2, ..Mock::default() }, "").await.has_recovered);
 }
 
 #[tokio::test]
