@@ -69,6 +69,7 @@ impl Outcome {
         let undurable = Caveat::about_power_loss(directory, results);
         let (sources, other) = match (undurable.is_empty(), documented.is_empty()) {
             (true, true) => return outcome,
+            (true, false) if signature.guarantee == "recovery" => (documented, None),
             (true, false) => (documented, Some(without_guarantees(results))),
             (false, _) => (undurable, None),
         };

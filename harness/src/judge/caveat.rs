@@ -1,9 +1,11 @@
 //! Anomalies that a system's documentation describes, and whether a run shows one of them.
 
+use std::collections::BTreeSet;
 use std::{fs, io};
 
 use rashomon_checker::explain::Cause;
 use rashomon_checker::transactions::Anomaly;
+use rashomon_checker::verdict::FindingKind;
 use rashomon_checker::verdict::guarantees::{Kept, LINEARIZABLE, Row};
 use rashomon_nemesis::{Action, Shutdown};
 use serde::{Deserialize, Serialize};
@@ -29,6 +31,8 @@ pub struct Caveat {
 enum Symptom {
     StaleRead,
     LostWrite,
+    /// The store does not recover after a majority of its nodes was down.
+    NoRecovery,
 }
 
 /// An event without which a documented anomaly cannot occur.
@@ -53,6 +57,11 @@ impl Caveat {
     /// Creates a caveat about acknowledged writes that are lost.
     pub fn lost_writes(text: impl Into<String>) -> Self {
         Caveat { symptom: Symptom::LostWrite, trigger: None, text: text.into() }
+    }
+
+    /// Creates a caveat about a store that may need an operator after a majority of its nodes was down at once.
+    pub fn no_recovery_after_outage(text: impl Into<String>) -> Self {
+        Caveat { symptom: Symptom::NoRecovery, trigger: None, text: text.into() }
     }
 
     /// Restricts the caveat to runs in which `trigger` occurred.
@@ -94,6 +103,10 @@ fn load(directory: &RunDir) -> Vec<Caveat> {
 pub(super) fn matching(directory: &RunDir, results: &Results) -> Vec<String> {
     let cause = results.finding.as_ref().map(|finding| finding.explanation.cause);
     let symptom = results.explained().and_then(|row| symptom(row, cause, &results.guarantees));
+    let is_stuck = results.recovery.missing.is_some()
+        && results.findings().decisive().is_some_and(|it| it.kind == FindingKind::NotRecovered)
+        && 2 * most_down(&results.coverage) > usize::from(results.plan.nodes);
+    let symptom = if is_stuck { Some(Symptom::NoRecovery) } else { symptom };
     let applies = |caveat: &Caveat| {
         Some(caveat.symptom) == symptom
             && caveat.trigger.is_none_or(|trigger| occurred(trigger, &results.coverage))
@@ -127,6 +140,21 @@ fn symptom(row: &Row, cause: Option<Cause>, rows: &[Row]) -> Option<Symptom> {
         cause => cause == Some(Cause::StaleRead),
     };
     (is_stale && violated().all(|row| !row.given || is_recency(row))).then_some(Symptom::StaleRead)
+}
+
+/// Returns the most nodes that were down at the same time.
+fn most_down(coverage: &Coverage) -> usize {
+    let mut outages = Vec::new();
+    for fault in &coverage.faults {
+        if let Ok(Action::Shutdown(_, nodes)) = fault.done.parse() {
+            outages.push((fault.from_ns..=fault.to_ns.unwrap_or(u64::MAX), nodes));
+        }
+    }
+    let down_at = |time: &u64| {
+        let active = outages.iter().filter(|(span, _)| span.contains(time));
+        active.flat_map(|(_, nodes)| nodes).collect::<BTreeSet<_>>().len()
+    };
+    outages.iter().map(|(span, _)| down_at(span.start())).max().unwrap_or(0)
 }
 
 fn occurred(trigger: Trigger, coverage: &Coverage) -> bool {
@@ -171,6 +199,19 @@ mod tests {
         ] {
             let all: Vec<Row> = rows.split(' ').map(row).collect();
             assert_eq!(symptom(&all[0], Some(cause), &all), expected, "{rows}: {cause}");
+        }
+    }
+
+    #[test]
+    fn only_outages_at_the_same_time_add_up() {
+        for (second, end, expected) in
+            [("kill n2", None, 2), ("kill n2", Some(1), 1), ("pause n2", None, 1)]
+        {
+            let mut coverage = covering("kill n1", &[]);
+            let mut earlier = covering(second, &[]).faults.remove(0);
+            (earlier.from_ns, earlier.to_ns) = (0, end);
+            coverage.faults.push(earlier);
+            assert_eq!(most_down(&coverage), expected, "{second} until {end:?}");
         }
     }
 

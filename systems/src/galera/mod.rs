@@ -312,7 +312,11 @@ impl Database for Galera {
         );
         let applies =
             self.sync_wait.is_none_or(|wait| wait % 2 == 0) && self.choice.config.is_none();
-        Vec::from_iter(applies.then_some(caveat))
+        let outage = Caveat::no_recovery_after_outage(
+            "after most nodes were down, an operator may have to bootstrap the primary component \
+             (https://galeracluster.com/library/documentation/crash-recovery.html)",
+        );
+        applies.then_some(caveat).into_iter().chain([outage]).collect()
     }
 
     fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
