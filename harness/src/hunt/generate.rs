@@ -9,11 +9,11 @@ use rashomon_nemesis::{CrashPoint, FaultKind};
 
 use super::SEEDS;
 use super::aimed::{self, Aimed, LAG};
-use super::patterns::{self, CRASH_POINTS, DAMAGE, NO_FAULTS, TIMED, between};
+use super::patterns::{self, AT_ONCE, CRASH_POINTS, DAMAGE, NO_FAULTS, TIMED, between};
 use super::points::{Kind, Points};
 use super::space::{Space, Target, weights};
 use super::state::Hunt;
-use super::trial::{QUIET_LENGTH, Setup, Step, Timeline, Trial};
+use super::trial::{POWER_LOSS, QUIET_LENGTH, Setup, Step, Timeline, Trial};
 use crate::workload::WorkloadName;
 
 /// The stream of random numbers, which no [`Stream`](crate::streams::Stream) uses.
@@ -26,6 +26,8 @@ const LOADS: [(u32, u16); 3] = [(200, 10), (1_000, 10), (20_000, 24)];
 const MAIN_WEIGHT: u32 = 4;
 /// The chance that a run of a cluster has a certain disruptive action.
 const DISRUPTION_CHANCE: f64 = 0.3;
+/// The turns of timed runs in which all nodes lose power: with the user's settings, and with the last variant.
+const PROBES: [usize; 2] = [2, 4];
 /// The time that aimed runs may take, as a multiple of the time of the others.
 const AIMED_RATIO: f64 = 1.3;
 /// The kinds of crash point, each with its weight.
@@ -48,8 +50,12 @@ impl Hunt {
         // Runs with timed and with aimed faults take turns.
         let kinds = 1 + u64::from(space.targets.iter().any(Target::can_aim));
         let (turn, mut aims) = ((seed % SEEDS / kinds) as usize, seed % SEEDS % kinds == 1);
-        let mut workload = space.rotation[turn % space.rotation.len()];
-        let is_first = !space.rotation.iter().take(turn).any(|it| *it == workload);
+        if !aims && let Some(trial) = generator.durability_probe(turn) {
+            return trial;
+        }
+        let place = turn - PROBES.iter().filter(|it| **it < turn).count();
+        let mut workload = space.rotation[place % space.rotation.len()];
+        let is_first = !space.rotation.iter().take(place).any(|it| *it == workload);
         // Where aimed runs are slow, they must not take most of the time.
         let time = |is_aimed: bool| -> f64 {
             let entries =
@@ -134,6 +140,24 @@ impl<'a> Generator<'a> {
             timeline = timeline.with_length(if is_first { length } else { length + QUIET_LENGTH });
         }
         Trial { setup, pattern: pattern.name.to_owned(), timeline }
+    }
+
+    /// Generates the plainest test of durability, which no hunt should leave to chance, if this is its turn.
+    fn durability_probe(&mut self, turn: usize) -> Option<Trial> {
+        let is_own = PROBES.iter().position(|it| *it == turn)? == 0;
+        let space = self.space;
+        let workload =
+            *space.workloads.iter().max_by_key(|it| (it.name == "set", weights(**it).1))?;
+        let store = &if is_own { space.targets.first() } else { space.targets.last() }?.store;
+        // A single node has no replica that could have kept a write.
+        let weight = |it: &Target| u32::from(it.store == *store && (is_own || it.nodes == 1));
+        let target = self.target(workload, true, weight);
+        let steps = target
+            .can_lose_power()
+            .then(|| patterns::all_at_once(POWER_LOSS, target, &mut self.rng))?;
+        let (setup, timeline) =
+            (self.setup(target, workload, [0, 1, 0]), Timeline::new(self.seed, steps));
+        Some(Trial { setup, pattern: AT_ONCE.to_owned(), timeline })
     }
 
     /// Generates a trial with aimed faults. The first has all the stress, the second none, and the third a single

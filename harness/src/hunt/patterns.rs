@@ -16,6 +16,7 @@ const BRIEF: u64 = 200;
 const LONG: u64 = 7_000;
 
 pub(super) const NO_FAULTS: &str = "no faults";
+pub(super) const AT_ONCE: &str = "all at once";
 pub(super) const DAMAGE: &str = "damage";
 pub(super) const CRASH_POINTS: &str = "crash points";
 
@@ -31,10 +32,16 @@ pub(super) struct Pattern {
     pub(super) steps: fn(&Target, &mut ChaCha8Rng) -> Vec<Step>,
 }
 
-pub(super) const TIMED: [Pattern; 7] = [
+pub(super) const TIMED: [Pattern; 8] = [
     Pattern { name: NO_FAULTS, weight: 2, fits: |_| true, steps: |_, _| Vec::new() },
-    Pattern { name: "repeated", weight: 5, fits: |it| !faults(it).is_empty(), steps: repeated },
-    Pattern { name: "all at once", weight: 2, fits: |it| it.can(FaultKind::Kill), steps: at_once },
+    Pattern {
+        name: "in turn",
+        weight: 6,
+        fits: |it| it.nodes > 1 && !faults(it).is_empty(),
+        steps: in_turn,
+    },
+    Pattern { name: "repeated", weight: 3, fits: |it| !faults(it).is_empty(), steps: repeated },
+    Pattern { name: AT_ONCE, weight: 2, fits: |it| it.can(FaultKind::Kill), steps: at_once },
     Pattern {
         name: "chain",
         weight: 5,
@@ -153,6 +160,23 @@ fn repeated(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
     repeat(action.clone(), lasts, respite(target, rng))
 }
 
+/// Different faults, one after another, so that a workload meets more of them in few runs.
+fn in_turn(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    let mut faults = faults(target);
+    let excluded = if crash(target, rng) == POWER_LOSS { "kill" } else { POWER_LOSS };
+    faults.retain(|(action, _)| !action.starts_with(excluded));
+    let (mut steps, mut now) = (Vec::new(), WARM_UP);
+    while (steps.len() < 2 || now < WARM_UP + SPAN * 3 / 2)
+        && let Ok((action, _)) = faults.choose_weighted(rng, |(_, weight)| *weight).cloned()
+    {
+        faults.retain(|(other, _)| *other != action);
+        let step = Step::new(now, action, Some(election(target, rng)));
+        now = step.end() + respite(target, rng);
+        steps.push(step);
+    }
+    steps
+}
+
 /// Chooses between a kill and a power loss. A run has only one of them, so that a documented weakness under
 /// power loss cannot excuse what a kill did.
 pub(super) fn crash(target: &Target, rng: &mut ChaCha8Rng) -> &'static str {
@@ -161,8 +185,11 @@ pub(super) fn crash(target: &Target, rng: &mut ChaCha8Rng) -> &'static str {
 
 /// All nodes crash at once.
 fn at_once(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
-    let action = format!("{} everyone", crash(target, rng));
-    repeat(action, BRIEF, election(target, rng) + respite(target, rng))
+    all_at_once(crash(target, rng), target, rng)
+}
+
+pub(super) fn all_at_once(verb: &str, target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    repeat(format!("{verb} everyone"), BRIEF, election(target, rng) + respite(target, rng))
 }
 
 /// Returns the verbs that take a node out of service.

@@ -146,8 +146,11 @@ fn every_trial_can_be_planned_and_all_choices_are_made() {
         assert_eq!(untested, Choices::default());
         assert_eq!(Vec::from_iter(&tested.sizes), ["1", "3", "5"]);
         let early =
-            log[..3 * tested.workloads.len()].iter().map(|it| &it.note.trial.setup.workload);
+            log[..4 * tested.workloads.len()].iter().map(|it| &it.note.trial.setup.workload);
         assert_eq!(early.cloned().collect::<BTreeSet<_>>(), tested.workloads);
+        let probes = log[..10].iter().map(|it| &it.note.trial);
+        let probes = probes.filter(|it| it.timeline.ingredients().contains("power-loss everyone"));
+        assert!(BTreeSet::from_iter(probes.map(|it| it.setup.nodes)).is_superset(&[1, 3].into()));
         let first = &log[0].note.trial;
         assert_eq!((&*first.pattern, first.setup.rate), ("no faults", 20_000));
     }
