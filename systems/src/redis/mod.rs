@@ -157,10 +157,6 @@ impl System for Redis {
         Duration::from_secs(5)
     }
 
-    fn resumes_first_start(&self) -> bool {
-        true
-    }
-
     fn needs_hosts(&self) -> bool {
         true
     }
