@@ -251,8 +251,8 @@ mod tests {
             ("list points", "`crash-points`"),
             ("space crash-points 1s", "`crash-points by`"),
             ("at start when n1 enters f kill n1; at start", "only one step"),
-            ("at start kill n1", "`when`, a node by its name"),
-            ("at start when leader enters f kill leader", "a node by its name"),
+            ("at start kill n1", "one node by its name"),
+            ("at start when leader enters f kill leader", "one node by its name"),
             ("at start when n1 enters f pause n1", "`kill` or `power-loss`"),
         ] {
             let error = text.parse::<Schedule>().expect_err(text).to_string();

@@ -153,7 +153,7 @@ impl Line {
     /// Reads what follows `at start`.
     fn parse_first_start(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let unsuitable = cursor.error(
-            "`when`, a node by its name, a crash point, and `kill` or `power-loss` of that node without `for`",
+            "a step like `when n1 calls rename on * then kill n1`: one node by its name, `kill` or `power-loss`, and no `for`",
         );
         let mut line = Line::parse_untriggered(cursor, Duration::ZERO)?;
         match (&mut line.directive, &line.step.fault) {

@@ -97,7 +97,7 @@ pub(super) fn count(text: &str) -> Result<u16, String> {
 
 /// Reads a schedule: its steps, or the name of a file that has them.
 pub(super) fn schedule(text: &str) -> Result<Schedule, String> {
-    if ["at ", "every ", "list ", "seed ", "when "]
+    if ["at ", "every ", "list ", "seed ", "space ", "when "]
         .iter()
         .any(|word| text.trim_start().starts_with(word))
     {

@@ -93,7 +93,7 @@ fn a_power_loss_exposes_an_unsynced_rename() {
 
 #[test]
 fn a_kill_before_the_write_exposes_an_early_acknowledgement() {
-    let schedule = "at 500ms when n1 calls write on log hold 100ms then kill n1 for 100ms";
+    let schedule = "space crash-points by 0s; at 500ms when n1 calls write on log hold 100ms then kill n1 for 100ms";
     only_the_bug_loses_writes("log", "early-ack", schedule);
 }
 
