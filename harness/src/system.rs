@@ -82,6 +82,11 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// Whether a hunt should leave out this workload, although its functions are supported.
+    fn is_unsuited_to(&self, _workload: &str) -> bool {
+        false
+    }
+
     /// Whether an administrative action takes seconds or reduces redundancy, so that hunts use it sparingly.
     fn is_disruptive(&self, _action: &str) -> bool {
         false

@@ -27,11 +27,19 @@ fn a_hunt_finds_a_planted_bug_and_its_log_can_be_resumed_and_merged() {
     assert!(bench.path().join(&report).is_file() && run.stderr.contains(&report), "{finding}");
     assert!(fs::read_to_string(bench.path().join("hunt.xml")).unwrap().contains("<failure"));
 
-    for again in [hunt("20s"), bench.rashomon(&["merge", "hunt", "--json"])] {
+    // Without time, a resumed hunt minimises nothing more.
+    for again in [hunt("1ms"), bench.rashomon(&["merge", "hunt", "--json"])] {
         assert_eq!((again.code(), json(&again)), (Some(1), summary.clone()));
     }
-    let other = bench.rashomon(&["hunt", "--bug=stale-read", "--seed=2", "--out=hunt"]);
-    assert_eq!(other.code(), Some(2), "{}", other.everything());
+    for other in ["--bug=stale-read --seed=2", "--bug=stale-read --nodes=3", "--seed=1"] {
+        let other = bench
+            .rashomon(&Vec::from_iter(["hunt", "--out=hunt"].into_iter().chain(other.split(' '))));
+        assert!(
+            other.code() == Some(2) && other.stderr.contains("belongs to"),
+            "{}",
+            other.everything()
+        );
+    }
 }
 
 #[test]
@@ -41,6 +49,7 @@ fn wrong_options_are_usage_errors() {
         ("hunt --bug no-such-bug", "no-such-bug"),
         ("hunt --binary ./etcd", "--binary takes"),
         ("test --version ./etcd", "--binary takes"),
+        ("hunt --store postgres --nodes 2", "2"),
         ("shrink nowhere", "results.json"),
     ] {
         let run = bench.rashomon(&Vec::from_iter(words.split(' ')));

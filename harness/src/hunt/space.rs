@@ -121,11 +121,19 @@ impl Space {
     /// # Errors
     /// When there is no cluster size or no workload to run.
     pub fn of(systems: &[&dyn System]) -> Result<Self, Unsuitable> {
+        Self::of_size(systems, None)
+    }
+
+    /// Like [`Space::of`], but with only one cluster size if `nodes` is given.
+    ///
+    /// # Errors
+    /// When the store cannot have that size, or there is no workload to run.
+    pub fn of_size(systems: &[&dyn System], nodes: Option<u16>) -> Result<Self, Unsuitable> {
         let mut targets = Vec::new();
         for (place, system) in systems.iter().enumerate() {
             let pace = (system.election_time().as_millis() as u64).max(100);
-            let mut sizes = SIZES.to_vec();
-            let usual = profile(*system, None)?.0;
+            let mut sizes = if nodes.is_some() { Vec::new() } else { SIZES.to_vec() };
+            let usual = profile(*system, nodes)?.0;
             if sizes.iter().all(|(nodes, _)| *nodes != usual) {
                 sizes.push((usual, USUAL_WEIGHT));
             }
@@ -153,7 +161,9 @@ impl Space {
                 });
             }
         }
-        let is_supported = |it: &WorkloadName| targets.iter().any(|target| target.supports(*it));
+        let is_supported = |it: &WorkloadName| {
+            targets.iter().any(|target| target.supports(*it)) && !systems[0].is_unsuited_to(it.name)
+        };
         let workloads: Vec<WorkloadName> = WorkloadName::all().filter(is_supported).collect();
         if workloads.is_empty() {
             return Err(Unsuitable("the store supports no workload".into()));

@@ -157,6 +157,14 @@ fn every_trial_can_be_planned_and_all_choices_are_made() {
 }
 
 #[test]
+fn a_given_size_is_the_only_one() {
+    let store = store(true);
+    let space = Space::of_size(&[&store], Some(1)).unwrap();
+    assert!((0..40).all(|seed| Hunt::default().trial(&space, seed).setup.nodes == 1));
+    assert!(Space::of_size(&[&store], Some(8)).is_err());
+}
+
+#[test]
 fn power_is_cut_only_for_stores_that_claim_durability() {
     let guarantees = "convergence".parse().unwrap();
     let (_, log) = hunt(&Store { has_hosts: true, guarantees }, 200, |_| false);

@@ -182,7 +182,10 @@ impl<'a> Crew<'a> {
     /// Whether no more runs are to begin.
     pub(in crate::cli) fn is_over(&self) -> bool {
         let is_late = self.bounds.deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        let is_found = self.bounds.until_violation && self.found.load(Ordering::Relaxed);
+        let must_minimise = |job: &Job| matches!(&job.work, Work::Hunt(it) if it.must_minimise());
+        let is_found = self.bounds.until_violation
+            && self.found.load(Ordering::Relaxed)
+            && !self.jobs.iter().any(must_minimise);
         let is_hopeless = |job: &Job| matches!(&job.work, Work::Hunt(it) if it.is_hopeless());
         is_late || is_found || self.is_stopped() || self.jobs.iter().any(is_hopeless)
     }

@@ -23,6 +23,8 @@ use crate::cli::system::Chosen;
 const MINIMISING_SHARE: f64 = 0.4;
 /// The share that one finding may take.
 const FINDING_SHARE: f64 = 0.14;
+/// The share for findings that an earlier command left unminimised.
+const RESUMED_SHARE: f64 = 0.8;
 /// The hunt gives up when this many runs have failed and none has had a verdict.
 const FAILURES_MAX: usize = 4;
 /// How long after a run has begun the load average is asked whether another fits, and how often.
@@ -119,6 +121,13 @@ impl Hunter {
         session.verdicts == 0 && session.runs >= FAILURES_MAX
     }
 
+    /// Whether a hunt that stops at its first finding has one to minimise, and the time for it.
+    pub(in crate::cli) fn must_minimise(&self) -> bool {
+        let (hunt, session) = (self.state(), self.session());
+        hunt.entries().all(|entry| entry.note.reproduction.is_none())
+            && self.next_finding(&hunt, &session).is_some()
+    }
+
     /// Makes the run of `seed`, then minimises findings. `log` writes an entry to the campaign's log.
     pub(in crate::cli) fn work(
         &self,
@@ -134,9 +143,18 @@ impl Hunter {
             thread::sleep(ADMISSION_POLL);
         }
         let _active = Active(self);
+        // A resumed hunt may have findings that are still to be minimised.
+        self.minimise_findings(crew, log);
+        if crew.is_over() || self.bounds.until_violation && self.state().findings() > 0 {
+            return;
+        }
         let Some(entry) = self.run(crew, cell, seed) else { return };
         log(&entry);
         self.add(entry);
+        self.minimise_findings(crew, log);
+    }
+
+    fn minimise_findings(&self, crew: &Crew<'_>, log: &dyn Fn(&Entry)) {
         while let Some((entry, allowance)) = self.claim() {
             let began = Instant::now();
             if let Some(entry) = self.minimise(crew, entry, allowance) {
@@ -227,24 +245,32 @@ impl Hunter {
         self.bounds.deadline.map_or(Duration::MAX, left)
     }
 
-    /// Takes a finding to minimise, and reserves time for it.
-    fn claim(&self) -> Option<(Entry, Duration)> {
-        let (hunt, mut session) = (self.state(), self.session());
-        let allowance = |is_new: bool| {
+    /// Returns a finding for which there is time, and how much.
+    fn next_finding<'a>(&self, hunt: &'a Hunt, session: &Session) -> Option<(&'a Entry, Duration)> {
+        let allowance = |entry: &Entry, is_new: bool| {
             if self.bounds.until_violation {
                 // Nothing else is left to do, but other jobs may have found the same bug.
                 return if session.claimed.is_empty() { self.time_left() } else { Duration::ZERO };
             }
-            let share = if is_new { MINIMISING_SHARE } else { MINIMISING_SHARE / 2.0 };
-            let left = self.working_time.mul_f64(share).saturating_sub(session.minimising);
-            left.min(self.working_time.mul_f64(FINDING_SHARE)).min(self.time_left())
+            let (all, one) = match is_new {
+                _ if entry.note.ended_after <= self.age => (RESUMED_SHARE, RESUMED_SHARE),
+                true => (MINIMISING_SHARE, FINDING_SHARE),
+                false => (MINIMISING_SHARE / 2.0, FINDING_SHARE),
+            };
+            let left = self.working_time.mul_f64(all).saturating_sub(session.minimising);
+            left.min(self.working_time.mul_f64(one)).min(self.time_left())
         };
-        let mut open =
-            hunt.unminimised().into_iter().map(|(entry, is_new)| (entry, allowance(is_new)));
-        let (entry, allowance) = open.find(|(entry, allowance)| {
+        let open = hunt.unminimised().into_iter();
+        open.map(|(entry, is_new)| (entry, allowance(entry, is_new))).find(|(entry, allowance)| {
             !session.claimed.contains(&entry.record.seed)
                 && allowance.as_secs_f64() > 2.0 * entry.record.seconds
-        })?;
+        })
+    }
+
+    /// Takes a finding to minimise, and reserves time for it.
+    fn claim(&self) -> Option<(Entry, Duration)> {
+        let (hunt, mut session) = (self.state(), self.session());
+        let (entry, allowance) = self.next_finding(&hunt, &session)?;
         session.claimed.insert(entry.record.seed);
         session.minimising += allowance;
         Some((entry.clone(), allowance))

@@ -21,7 +21,7 @@ use super::campaign::cells::{Job, Work};
 use super::campaign::crew::{Bounds, Crew};
 use super::campaign::{Failure, directory, exit_of, write_junit};
 use super::live::RecoveryTimeout;
-use super::system::Chosen;
+use super::system::{self, Chosen};
 use super::test::StoreOptions;
 use super::{complain, duration, print_json, print_text, printable, tell_text};
 use crate::exit::Exit;
@@ -36,6 +36,9 @@ pub(super) struct HuntArguments {
     /// A bug to plant in a built-in store, such as stale-read; see `rashomon list bugs`
     #[arg(long, value_name = "NAME", help_heading = "Store")]
     bug: Option<String>,
+    /// Use only this cluster size; if not given, 1, 3 and 5 where the store allows them
+    #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Store")]
+    nodes: Option<u16>,
     /// Start no run after this time
     #[arg(long, default_value = "10m", value_parser = duration::parse, help_heading = "How far")]
     time_budget: Duration,
@@ -97,7 +100,7 @@ fn stores(arguments: &HuntArguments) -> Result<(Vec<Chosen>, Space), Failure> {
         }
     }
     let systems: Vec<&dyn System> = stores.iter().map(|store| &*store.0).collect();
-    let space = Space::of(&systems)?;
+    let space = Space::of_size(&systems, arguments.nodes)?;
     Ok((stores, space))
 }
 
@@ -108,7 +111,20 @@ fn carry_out(
 ) -> Result<Exit, Failure> {
     let directory = directory(arguments.out.as_deref(), Path::new("runs"), "hunt")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
-    let plan = hunt::plan(&stores[0].to_string(), arguments.bug.as_deref(), arguments.seed, shard);
+    let mut plan =
+        hunt::plan(&stores[0].to_string(), arguments.bug.as_deref(), arguments.seed, shard);
+    if let Some(nodes) = arguments.nodes {
+        plan.parts[0].command += &format!(" --nodes {nodes}");
+    }
+    // A campaign may gain stores and seeds, but the summary of a hunt would then lose the earlier findings.
+    if let Ok(earlier) = Loaded::read(&directory)
+        && earlier.plan.parts != plan.parts
+    {
+        let command = earlier.plan.parts.first().map_or("", |part| &part.command);
+        let error = Failure::from(format!("{} belongs to `{command}`", directory.display()));
+        complain(&*error, Some("give that command, or another directory with --out"));
+        return Ok(Exit::Usage);
+    }
     let (log, known) = Log::open(&directory, &plan, shard)?;
     let places = [directory.clone()];
     let processors = thread::available_parallelism().map_or(1, usize::from);

@@ -363,6 +363,11 @@ impl File {
             && !self.writes().all(|request| request.has("id"))
     }
 
+    /// Whether writes have a request, and deletions have none.
+    pub(super) fn deletes_by_writing(&self) -> bool {
+        self.write.is_some() && self.delete.is_none()
+    }
+
     /// The requests that change something.
     fn writes(&self) -> impl Iterator<Item = &Request> {
         let Self { write, delete, cas, append, add, increment, txn, .. } = self;

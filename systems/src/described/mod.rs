@@ -139,6 +139,11 @@ impl System for Described {
         self.file.admin.keys().cloned().collect()
     }
 
+    /// Without a request for it, a deletion is a write of `null`, which many stores reject.
+    fn is_unsuited_to(&self, workload: &str) -> bool {
+        workload == "delete" && self.file.deletes_by_writing()
+    }
+
     fn election_time(&self) -> Duration {
         Duration::from_millis(self.file.election_time_ms.into())
     }
