@@ -58,7 +58,7 @@ pub enum FindingKind {
     LogPattern,
     /// The system did not serve or agree again after every fault was healed.
     NotRecovered,
-    /// An internal invariant of a simulated store was broken.
+    /// An internal invariant of a store was broken.
     Invariant,
     /// The test itself failed midway: a fault command failed, or the disk was full.
     RunFailed,
