@@ -28,7 +28,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::api::{Place, Places};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
-use crate::monitor::Rules;
+use crate::monitor::{ExpectedExit, Rules};
 use crate::program::{self, Choice, Program};
 use crate::stress::Stress;
 use crate::{Listed, etcd, postgres};
@@ -224,7 +224,9 @@ exec "$patroni" "$config"
 
 impl Database for Servers {
     fn rules(&self) -> Rules {
+        // It exits if it starts while etcd has no quorum, and leaves the restart to its service manager.
         Rules::with_patterns(postgres::BUGS)
+            .expecting(ExpectedExit::after_logging("EtcdConnectionFailed: No more machines"))
     }
 
     fn configuration(&self) -> Option<&Configuration> {
