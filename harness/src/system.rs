@@ -82,8 +82,8 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Whether a hunt should leave out this workload, although its functions are supported.
-    fn is_unsuited_to(&self, _workload: &str) -> bool {
+    /// Whether a hunt should leave out the workload or administrative action with this name, although it is supported.
+    fn is_unsuited_to(&self, _name: &str) -> bool {
         false
     }
 

@@ -139,8 +139,11 @@ impl Space {
             }
             for (nodes, weight) in sizes {
                 let Ok((_, profile)) = profile(*system, Some(nodes)) else { continue };
-                let (upgrade, actions): (Vec<_>, _) =
-                    system.admin_actions().into_iter().partition(|it| it == UPGRADE);
+                let (upgrade, actions): (Vec<_>, _) = system
+                    .admin_actions()
+                    .into_iter()
+                    .filter(|it| !system.is_unsuited_to(it))
+                    .partition(|it| it == UPGRADE);
                 let (disruptive_actions, admin_actions) =
                     actions.into_iter().partition(|it: &String| system.is_disruptive(it));
                 // The user's settings, and all stress settings together.

@@ -128,6 +128,11 @@ impl System for Patroni {
         postgres::session::ACTIONS.map(String::from).into()
     }
 
+    /// Repeated switches remove the log that an absent replica needs, and an operator must then reinitialise it.
+    fn is_unsuited_to(&self, name: &str) -> bool {
+        name == "switch-wal"
+    }
+
     fn stress_variants(&self) -> Vec<String> {
         PROGRAM.variants(&self.name())
     }
