@@ -173,8 +173,8 @@ impl<'a> Generator<'a> {
         let is_open = |(kind, _): &(Kind, u32)| points.least_tried(*kind, excluded, rng).is_some();
         let kinds: Vec<_> = KINDS.into_iter().filter(is_open).collect();
         let kind = kinds.choose_weighted(rng, |it| it.1).map_or(Kind::Calls, |it| it.0);
-        // Some runs go where the least-tried point is. The others explore, and find new points.
         let kind = if turn == 2 { Kind::Calls } else { kind };
+        // Some runs go where the least-tried point is. The others explore, and find new points.
         let is_rare = matches!(kind, Kind::RareFunctions | Kind::Logs);
         let follows = turn > 2 && (is_rare || rng.random_bool(0.4));
         let needs = follows.then(|| points.least_tried(kind, excluded, rng)).flatten();
