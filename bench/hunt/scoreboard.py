@@ -217,6 +217,7 @@ def carry_out(options: argparse.Namespace) -> bool:
     results = read_results(catalogue, options.out)
     text = table.render(catalogue, results)
     print(text)
+    print(table.unmatched(catalogue, results))
     if page:
         page.write_text(table.replace(page.read_text(), text))
     return options.command == "table" or all(it in results and results[it].summary for it in wanted)

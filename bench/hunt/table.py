@@ -103,7 +103,8 @@ def _caption(results: Results) -> list[str]:
     return [f"- {options}: {', '.join(names)}." for options, names in groups.items()]
 
 
-def _unmatched(catalogue: Catalogue, results: Results) -> list[str]:
+def unmatched(catalogue: Catalogue, results: Results) -> str:
+    """Lists the findings that match no bug. Each needs a look before it is published, so the page leaves them out."""
     rows = []
     for target in results:
         seen = _seen(results, target)
@@ -115,7 +116,7 @@ def _unmatched(catalogue: Catalogue, results: Results) -> list[str]:
                 faults = ", ".join(sorted(it.ingredients - {"fault", *FAULT_CLASSES})) or "none"
                 rows.append(_line(target.name, symptom, setup, faults, _time(it), _rate(it)))
     header = [_line("hunt", "symptom", "setup", "schedule", "time", "reproduced"), "|---|---|---|---|---:|---:|"]
-    return ["", "Findings that match none of their hunt's bugs:", "", *header, *rows] if rows else []
+    return "\n".join(["", "Findings that match none of their hunt's bugs:", "", *header, *rows] if rows else [])
 
 
 def render(catalogue: Catalogue, results: Results) -> str:
@@ -135,7 +136,7 @@ def render(catalogue: Catalogue, results: Results) -> str:
     header = _line("bug", "description", "hunt", "found", "time", "reproduced", "control")
     caption = _caption(results)
     lines = [headline, "", header, "|---|---|---|---|---:|---:|---|", *rows, *[""] * bool(caption), *caption]
-    return "\n".join(lines + _unmatched(catalogue, results))
+    return "\n".join(lines)
 
 
 def replace(page: str, table: str) -> str:

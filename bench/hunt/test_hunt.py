@@ -105,7 +105,8 @@ class Table(unittest.TestCase):
             self.assertEqual(table.control(bug, {bug.control: hunt}), f"nats-2.10.27: {expected}")
 
     def test_partial_results(self):
-        text = table.render(CATALOGUE, {Target("nats-2.9.10"): result([finding("no-lost-writes"), finding("crash")])})
+        results = {Target("nats-2.9.10"): result([finding("no-lost-writes"), finding("crash")])}
+        text = table.render(CATALOGUE, results) + table.unmatched(CATALOGUE, results)
         self.assertIn("**Found: 1 of 23** (findings: 1; weaknesses: 0). Not tested: 22.", text)
         self.assertIn("- Hunts of 10 min, `--jobs 2`, `--seed 1`, up to 3 at once, on 2 cores: nats-2.9.10.", text)
         self.assertIn("| nats-2.9.10 | crash | set, 3 nodes | none | not recorded | not measured |", text)
