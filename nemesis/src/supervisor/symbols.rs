@@ -63,6 +63,7 @@ impl Symbols {
             go_functions(file.section_by_name(name)?.data().ok()?, text.address())
         });
         let is_go = table.is_some();
+        let table = table.map(|functions| aligned(functions, code, text.address()));
         let found = table.unwrap_or_else(|| {
             let symbols = file.symbols().chain(file.dynamic_symbols());
             let functions = symbols.filter(|it| it.kind() == SymbolKind::Text && it.size() > 0);
@@ -137,6 +138,31 @@ fn go_functions(table: &[u8], text: u64) -> Option<Vec<(u64, u64, &str)>> {
     (0..header(0)?).map(function).collect()
 }
 
+/// Moves Go's functions to where they are in `code`, which begins at `text`. Returns none if that cannot be found,
+/// because a misplaced breakpoint would crash the program.
+///
+/// Since Go 1.26 the table does not say where Go's code begins, and an external linker puts C code before it. Most
+/// functions follow padding, which is `int3`.
+fn aligned<'a>(
+    functions: Vec<(u64, u64, &'a str)>,
+    code: &[u8],
+    text: u64,
+) -> Vec<(u64, u64, &'a str)> {
+    const SHIFT_MAX: u64 = 1 << 20;
+    let starts = functions.iter().skip(1).step_by(functions.len() / 100 + 1);
+    let offsets: Vec<u64> = starts.map(|(start, ..)| start.wrapping_sub(text)).collect();
+    let fits = |shift: &u64| {
+        let before = |offset: &u64| code.get(offset.wrapping_add(*shift).wrapping_sub(1) as usize);
+        let padded = offsets.iter().filter(|offset| before(offset) == Some(&0xcc));
+        10 * padded.count() >= 7 * offsets.len()
+    };
+    let Some(shift) = (0..SHIFT_MAX).step_by(16).find(fits) else { return Vec::new() };
+    let moved = |(start, end, name): (u64, u64, _)| {
+        (start.wrapping_add(shift), end.wrapping_add(shift), name)
+    };
+    functions.into_iter().map(moved).collect()
+}
+
 /// Packages of the standard library have no dot in the first component of their path.
 fn is_own_go(name: &str) -> bool {
     let has_domain = name.split_once('/').is_some_and(|(first, _)| first.contains('.'));
@@ -195,6 +221,17 @@ mod tests {
         }
         assert!(is_own_go("go.etcd.io/bbolt.(*Tx).write") && is_own_go("main.save"));
         assert!(!is_own_go("net/http.Get") && !is_own_go("go.uber.org/zap.New"));
+    }
+
+    #[test]
+    fn go_functions_are_found_behind_foreign_code() {
+        let functions = vec![(1_000, 1_064, "a"), (1_064, 1_160, "b"), (1_160, 1_192, "c")];
+        for shift in [0, 256] {
+            let mut code = vec![0x90; 512];
+            (code[shift + 63], code[shift + 159]) = (0xcc, 0xcc);
+            assert_eq!(aligned(functions.clone(), &code, 1_000)[1].0, 1_064 + shift as u64);
+        }
+        assert_eq!(aligned(functions, &[0x90; 512], 1_000), []);
     }
 
     #[test]
