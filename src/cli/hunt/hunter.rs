@@ -29,7 +29,7 @@ const RESUMED_SHARE: f64 = 0.8;
 const FAILURES_MAX: usize = 4;
 /// How long after a run has begun the load average is asked whether another fits, and how often.
 const SETTLING: Duration = Duration::from_secs(3);
-const ADMISSION_POLL: Duration = Duration::from_millis(200);
+const ADMISSION_POLL: Duration = Duration::from_millis(50);
 /// The least time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -58,6 +58,8 @@ struct Session {
     claimed: BTreeSet<u64>,
     /// The time that minimising has taken or reserved.
     minimising: Duration,
+    /// The seeds of the jobs that wait for room.
+    waiting: BTreeSet<u64>,
     /// The number of jobs at work, and when the latest began.
     active: usize,
     last_start: Instant,
@@ -87,6 +89,7 @@ impl Hunter {
         let session = Session {
             claimed: BTreeSet::new(),
             minimising: Duration::ZERO,
+            waiting: BTreeSet::new(),
             active: 0,
             last_start: Instant::now(),
             runs: 0,
@@ -136,8 +139,9 @@ impl Hunter {
         seed: u64,
         log: &dyn Fn(&Entry),
     ) {
-        while !self.admit() {
+        while !self.admit(seed) {
             if crew.is_over() {
+                self.session().waiting.remove(&seed);
                 return;
             }
             thread::sleep(ADMISSION_POLL);
@@ -166,13 +170,18 @@ impl Hunter {
         }
     }
 
-    /// Counts a job as active, if there is room for it.
-    fn admit(&self) -> bool {
+    /// Counts the job of `seed` as active, if there is room for it. Lower seeds go first, because the first runs matter most.
+    fn admit(&self, seed: u64) -> bool {
         let mut session = self.session();
+        session.waiting.insert(seed);
+        if session.waiting.first() != Some(&seed) {
+            return false;
+        }
         let is_idle = || load_average().is_some_and(|load| load < self.steady as f64);
         let has_room =
             session.active < self.steady || session.last_start.elapsed() >= SETTLING && is_idle();
         if has_room {
+            session.waiting.remove(&seed);
             (session.active, session.last_start) = (session.active + 1, Instant::now());
         }
         has_room
