@@ -92,6 +92,11 @@ impl Delays {
                 Call::within(&spot.host, IPTABLES, ["-w", "-F", spot.chain])?.wait().await;
             result = result.and(flushed.map(drop));
         }
+        // Packets were still queued until the rules were gone. TCP does not resend one that waits in its own host, so its
+        // connection would stall for ever.
+        if self.desk.is_some() {
+            result = result.and(self.order(Order::Release));
+        }
         result
     }
 
