@@ -206,3 +206,12 @@ fn a_failed_start_quotes_the_cause_and_not_the_usage_text() {
     assert_eq!(run.code(), Some(4), "{}", run.everything());
     assert!(run.stderr.contains("not defined: -no-such-flag"), "{}", run.everything());
 }
+
+/// Members send all the time, so some packet arrives while the delay is being removed.
+#[test]
+fn a_member_is_reachable_again_after_its_links_were_slow() {
+    let schedule = "at 500ms slow n1 | rest by 200ms for 1s";
+    let arguments = ["--workload", "set", "--time-limit", "3s", "--schedule", schedule];
+    let Some(run) = Bench::new().test_installed("etcd", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+}
