@@ -387,6 +387,21 @@ impl Hosts {
         Ok(NodeProcess::start_in(node, launch, Environment { host, supervisor })?)
     }
 
+    /// Starts a node on its host, unable to write outside `confinement`, and without a supervisor.
+    ///
+    /// # Errors
+    /// When there is no such host, the node cannot be confined, or its program cannot be run.
+    #[deprecated(note = "use `Hosts::start`")]
+    pub fn start_confined(
+        &self,
+        node: Node,
+        launch: Launch,
+        confinement: Confinement,
+    ) -> Result<NodeProcess, crate::ProcessError> {
+        let host = Some(ConfinedHost { network: self.namespace(node), confinement });
+        NodeProcess::start_in(node, launch, Environment { host, supervisor: None })
+    }
+
     /// Runs a function on a thread in the network of a node's host. Sockets that it opens stay in
     /// that network.
     ///
