@@ -6,7 +6,7 @@ use super::guarantees::{Judgement, Kept, LINEARIZABLE, Row, collection_rows_with
 use super::subject::{Subject, Transactions};
 use super::{
     CheckError, Counterexample, Extra, Findings, JudgeError, Outcomes, Report, Spec, VerdictWord,
-    caveats, detect, hints, isolation,
+    caveats, detect, durability, hints, isolation,
 };
 use crate::history::{Event, EventType, Format, History, Loaded, Process};
 use crate::linearizability::{self, Budget, Examined, Resource, Verdict};
@@ -151,6 +151,10 @@ impl Spec {
                 let transactions = transactions::History::from_operations(history)?;
                 self.add_transactions(&mut report, &transactions, budget)?;
                 isolation::add_operations(&mut report.guarantees, history);
+                if !self.has_levels() {
+                    let row = durability::row(history, &transactions, &self.required());
+                    report.guarantees.extend(row);
+                }
             }
             Some(Subject::Object(model)) => {
                 self.add_objects(&mut report, history, Some(model), clock, budget)?;

@@ -24,6 +24,7 @@ mod caveats;
 mod check;
 mod counterexample;
 mod detect;
+mod durability;
 mod error;
 mod finding;
 mod functions;
