@@ -255,7 +255,7 @@ impl<'a> Watch<'a> {
         let begun = own.first().map(|change| change.0).into_iter().chain(after_progress).min();
         let to = own.last().map(|change| change.0).into_iter().chain(progress).max();
         let Some((from, to)) = self.from.or(begun).zip(to) else { return };
-        for (change, Known { first, second, .. }) in
+        for (change, Known { value, first, second }) in
             known.range::<Change, _>((from, String::new())..)
         {
             if change.0 > to || !tally.work(1, budget) {
@@ -269,8 +269,9 @@ impl<'a> Watch<'a> {
             if !own.contains(change) {
                 tally.broken(None, || {
                     let (revision, key) = change;
+                    let kind = if **value == Value::Nil { "deletion" } else { "change" };
                     let did = format!(
-                        "never got the change of {} at revision {revision}",
+                        "never got the {kind} of {} at revision {revision}",
                         crate::text::one_line(key)
                     );
                     let did = told(self.operation, &did);
@@ -400,5 +401,7 @@ mod tests {
             sentence("watch", "nothing-skipped", &log),
             "process 0 never got the change of b at revision 3 (line 4), which process 0 got (line 2)"
         );
+        let log = watches(&[("{}", "{:events [[3 :b nil]]}"), ("{:revision 2}", "{:revision 4}")]);
+        assert!(sentence("watch", "nothing-skipped", &log).contains("never got the deletion of b"));
     }
 }
