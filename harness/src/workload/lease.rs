@@ -27,6 +27,10 @@ const AT_ONCE: usize = 8;
 const FOUND_GONE: u32 = 5;
 /// One of so many leases is revoked without a renewal, so that a short run sees leases end, too.
 const SHORT_EVERY: u64 = 4;
+/// The number of leases that are renewed until they are lost, so that they span faults at any rate.
+const LASTING: usize = 3;
+/// The other leases are renewed fewer times than this.
+const RENEWALS_MAX: u32 = 60;
 
 #[derive(Debug, Default)]
 struct Leases {
@@ -47,9 +51,11 @@ impl Generator for Leases {
         self.in_use.retain(|lease| lease.found_gone < FOUND_GONE);
         if self.in_use.len() < AT_ONCE {
             let key = Value::text(format!("x{}", self.granted));
+            let lasting = self.in_use.iter().filter(|it| it.renewals_left > RENEWALS_MAX).count();
             let (renewals_left, is_to_be_revoked) = match self.granted % SHORT_EVERY {
                 0 => (0, true),
-                _ => (rng.random_range(0..60), rng.random_bool(0.5)),
+                _ if lasting < LASTING => (u32::MAX, false),
+                _ => (rng.random_range(0..RENEWALS_MAX), rng.random_bool(0.5)),
             };
             self.granted += 1;
             self.in_use.push(Lease {
@@ -85,6 +91,14 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
+
+    #[test]
+    fn some_leases_are_renewed_for_the_whole_run() {
+        let (mut leases, mut rng) = (Leases::default(), ChaCha8Rng::seed_from_u64(1));
+        let late = (0..20_000).map(|_| leases.next(&mut rng)).skip(19_000);
+        let renewed = late.filter(|it| &*it.f == "renew").map(|it| it.key);
+        assert_eq!(renewed.collect::<std::collections::BTreeSet<_>>().len(), LASTING);
+    }
 
     #[test]
     fn with_every_seed_a_short_run_renews_a_lease_and_asks_for_a_revoked_one() {
