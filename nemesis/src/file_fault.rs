@@ -9,6 +9,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use rand::RngExt;
+use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use crate::text::counted;
@@ -30,7 +31,7 @@ pub enum FileFault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FileChoice {
     Largest,
-    /// A random kind of file, then a random file of that kind.
+    /// A random kind of file, then a random file of that kind. Half of the time, kinds are weighted by their size.
     ByKind,
 }
 
@@ -50,8 +51,15 @@ impl FileChoice {
             return damage(&file, &name(&file), rng);
         }
         let mut kinds = files_by_kind(directory)?;
-        while !kinds.is_empty() {
-            let kind = rng.random_range(0..kinds.len());
+        let is_by_size = rng.random_bool(0.5);
+        let size = |file: &PathBuf| fs::metadata(directory.join(file)).map_or(0, |it| it.len());
+        let weight = |files: &[PathBuf]| match is_by_size {
+            true => files.iter().map(size).sum::<u64>().max(1),
+            false => 1,
+        };
+        while let Ok(&kind) =
+            Vec::from_iter(0..kinds.len()).choose_weighted(rng, |kind| weight(&kinds[*kind]))
+        {
             let index = rng.random_range(0..kinds[kind].len());
             let file = kinds[kind].swap_remove(index);
             if let Some(done) = damage(&directory.join(&file), &file.to_string_lossy(), rng)? {
@@ -289,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rare_kind_of_file_is_damaged_as_often_as_a_common_one() {
+    fn small_kinds_of_file_are_damaged_often_and_large_ones_more_often() {
         let folder = tempfile::tempdir().expect("a folder");
         let data = folder.path();
         fs::create_dir(data.join("wal")).expect("made");
@@ -309,7 +317,7 @@ mod tests {
                 assert!(done.contains(if is_vote { " of vote" } else { " of wal/00" }), "{done}");
                 votes += u32::from(is_vote);
             }
-            assert!((20..=40).contains(&votes), "{votes} of 60");
+            assert!((7..=23).contains(&votes), "{votes} of 60");
         }
     }
 
