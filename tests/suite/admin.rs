@@ -42,6 +42,7 @@ fn nats_is_administered_alone_and_in_a_cluster() {
     let actions = ["snapshot", "update-stream", "scratch-stream", "purge-subject", "consumer"];
     succeed(&Bench::new(), "nats:values=large", &actions, &["--workload", "log", "--nodes", "1"]);
     succeed(&Bench::new(), "nats", &["step-down"], &["--workload", "log"]);
+    succeed(&Bench::new(), "nats", &["transfer-leader"], &["--workload", "log"]);
 }
 
 #[test]

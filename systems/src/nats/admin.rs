@@ -10,10 +10,11 @@ use super::client::{self, connect, json_of};
 use super::{Servers, log};
 use crate::api::{Place, unknown_action};
 
-pub(super) const ACTIONS: [&str; 9] = [
+pub(super) const ACTIONS: [&str; 10] = [
     "snapshot",
     "update-stream",
     "step-down",
+    "transfer-leader",
     "scratch-stream",
     "purge-subject",
     "consumer",
@@ -27,6 +28,9 @@ const SCRATCH: &str = "scratch";
 
 /// How long the consumer waits for a message.
 const PULL_LIMIT: Duration = Duration::from_secs(1);
+
+/// How long a stream gets to elect a leader after one stepped down.
+const ELECTION_PAUSE: Duration = Duration::from_millis(300);
 
 /// Replicas snapshot their state and truncate their Raft log once it exceeds 8 MiB (`compactSizeMin` in
 /// nats-server's `jetstream_cluster.go`).
@@ -67,6 +71,16 @@ pub(super) async fn perform(action: &str, at: Place, servers: &Servers) -> Resul
             api(&client, "LEADER.STEPDOWN", stream, Json::Null).await?;
             Ok("the stream's leader stepped down".into())
         }
+        // Only recent releases can name a successor. The caller limits the time.
+        "transfer-leader" => loop {
+            let info = servers.peers.info(&client).await.unwrap_or_default();
+            match info["cluster"]["leader"].as_str().filter(|it| !it.is_empty()) {
+                Some(leader) if leader == at.node.to_string() => break Ok("it leads".into()),
+                Some(_) => drop(api(&client, "LEADER.STEPDOWN", stream, Json::Null).await),
+                None => {}
+            }
+            tokio::time::sleep(ELECTION_PAUSE).await;
+        },
         "scratch-stream" => {
             // Creating succeeds too if an interrupted action has left the stream behind.
             let config = json!({ "name": SCRATCH, "subjects": [SCRATCH], "storage": "file", "num_replicas": replicas });

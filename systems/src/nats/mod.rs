@@ -175,6 +175,11 @@ impl System for Nats {
         Duration::from_secs(11)
     }
 
+    /// As a background action, `step-down` does the same.
+    fn is_unsuited_to(&self, name: &str) -> bool {
+        name == "transfer-leader"
+    }
+
     fn is_disruptive(&self, action: &str) -> bool {
         ["compact-log", "remove-peer", "rescale"].contains(&action)
     }

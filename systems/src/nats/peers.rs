@@ -112,7 +112,7 @@ impl Peers {
     }
 
     /// A stream without a leader answers late or never.
-    async fn info(&self, client: &Client) -> Result<Json, String> {
+    pub(super) async fn info(&self, client: &Client) -> Result<Json, String> {
         let info = tokio::time::timeout(STEP_LIMIT, api(client, "INFO", self.stream, Json::Null));
         info.await.map_err(|_| "the stream does not answer")?
     }
