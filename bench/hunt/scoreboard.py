@@ -10,6 +10,7 @@ import os
 import platform
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import threading
@@ -27,6 +28,8 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 # The exit codes of a hunt that used its budget: valid, violation, unknown, and some runs could not be made.
 COMPLETE = (0, 1, 3, 4)
+# How often a hunt is asked for its findings, in seconds.
+POLL = 15
 
 
 def log(message: str) -> None:
@@ -148,6 +151,20 @@ class Scoreboard:
             counts = ", ".join(f"{key}: {len(result.summary[key])}" for key in ("findings", "weaknesses"))
             log(f"{target.name}: finished; {counts}")
 
+    def has_found_all(self, target: Target, result: Result) -> bool:
+        """Whether a running hunt has found each of its bugs, and measured the rates. A control is never done early."""
+        bugs = self.catalogue.bugs
+        if not self.options.no_controls and any(bug.control == target for bug in bugs):
+            return False
+        command = [self.rashomon, "merge", "--json", str(self.directory(target) / "hunt")]
+        try:
+            summary = json.loads(subprocess.run(command, capture_output=True, text=True).stdout)
+        except ValueError:
+            return False
+        results = {target: replace(result, summary=summary)}
+        scores = [table.score(bug, self.catalogue, results) for bug in bugs if bug.target == target]
+        return all(it.found == "**weakness**" or it.rate[:1].isdecimal() for it in scores)
+
     def hunt(self, target: Target, arguments: list[str], result: Result) -> None:
         """Runs the hunt that `result` describes, and saves its outcome."""
         if self.interrupted.is_set():
@@ -159,16 +176,26 @@ class Scoreboard:
         command += ["--time-budget", f"{result.budget}s", "--jobs", str(result.jobs), "--seed", str(result.seed)]
         log(f"{target.name}: hunting for {table.duration(result.budget)}")
         began = time.monotonic()
-        with (directory / "hunt.log").open("w") as errors:
-            run = subprocess.run(command, cwd=directory, stdout=subprocess.PIPE, stderr=errors, text=True)
+        output, is_done = None, False
+        with (
+            (directory / "hunt.log").open("w") as errors,
+            subprocess.Popen(command, cwd=directory, stdout=subprocess.PIPE, stderr=errors, text=True) as run,
+        ):
+            while output is None:
+                try:
+                    output = run.communicate(timeout=POLL)[0]
+                except subprocess.TimeoutExpired:
+                    if not is_done and (is_done := self.has_found_all(target, result)):
+                        run.send_signal(signal.SIGINT)
         if self.interrupted.is_set():
             return
         try:
-            summary = json.loads(run.stdout)
+            summary = json.loads(output)
         except ValueError:
             summary = None
         # An interrupted hunt with a violation may exit with 1 too, so the time is checked as well.
-        if summary and run.returncode in COMPLETE and time.monotonic() - began > 0.8 * result.budget:
+        has_used_budget = run.returncode in COMPLETE and time.monotonic() - began > 0.8 * result.budget
+        if summary and (is_done or has_used_budget):
             self.save(target, replace(result, summary=summary))
         else:
             error = f"it ended early with exit code {run.returncode}; see {directory / 'hunt.log'}"

@@ -4,6 +4,7 @@ import contextlib
 import io
 import json
 import random
+import subprocess
 import tempfile
 import unittest
 from dataclasses import replace
@@ -48,13 +49,13 @@ class Matching(unittest.TestCase):
 
     def test_each_finding_is_credited_to_one_bug(self):
         etcd = [bug for bug in CATALOGUE.bugs if bug.target == Target("etcd-3.5.1")]
-        skipped = "process 1 never got the change of a at revision 5, which process 2 "
+        skipped = "process 1 never got the {} of a at revision 5, which process 2 made"
         for item, expected in [
             (finding("convergence", f"{DEFRAGMENT}; {AIMED}"), "etcd-14685"),
             (finding("convergence", AIMED), "etcd-13766"),
             (finding("no-lost-writes", AIMED, nodes=1), "etcd-14370"),
-            (finding("nothing-skipped", COMPACT, "long-watch", why=skipped + "made"), "etcd-17529"),
-            (finding("nothing-skipped", COMPACT, "long-watch", why=skipped + "got"), "etcd-18089"),
+            (finding("nothing-skipped", COMPACT, "long-watch", why=skipped.format("change")), "etcd-17529"),
+            (finding("nothing-skipped", COMPACT, "long-watch", why=skipped.format("deletion")), "etcd-18089"),
             (finding("not-recovered", AIMED, why="n2 does not answer"), None),
             (finding("convergence"), None),
         ]:
@@ -114,18 +115,43 @@ class Table(unittest.TestCase):
         self.assertEqual(page, f"a\n{table.BEGIN}\n\nnew\n\n{table.END}\nb")
 
 
+def fake_hunt(outputs):
+    hunt = mock.MagicMock()
+    process = hunt.return_value.__enter__.return_value
+    process.communicate.side_effect = outputs
+    return hunt, process
+
+
 class Commands(unittest.TestCase):
+    def test_a_hunt_ends_when_its_bugs_are_found_and_measured(self):
+        lost = finding("no-lost-writes", found_after=9)
+        summaries = [json.dumps(result(it).summary) for it in ([], [lost], [lost | {"attempts": 8, "reproduced": 8}])]
+        hunt, process = fake_hunt([subprocess.TimeoutExpired("hunt", 1)] * 3 + [(summaries[-1], None)])
+        with (
+            tempfile.TemporaryDirectory() as out,
+            mock.patch("scoreboard.install", return_value=Path("/nats")),
+            mock.patch("subprocess.Popen", hunt),
+            mock.patch("subprocess.run", side_effect=[mock.Mock(stdout=it) for it in summaries]),
+            contextlib.redirect_stderr(io.StringIO()),
+            contextlib.redirect_stdout(io.StringIO()) as printed,
+        ):
+            arguments = ["--only=nats-4320", "--no-controls", "--page=-", "--rashomon=true", "--out", out]
+            self.assertTrue(scoreboard.carry_out(scoreboard.parser().parse_args(arguments)))
+        process.send_signal.assert_called_once()
+        self.assertIn("| **finding** | 9 s | 8 of 8 |", printed.getvalue())
+
     def test_only_unfinished_hunts_are_repeated(self):
         def install(name, *_):
             if name == "redis-7.4.7":
                 raise InstallError("no such package")
             return Path("/redis")
 
-        hunt = mock.Mock(return_value=mock.Mock(returncode=0, stdout=json.dumps(result().summary)))
+        hunt, process = fake_hunt([(json.dumps(result().summary), None)] * 2)
+        process.returncode = 0
         with (
             tempfile.TemporaryDirectory() as out,
             mock.patch("scoreboard.install", install),
-            mock.patch("subprocess.run", hunt),
+            mock.patch("subprocess.Popen", hunt),
             mock.patch("scoreboard.time", monotonic=mock.Mock(side_effect=[0, 5, 0, 600])),
             contextlib.redirect_stderr(io.StringIO()),
         ):
