@@ -74,7 +74,9 @@ impl Signature {
         Some(match (kind, results.broken()) {
             (Some(FindingKind::Guarantee), Some(row)) => of(&row.guarantee, results.cause_of(row)),
             (Some(FindingKind::Invariant), _) => Signature::invariant(&name.unwrap_or_default()),
-            (Some(FindingKind::NotRecovered) | None, _) if results.recovery.missing.is_some() => {
+            (Some(FindingKind::NotRecovered) | None, _)
+                if results.recovery.missing.is_some() && name.is_none() =>
+            {
                 of("recovery", "not-recovered".into())
             }
             (Some(kind), _) => of(kind.as_str(), name.unwrap_or_else(|| kind.to_string())),

@@ -27,6 +27,8 @@ const RESTART: u64 = 300;
 const RESTART_PERIOD: u64 = 2_500;
 /// The number of least-tried points that a run waits for.
 const POINTS: usize = 28;
+/// The same in recovery, where each restart ends at its earliest point, so that many points would hide the late ones.
+const RECOVERY_POINTS: usize = 10;
 /// How often a run tries a disk call again, with another hold, and how many times at most.
 const REPEAT_INTERVAL: usize = 400;
 const REPEATS_MAX: usize = 20;
@@ -56,8 +58,9 @@ impl Aimed<'_> {
         rng: &mut ChaCha8Rng,
     ) -> Timeline {
         let (target, run) = (self.target, (self.setup, &self.background));
-        let chosen = points.choose(self.kind, run, excluded, POINTS, rng);
-        let is_recovery = self.kind == Kind::Recovery;
+        let is_recovery = self.kind.follows_restarts();
+        let count = if is_recovery { RECOVERY_POINTS } else { POINTS };
+        let chosen = points.choose(self.kind, run, excluded, count, rng);
         let fails_calls = self.kind == Kind::Calls && rng.random_bool(0.2);
         let restarts = is_recovery || fails_calls || chosen.is_empty();
         // Each crash of the leader costs an election. Background faults must stay with one node.
@@ -107,7 +110,9 @@ impl Aimed<'_> {
         steps.extend(self.background.iter().map(|it| self.background_step(it, &node, rng)));
         // Listing functions slows every restart down.
         let lists_points = spacing.is_none() || rng.random_bool(0.35);
-        Timeline { lists_points, spacing, ..Timeline::new(self.seed, steps) }.with_length(length)
+        let kind = spacing.map(|_| self.kind);
+        Timeline { lists_points, spacing, kind, ..Timeline::new(self.seed, steps) }
+            .with_length(length)
     }
 
     /// Returns what happens at a point: mostly `crash`. The longer an election takes, the fewer steps wait for one.
@@ -123,6 +128,10 @@ impl Aimed<'_> {
             }
             2 if can(FaultKind::Pause) => long(format!("pause {node}"), rng),
             3 if can(FaultKind::Kill) => long(crash.action.clone(), rng),
+            // A clean shutdown saves state, which may be half-updated here.
+            8 | 9 if target.can(FaultKind::Restart) => {
+                Step::new(0, format!("stop {node}"), Some(BRIEF))
+            }
             4..=7 if is_log && can(FaultKind::Partition) => long(format!("cut {node} | rest"), rng),
             _ => crash.clone(),
         }

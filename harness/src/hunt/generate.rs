@@ -9,11 +9,12 @@ use rashomon_nemesis::{CrashPoint, FaultKind};
 
 use super::SEEDS;
 use super::aimed::{self, Aimed, LAG};
-use super::patterns::{self, AT_ONCE, CRASH_POINTS, DAMAGE, NO_FAULTS, TIMED, between};
-use super::points::{Kind, Points};
+use super::patterns::{self, AT_ONCE, CATCH_UP, CRASH_POINTS, DAMAGE, NO_FAULTS, TIMED, between};
+use super::points::Kind;
 use super::space::{Space, Target, weights};
 use super::state::Hunt;
 use super::trial::{POWER_LOSS, QUIET_LENGTH, Setup, Step, Timeline, Trial};
+use super::tried::{Tried, least_tried};
 use crate::workload::WorkloadName;
 
 /// The stream of random numbers, which no [`Stream`](crate::streams::Stream) uses.
@@ -29,14 +30,15 @@ const DISRUPTION_CHANCE: f64 = 0.3;
 /// The turns of timed runs in which all nodes lose power: with the user's settings, and with the last variant.
 const PROBES: [usize; 2] = [2, 4];
 /// The time that aimed runs may take, as a multiple of the time of the others.
-const AIMED_RATIO: f64 = 1.3;
+const AIMED_RATIO: f64 = 1.0;
 /// The kinds of crash point, each with its weight.
-const KINDS: [(Kind, u32); 5] = [
+const KINDS: [(Kind, u32); 6] = [
     (Kind::Calls, 8),
     (Kind::CommonFunctions, 5),
     (Kind::RareFunctions, 3),
     (Kind::Logs, 2),
-    (Kind::Recovery, 3),
+    (Kind::Recovery, 5),
+    (Kind::Startup, 1),
 ];
 
 impl Hunt {
@@ -46,7 +48,7 @@ impl Hunt {
         rng.set_stream(STREAM);
         let groups = self.groups();
         let excluded = groups.iter().filter_map(|group| group.point().cloned()).collect();
-        let mut generator = Generator { space, points: self.points(), excluded, seed, rng };
+        let mut generator = Generator { space, hunt: self, excluded, seed, rng };
         // Runs with timed and with aimed faults take turns.
         let kinds = 1 + u64::from(space.targets.iter().any(Target::can_aim));
         let (turn, mut aims) = ((seed % SEEDS / kinds) as usize, seed % SEEDS % kinds == 1);
@@ -72,7 +74,7 @@ impl Hunt {
         loop {
             let trial = match aims {
                 true => generator.aimed(turn),
-                false => generator.timed(workload, is_first && attempt == 0),
+                false => generator.timed(workload, is_first, attempt),
             };
             let nearby: usize = groups.iter().map(|group| group.runs_like(&trial)).sum();
             let is_avoided = groups.iter().any(|group| group.is_triggered_by(&trial))
@@ -91,7 +93,7 @@ impl Hunt {
 
 struct Generator<'a> {
     space: &'a Space,
-    points: &'a Points,
+    hunt: &'a Hunt,
     /// The crash points of known findings.
     excluded: BTreeSet<CrashPoint>,
     seed: u64,
@@ -100,19 +102,35 @@ struct Generator<'a> {
 
 impl<'a> Generator<'a> {
     /// Generates a trial with faults at fixed times. The first of a main workload has all the stress and no faults.
-    fn timed(&mut self, workload: WorkloadName, is_first: bool) -> Trial {
+    fn timed(&mut self, workload: WorkloadName, is_first: bool, attempt: usize) -> Trial {
+        let is_first = is_first && attempt == 0;
         let is_quiet = is_first && weights(workload).0 >= MAIN_WEIGHT;
-        let target = self.target(workload, is_quiet, |target| target.weight);
+        // The least-tried choices may be just those that trigger a known finding.
+        let is_free = attempt >= ATTEMPTS / 6;
+        let tried = if is_free { Tried::default() } else { Tried::of(self.hunt, workload.name) };
+        let mut target = self.target(workload, is_quiet, |target| target.weight);
         let rng = &mut self.rng;
         let fits =
             |it: &&patterns::Pattern| (it.fits)(target) && (!is_quiet || it.name == NO_FAULTS);
         let patterns: Vec<_> = TIMED.iter().filter(fits).collect();
         // A single node has few kinds of fault, and most of its bugs are races between clients.
-        let is_likely = |it: &patterns::Pattern| it.name == NO_FAULTS && target.nodes == 1;
-        let pattern = patterns
-            .choose_weighted(rng, |it| if is_likely(it) { 4 * it.weight } else { it.weight })
-            .expect("no faults always fits");
-        let mut steps = (pattern.steps)(target, rng);
+        let weight = |it: &patterns::Pattern| match it.name == NO_FAULTS && target.nodes == 1 {
+            true => 4 * it.weight,
+            false => it.weight,
+        };
+        let pattern = match is_free {
+            true => patterns.choose_weighted(rng, |it| weight(it)).ok().copied(),
+            false => tried.least(patterns, |it| (it.name, weight(it)), rng),
+        };
+        let pattern = pattern.expect("no faults always fits");
+        if pattern.name == CATCH_UP && !target.truncates_logs() {
+            let like = |it: &&Target| {
+                it.nodes == target.nodes && it.truncates_logs() && it.supports(workload)
+            };
+            // The first has the fewest other settings.
+            target = self.space.targets.iter().find(like).unwrap_or(target);
+        }
+        let mut steps = (pattern.steps)(target, &tried, rng);
         for action in some_of(&target.admin_actions, is_quiet, rng) {
             let node = if rng.random_bool(0.5) { patterns::leader(target) } else { "random 1" };
             let (least, most) =
@@ -123,16 +141,17 @@ impl<'a> Generator<'a> {
             );
         }
         // With less redundancy, damage could cost the quorum.
-        if !is_quiet && pattern.name != DAMAGE {
+        if !is_quiet && pattern.name != DAMAGE && pattern.name != CATCH_UP {
             for action in disruptions(target, rng) {
                 steps.push(patterns::disruption(target, action, rng));
             }
         }
-        let setup = self.setup(
-            target,
-            workload,
-            if pattern.name == NO_FAULTS { [0, 0, 1] } else { [3, 4, 3] },
-        );
+        let loads = match pattern.name {
+            NO_FAULTS => [0, 0, 1],
+            CATCH_UP => [0, 2, 1],
+            _ => [3, 4, 3],
+        };
+        let setup = self.setup(target, workload, loads);
         let mut timeline = Timeline::new(self.seed, steps);
         if pattern.name == NO_FAULTS {
             // A cluster that is slow to start is worth a longer run.
@@ -169,10 +188,13 @@ impl<'a> Generator<'a> {
             return trial;
         }
         let (space, points, excluded, rng) =
-            (self.space, self.points, &self.excluded, &mut self.rng);
+            (self.space, self.hunt.points(), &self.excluded, &mut self.rng);
         let is_open = |(kind, _): &(Kind, u32)| points.least_tried(*kind, excluded, rng).is_some();
         let kinds: Vec<_> = KINDS.into_iter().filter(is_open).collect();
-        let kind = kinds.choose_weighted(rng, |it| it.1).map_or(Kind::Calls, |it| it.0);
+        let timelines = || self.hunt.entries().map(|it| &it.note.trial.timeline);
+        let runs = |kind: Kind| timelines().filter(|it| it.kind == Some(kind)).count() as u32;
+        let kind = least_tried(kinds, rng, |(kind, weight)| (runs(*kind), *weight));
+        let kind = kind.map_or(Kind::Calls, |it| it.0);
         let kind = if turn == 2 { Kind::Calls } else { kind };
         // Some runs go where the least-tried point is. The others explore, and find new points.
         let is_rare = matches!(kind, Kind::RareFunctions | Kind::Logs);
@@ -194,6 +216,7 @@ impl<'a> Generator<'a> {
             1 if has_peers => 0,
             2.. if turn == 2 => 0,
             // A single node has no replica to hide its losses, and restarts without an election.
+            1 if turn > 1 && kind.follows_restarts() => 60 * it.weight,
             1 if turn > 1 => (it.pace / 500).clamp(10, 20) as u32 * it.weight,
             3 => 2 * it.weight,
             _ => it.weight,
@@ -218,7 +241,7 @@ impl<'a> Generator<'a> {
     /// Sometimes generates a trial that crashes a node in its first start.
     fn first_start(&mut self) -> Option<Trial> {
         let rng = &mut self.rng;
-        let (point, known) = self.points.first_start(&self.excluded, rng)?;
+        let (point, known) = self.hunt.points().first_start(&self.excluded, rng)?;
         let is_it = |it: &&Target| it.store == known.store && it.nodes == known.nodes;
         let target = self.space.targets.iter().find(is_it)?;
         // The first of the workloads is the simplest.

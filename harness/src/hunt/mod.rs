@@ -27,6 +27,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 mod trial;
+mod tried;
 
 pub use minimise::{Attempts, Minimised, Phase, minimise};
 pub use outcome::{Outcome, Weakness};

@@ -73,8 +73,13 @@ impl Outcome {
             (true, false) => (documented, Some(without_guarantees(results))),
             (false, _) => (undurable, None),
         };
-        let why = results.why.clone();
-        outcome.weaknesses = vec![Weakness { anomaly: signature.to_string(), why, sources }];
+        // Lost data says more than what follows from it, such as replicas that differ.
+        let loss = results.guarantees.iter().find(|row| is_loss(row) && other.is_none());
+        let (anomaly, why) = match loss {
+            Some(row) => (signature_of(row, results), row.why.clone().unwrap_or_default()),
+            None => (signature, results.why.clone()),
+        };
+        outcome.weaknesses = vec![Weakness { anomaly: anomaly.to_string(), why, sources }];
         outcome.is_excused = true;
         record.proof.clear();
         record.kind = other.as_ref().and_then(Signature::of);
@@ -89,7 +94,8 @@ impl Outcome {
     }
 
     /// Treats the violation in `record` as a weakness if it followed damage to files that `system` does not claim to
-    /// survive. A store with checksums must keep its guarantees after a flipped bit, but the damaged node may stop.
+    /// survive. A store with checksums must keep its guarantees and equal replicas after a flipped bit, but the
+    /// damaged node may stop.
     pub fn excuse_damage(&mut self, timeline: &Timeline, system: &dyn System, record: &mut Record) {
         let has = |verb: &str| self.steps(timeline).any(|step| step.verb() == verb);
         let Some(signature) = record.kind.as_ref().filter(|_| has(FLIP) || has(TRUNCATE)) else {
@@ -97,7 +103,8 @@ impl Outcome {
         };
         let is_guarantee = signature.guarantee != "recovery"
             && FindingKind::all().all(|kind| kind.as_str() != signature.guarantee);
-        if is_guarantee && system.detects_corruption() && !has(TRUNCATE) {
+        let is_wrong = is_guarantee || signature.cause == "replicas-differ";
+        if is_wrong && system.detects_corruption() && !has(TRUNCATE) {
             return;
         }
         let anomaly = format!("{signature} after damage to a file");
@@ -163,20 +170,26 @@ fn without_guarantees(results: &Results) -> Results {
     rest
 }
 
+fn is_loss(row: &Row) -> bool {
+    row.guarantee.starts_with("no-lost-") && row.verdict == Kept::Violated
+}
+
+fn signature_of(row: &Row, results: &Results) -> Signature {
+    Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
+}
+
 /// Returns the anomalies of a valid run: the one that its verdict mentions, and lost data.
 fn allowed(results: &Results, documented: &[String]) -> Vec<Weakness> {
     let explained = results.explained().map(|row| &row.guarantee);
     let mut listed = BTreeSet::new();
     let rows = results.guarantees.iter().filter(|row| {
-        let matters = Some(&row.guarantee) == explained || row.guarantee.starts_with("no-lost-");
+        let matters = Some(&row.guarantee) == explained || is_loss(row);
         matters && !row.given && row.verdict == Kept::Violated && listed.insert(&row.guarantee)
     });
     let weakness = |row: &Row| {
-        let signature =
-            Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) };
         let is_explained = Some(&row.guarantee) == explained;
         Weakness {
-            anomaly: signature.to_string(),
+            anomaly: signature_of(row, results).to_string(),
             why: row.why.clone().unwrap_or_default(),
             sources: if is_explained { documented.to_vec() } else { Vec::new() },
         }

@@ -5,8 +5,9 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::FaultKind;
 
-use super::space::{Target, UPGRADE};
+use super::space::{COMPACT_LOG, TRANSFER_LEADER, Target, UPGRADE};
 use super::trial::{POWER_LOSS, Step, WARM_UP};
+use super::tried::Tried;
 
 /// The time after which a pattern starts no further fault, unless it has too few.
 const SPAN: u64 = 10_000;
@@ -14,9 +15,12 @@ const SPAN: u64 = 10_000;
 const BRIEF: u64 = 200;
 /// How long a node is away if it is to fall far behind.
 const LONG: u64 = 7_000;
+/// The latest time after a node's return at which its catching up is interrupted.
+const CATCH_UP_MAX: f64 = 2_000.0;
 
 pub(super) const NO_FAULTS: &str = "no faults";
 pub(super) const AT_ONCE: &str = "all at once";
+pub(super) const CATCH_UP: &str = "catch-up";
 pub(super) const DAMAGE: &str = "damage";
 pub(super) const CRASH_POINTS: &str = "crash points";
 
@@ -29,11 +33,11 @@ pub(super) struct Pattern {
     pub(super) name: &'static str,
     pub(super) weight: u32,
     pub(super) fits: fn(&Target) -> bool,
-    pub(super) steps: fn(&Target, &mut ChaCha8Rng) -> Vec<Step>,
+    pub(super) steps: fn(&Target, &Tried, &mut ChaCha8Rng) -> Vec<Step>,
 }
 
-pub(super) const TIMED: [Pattern; 8] = [
-    Pattern { name: NO_FAULTS, weight: 2, fits: |_| true, steps: |_, _| Vec::new() },
+pub(super) const TIMED: [Pattern; 10] = [
+    Pattern { name: NO_FAULTS, weight: 2, fits: |_| true, steps: |_, _, _| Vec::new() },
     Pattern {
         name: "in turn",
         weight: 6,
@@ -49,12 +53,27 @@ pub(super) const TIMED: [Pattern; 8] = [
         steps: chain,
     },
     Pattern {
+        name: CATCH_UP,
+        weight: 5,
+        fits: |it| it.nodes >= 3 && !outages(it).is_empty(),
+        steps: catch_up,
+    },
+    Pattern {
+        name: "isolated leader",
+        weight: 3,
+        fits: |it| {
+            let can_fail = it.can(FaultKind::Partition) && it.can(FaultKind::Kill);
+            it.nodes >= 3 && it.profile.has_leader && can_fail
+        },
+        steps: isolated_leader,
+    },
+    Pattern {
         name: "membership",
         weight: 1,
         fits: |it| it.nodes >= 3 && it.profile.changes_members,
         steps: membership,
     },
-    Pattern { name: DAMAGE, weight: 2, fits: Target::can_be_damaged, steps: damage },
+    Pattern { name: DAMAGE, weight: 3, fits: Target::can_be_damaged, steps: damage },
     Pattern { name: "rolling upgrade", weight: 6, fits: |it| it.can_upgrade, steps: upgrade },
 ];
 
@@ -130,12 +149,16 @@ fn faults(target: &Target) -> Vec<(String, u32)> {
         (target.can(FaultKind::Kill), format!("kill {leader}"), 3),
         (target.can(FaultKind::Kill), "kill random 1".into(), 2),
         (target.can(FaultKind::Restart), format!("stop {leader}"), 2),
-        (target.can(FaultKind::Pause), format!("pause {leader}"), if is_cluster { 4 } else { 1 }),
+        (target.can(FaultKind::Pause), format!("pause {leader}"), if is_cluster { 6 } else { 1 }),
         (is_cluster && target.can(FaultKind::Pause), "pause random 1".into(), 3),
         (target.can(FaultKind::Clock), format!("drift {leader} at 25%"), 1),
         (target.can_lose_power(), format!("{POWER_LOSS} {leader}"), 2),
     ];
     all.into_iter().filter(|(fits, ..)| *fits).map(|(_, fault, weight)| (fault, weight)).collect()
+}
+
+fn least_tried(faults: &[(String, u32)], tried: &Tried, rng: &mut ChaCha8Rng) -> Option<String> {
+    tried.least(faults, |(action, weight)| (action, *weight), rng).map(|it| it.0.clone())
 }
 
 fn repeat(action: String, lasts: u64, pause: u64) -> Vec<Step> {
@@ -146,28 +169,25 @@ fn repeat(action: String, lasts: u64, pause: u64) -> Vec<Step> {
 }
 
 /// One fault, again and again.
-fn repeated(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
-    let faults = faults(target);
-    let Ok((action, _)) = faults.choose_weighted(rng, |(_, weight)| *weight) else {
-        return Vec::new();
-    };
+fn repeated(target: &Target, tried: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    let Some(action) = least_tried(&faults(target), tried, rng) else { return Vec::new() };
     let elects = target.nodes > 1 && rng.random_bool(0.8);
     let mut lasts = if elects { election(target, rng) } else { between(BRIEF, 800, rng) };
     // A node that is away for long needs a snapshot.
     if elects && rng.random_bool(0.3) {
         lasts = lasts.max(LONG);
     }
-    repeat(action.clone(), lasts, respite(target, rng))
+    repeat(action, lasts, respite(target, rng))
 }
 
 /// Different faults, one after another, so that a workload meets more of them in few runs.
-fn in_turn(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+fn in_turn(target: &Target, tried: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut faults = faults(target);
     let excluded = if crash(target, rng) == POWER_LOSS { "kill" } else { POWER_LOSS };
     faults.retain(|(action, _)| !action.starts_with(excluded));
     let (mut steps, mut now) = (Vec::new(), WARM_UP);
     while (steps.len() < 2 || now < WARM_UP + SPAN * 3 / 2)
-        && let Ok((action, _)) = faults.choose_weighted(rng, |(_, weight)| *weight).cloned()
+        && let Some(action) = least_tried(&faults, tried, rng)
     {
         faults.retain(|(other, _)| *other != action);
         let step = Step::new(now, action, Some(election(target, rng)));
@@ -184,7 +204,7 @@ pub(super) fn crash(target: &Target, rng: &mut ChaCha8Rng) -> &'static str {
 }
 
 /// All nodes crash at once.
-fn at_once(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+fn at_once(target: &Target, _: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
     all_at_once(crash(target, rng), target, rng)
 }
 
@@ -203,9 +223,71 @@ fn outages(target: &Target) -> Vec<&'static str> {
     all.into_iter().filter(|(kind, _)| target.can(*kind)).map(|(_, verb)| verb).collect()
 }
 
+/// Returns the fault with one of [`outages`], in a run whose crashes have the verb `crash`.
+fn outage(verb: &str, crash: &str, node: u16) -> String {
+    match verb {
+        "cut" => format!("cut n{node} | rest"),
+        "kill" => format!("{crash} n{node}"),
+        verb => format!("{verb} n{node}"),
+    }
+}
+
+/// A node is away until the others have discarded the log that it needs, at least twice. In some runs it is stopped
+/// or killed while it catches up.
+fn catch_up(target: &Target, _: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    let node = rng.random_range(1..=target.nodes);
+    let compacts = target.disruptive_actions.iter().any(|it| it == COMPACT_LOG);
+    let interruption = match rng.random_range(0..4) {
+        0 if target.can(FaultKind::Restart) => Some("stop"),
+        1 if target.can(FaultKind::Kill) => Some("kill"),
+        _ => None,
+    };
+    // Clients keep their connections to a node that stays up.
+    let mut verbs = outages(target);
+    if interruption.is_none() && verbs.iter().any(|it| *it != "kill") {
+        verbs.retain(|it| *it != "kill");
+    }
+    verbs.dedup();
+    verbs.shuffle(rng);
+    let (mut steps, mut now) = (Vec::new(), WARM_UP);
+    for (round, verb) in verbs.iter().cycle().enumerate() {
+        if round >= 2 && now >= WARM_UP + SPAN {
+            break;
+        }
+        // The node may be the leader at first. After that, no election is needed.
+        let elects = if round == 0 { election(target, rng).min(LONG) } else { 0 };
+        let lasts = elects + between(2_500, 4_000, rng);
+        steps.push(Step::new(now, outage(verb, "kill", node), Some(lasts)));
+        if compacts {
+            let action = format!("admin {COMPACT_LOG} on {}", leader(target));
+            steps.push(Step::new(now + elects + BRIEF, action, None));
+        }
+        now += lasts;
+        if let Some(verb) = interruption {
+            now += (CATCH_UP_MAX.powf(rng.random_range(0.5..1.0)) as u64).next_multiple_of(10);
+            steps.push(Step::new(now, format!("{verb} n{node}"), Some(BRIEF)));
+        }
+        now += between(1_500, 2_500, rng);
+    }
+    steps
+}
+
+/// The leader is cut off and then crashes, so that it returns with log entries that were never committed.
+fn isolated_leader(target: &Target, _: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    let (mut steps, mut now, crash) = (Vec::new(), WARM_UP, crash(target, rng));
+    while steps.len() < 4 || now < WARM_UP + SPAN {
+        let alone = between(300, 1_500, rng);
+        let down = between(BRIEF, target.election_time.clamp(BRIEF, LONG), rng);
+        steps.push(Step::new(now, "cut leader | rest", Some(alone + down)));
+        steps.push(Step::new(now + alone, format!("{crash} leader"), Some(down)));
+        now += alone + down + election(target, rng);
+    }
+    steps
+}
+
 /// Nodes fail and return one at a time, in random order, with writes in between. The node that failed first lags
 /// most, and gets its chance to lead when it returns.
-fn chain(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+fn chain(target: &Target, _: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut waiting: Vec<u16> = (1..=target.nodes).collect();
     waiting.shuffle(rng);
     waiting.truncate(rng.random_range(2..=waiting.len().min(4)));
@@ -220,11 +302,7 @@ fn chain(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let failures = down.len();
         let next = waiting.pop_if(|_| fails).zip(verbs.choose(rng).copied());
         if let Some((node, verb)) = next {
-            let action = match verb {
-                "cut" => format!("cut n{node} | rest"),
-                "kill" => format!("{crash} n{node}"),
-                verb => format!("{verb} n{node}"),
-            };
+            let action = outage(verb, crash, node);
             // Links are healed all at once, so a second cut could not end by itself.
             verbs.retain(|it| verb != "cut" || *it != "cut");
             down.push((node, steps.len()));
@@ -251,12 +329,15 @@ fn promotion(target: &Target, node: u16, at: u64, rng: &mut ChaCha8Rng) -> Optio
     if target.profile.hands_over {
         return Some(Step::new(at, format!("transfer to n{node}"), None));
     }
+    if target.can_transfer_leader {
+        return Some(Step::new(at, format!("admin {TRANSFER_LEADER} on n{node}"), None));
+    }
     let can_force = target.profile.has_leader && target.can(FaultKind::Pause);
     can_force.then(|| Step::new(at, "pause leader", Some(election(target, rng))))
 }
 
 /// A node joins and another leaves, around a crash.
-fn membership(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+fn membership(target: &Target, _: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut steps = vec![Step::new(WARM_UP, "add", None)];
     let mut now = WARM_UP + between(100, 2_000, rng);
     if target.can(FaultKind::Kill) {
@@ -270,7 +351,7 @@ fn membership(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
 }
 
 /// Nodes restart with the second program, one at a time.
-fn upgrade(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+fn upgrade(target: &Target, _: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut nodes: Vec<u16> = (1..=target.nodes).collect();
     nodes.shuffle(rng);
     let (mut steps, mut now) = (Vec::new(), 2 * WARM_UP);
@@ -282,20 +363,22 @@ fn upgrade(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
     steps
 }
 
-/// The files of one node are damaged while it is down. It then gets its chance to lead.
-fn damage(target: &Target, rng: &mut ChaCha8Rng) -> Vec<Step> {
+/// The files of one node are damaged while it is down, twice. Each time it then gets its chance to lead.
+fn damage(target: &Target, _: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let node = rng.random_range(1..=target.nodes);
-    let (at, lasts) = (between(2 * WARM_UP, 4 * WARM_UP, rng), 6 * BRIEF);
     // A store may check its files only after a crash.
     let stops = target.can(FaultKind::Restart) && rng.random_bool(0.6);
-    let mut steps = vec![Step::new(
-        at,
-        format!("{} n{node}", if stops { "stop" } else { "kill" }),
-        Some(lasts),
-    )];
-    let verb = if rng.random_bool(0.7) { FLIP } else { TRUNCATE };
-    let damage = Step::new(at + 4 * BRIEF, format!("{verb} n{node}"), None);
-    steps.extend(std::iter::repeat_n(damage, rng.random_range(1..=4)));
-    steps.extend(promotion(target, node, at + lasts + respite(target, rng), rng));
+    let outage = format!("{} n{node}", if stops { "stop" } else { "kill" });
+    let verb = if rng.random_bool(0.8) { FLIP } else { TRUNCATE };
+    let (mut steps, mut now, lasts) = (Vec::new(), WARM_UP, 6 * BRIEF);
+    for _ in 0..2 {
+        now += between(WARM_UP, 2 * WARM_UP, rng);
+        steps.push(Step::new(now, &outage, Some(lasts)));
+        let damage = Step::new(now + 4 * BRIEF, format!("{verb} n{node}"), None);
+        steps.extend(std::iter::repeat_n(damage, rng.random_range(1..=2)));
+        now += lasts + respite(target, rng);
+        steps.extend(promotion(target, node, now, rng));
+        now = now.max(steps.last().map_or(0, Step::end));
+    }
     steps
 }

@@ -6,6 +6,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{CrashPoint, SeenPoint};
+use serde::{Deserialize, Serialize};
 
 use super::summary::PointCounts;
 use super::trial::{Setup, Trial};
@@ -82,7 +83,8 @@ impl Stats {
 
 /// The points that a run aims at. Each kind gets runs of its own, because points that are reached all the time would
 /// otherwise fire before any rare one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(super) enum Kind {
     /// Disk calls.
     Calls,
@@ -92,8 +94,17 @@ pub(super) enum Kind {
     RareFunctions,
     /// Log lines.
     Logs,
-    /// Disk calls, and any other point that a restart reaches.
+    /// Disk calls, at their first occurrence after a restart.
     Recovery,
+    /// Functions and log lines that a restart reaches.
+    Startup,
+}
+
+impl Kind {
+    /// Whether its points are armed while the node is down.
+    pub(super) fn follows_restarts(self) -> bool {
+        matches!(self, Kind::Recovery | Kind::Startup)
+    }
 }
 
 impl Stats {
@@ -109,7 +120,8 @@ impl Stats {
             Kind::RareFunctions => is_function && self.in_work && !needs.background.is_empty(),
             Kind::Logs => matches!(point, CrashPoint::Log(_)) && self.in_work,
             // The first call after a restart often has a new file.
-            Kind::Recovery => self.in_recovery || is_call(point),
+            Kind::Recovery => is_call(point),
+            Kind::Startup => self.in_recovery && !is_call(point),
         }
     }
 
@@ -128,6 +140,10 @@ fn is_call(point: &CrashPoint) -> bool {
     matches!(point, CrashPoint::Call { .. })
 }
 
+fn any_write() -> CrashPoint {
+    CrashPoint::Call { call: "write".into(), files: "*".into(), within: None }
+}
+
 /// Returns how much attention other points get before this one. Renames and syncs end the steps of an update that must be
 /// atomic, and a call with a function only refines the call without one.
 fn handicap(point: &CrashPoint) -> u32 {
@@ -144,6 +160,10 @@ impl Points {
     /// Keeps those of the points that `trial` reached which add to what is known.
     pub(super) fn retain_news(&self, trial: &Trial, seen: &mut Vec<SeenPoint>) {
         let needs = Needs::of(&trial.setup, trial.timeline.background());
+        // A path outside the data directory may have the name of its run in it.
+        seen.retain(
+            |it| !matches!(&it.point, CrashPoint::Call { files, .. } if files.starts_with('/')),
+        );
         // A schedule must be able to name the point.
         seen.retain(|it| {
             it.point.to_string().parse().is_ok_and(|read: CrashPoint| read == it.point)
@@ -171,6 +191,7 @@ impl Points {
         trial.timeline.points().for_each(|it| self.0.entry(it.clone()).or_default().tried += 1);
         let size = usize::from(trial.setup.nodes == 1);
         hit.for_each(|it| self.0.entry(it.clone()).or_default().hits[size] += 1);
+        self.0.remove(&any_write());
     }
 
     /// Returns the points of `kind` that are not `excluded`, each with what it needs.
@@ -222,7 +243,8 @@ impl Points {
         ranked.into_iter().take(count).map(|(.., point)| point.clone()).collect()
     }
 
-    /// Returns a random disk call that the run is likely to reach, however often it was tried.
+    /// Returns a random disk call that the run is likely to reach, however often it was tried. What runs need is
+    /// only a guess, so some are writes to any file, which every run reaches.
     pub(super) fn likely_call(
         &self,
         (setup, background): (&Setup, &BTreeSet<String>),
@@ -231,7 +253,9 @@ impl Points {
     ) -> Option<CrashPoint> {
         let likely = self.open(Kind::Calls, excluded);
         let likely = likely.filter(|(.., needs)| needs.distance(setup, background) <= 2);
-        Vec::from_iter(likely).choose(rng).map(|(point, ..)| (*point).clone())
+        let likely = Vec::from_iter(likely).choose(rng).map(|(point, ..)| (*point).clone());
+        let any = Some(any_write()).filter(|it| !excluded.contains(it));
+        if rng.random_bool(0.3) { any.or(likely) } else { likely.or(any) }
     }
 
     /// Returns the least-tried disk call of first starts, and a setup that reached it.

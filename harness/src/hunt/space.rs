@@ -14,6 +14,10 @@ use crate::workload::WorkloadName;
 const SIZES: [(u16, u32); 3] = [(1, 1), (3, 4), (5, 1)];
 /// The administrative action after which a node starts with its second program.
 pub(super) const UPGRADE: &str = "upgrade";
+/// The administrative action after which a node that lags needs a snapshot.
+pub(super) const COMPACT_LOG: &str = "compact-log";
+/// The administrative action that makes its node the leader.
+pub(super) const TRANSFER_LEADER: &str = "transfer-leader";
 /// The weight of a store's usual size, if it is none of [`SIZES`].
 const USUAL_WEIGHT: u32 = 4;
 /// A single node holds no election, so its faults are paced by at most this time, in milliseconds.
@@ -63,6 +67,7 @@ pub(super) struct Target {
     /// The others, apart from [`UPGRADE`].
     pub(super) disruptive_actions: Vec<String>,
     pub(super) can_upgrade: bool,
+    pub(super) can_transfer_leader: bool,
     pub(super) resumes_first_start: bool,
     /// In milliseconds.
     pub(super) election_time: u64,
@@ -94,6 +99,12 @@ impl Target {
     /// Whether the files of a node can be damaged, while a majority keeps the data.
     pub(super) fn can_be_damaged(&self) -> bool {
         self.can_aim() && self.nodes >= 3
+    }
+
+    /// Whether a node that lags for seconds can need a snapshot.
+    pub(super) fn truncates_logs(&self) -> bool {
+        self.store.contains("snapshots=frequent")
+            || self.disruptive_actions.iter().any(|it| it == COMPACT_LOG)
     }
 
     fn all_admin_actions(&self) -> impl Iterator<Item = String> {
@@ -156,6 +167,7 @@ impl Space {
                     admin_actions,
                     disruptive_actions,
                     can_upgrade: !upgrade.is_empty(),
+                    can_transfer_leader: system.admin_actions().contains(&TRANSFER_LEADER.into()),
                     resumes_first_start: system.resumes_first_start(),
                     election_time: if nodes == 1 { pace.min(ALONE_MAX) } else { pace },
                     pace,

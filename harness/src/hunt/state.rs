@@ -114,8 +114,19 @@ impl Group<'_> {
         match self.point() {
             Some(point) if entry.note.reproduction.is_some() => entry.point() == Some(point),
             Some(point) => entry.hits().any(|hit| hit == point),
-            None => entry.point().is_none(),
+            None => entry.point().is_none() && !self.may_hide(entry),
         }
+    }
+
+    /// Whether this finding needs no fault, but may need settings that a run with faults did not have.
+    fn may_hide(&self, entry: &Entry) -> bool {
+        let store = &entry.note.trial.setup.store;
+        !self.entries[0].timeline().has_faults()
+            && entry.timeline().has_faults()
+            && self
+                .entries
+                .iter()
+                .all(|known| !has_settings_of(store, &known.note.trial.setup.store))
     }
 
     /// Returns the number of its runs if `trial` aims at crash points in the same circumstances, and else 0. One bug
@@ -146,11 +157,17 @@ impl Group<'_> {
         let is_general = workloads.len() > 1 && !needed.is_empty();
         let is_repeat = |entry: &&Entry| {
             let setup = &entry.note.trial.setup;
-            (&setup.store, &setup.workload) == (&trial.setup.store, &trial.setup.workload)
+            has_settings_of(&trial.setup.store, &setup.store)
+                && setup.workload == trial.setup.workload
                 && entry.timeline().ingredients().is_subset(&present)
         };
         is_general && needed.is_subset(&present) || self.entries.iter().any(is_repeat)
     }
+}
+
+/// Whether `store` has every setting that `other` has.
+fn has_settings_of(store: &str, other: &str) -> bool {
+    other.split([':', ',']).all(|setting| store.split([':', ',']).any(|it| it == setting))
 }
 
 /// The state of a hunt.

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use rashomon_nemesis::{CrashPoint, FaultKind, FaultKinds, SeenPoint};
 
+use super::points::Kind;
 use super::trial::{Aim, Step};
 use super::*;
 use crate::campaign::{self, Ending, Record, Signature};
@@ -157,6 +158,42 @@ fn every_trial_can_be_planned_and_all_choices_are_made() {
 }
 
 #[test]
+fn patterns_and_kinds_of_point_are_not_left_to_chance() {
+    let (_, log) = hunt(&store(true), 60, |_| false);
+    let trials = || log.iter().map(|entry| &entry.note.trial);
+    let patterns = BTreeSet::from_iter(trials().map(|it| &*it.pattern));
+    for pattern in ["in turn", "repeated", "chain", "catch-up", "isolated leader", "damage"] {
+        assert!(patterns.contains(pattern), "{pattern}");
+    }
+    for kind in [Kind::Calls, Kind::Recovery, Kind::RareFunctions] {
+        assert!(trials().take(16).any(|it| it.timeline.kind == Some(kind)), "{kind:?}");
+    }
+    let in_turn = trials().filter(|it| it.pattern == "in turn").take(2);
+    let actions =
+        BTreeSet::from_iter(in_turn.flat_map(|it| &it.timeline.steps).map(|it| &*it.action));
+    assert!(actions.is_superset(&["cut leader | rest", "pause leader"].into()), "{actions:?}");
+}
+
+#[test]
+fn a_finding_without_faults_does_not_hide_one_with_other_settings() {
+    let template = hunt(&store(true), 1, |_| true).1.remove(0);
+    for (store, action, findings) in [
+        ("store:a=1", "kill n1", 2),
+        ("store:a=1", "admin compact on n1", 1),
+        ("store:b=2,a=1,c=3", "kill n1", 1),
+    ] {
+        let (mut first, mut second, mut hunt) =
+            (template.clone(), template.clone(), Hunt::default());
+        first.note.trial.setup.store = "store:a=1,b=2".into();
+        (second.record.seed, second.note.trial.setup.store) = (1, store.into());
+        second.note.trial.timeline.steps = vec![Step::new(1_000, action, None)];
+        hunt.add(first);
+        hunt.add(second);
+        assert_eq!(hunt.findings(), findings, "{store}, {action}");
+    }
+}
+
+#[test]
 fn a_given_size_is_the_only_one() {
     let store = store(true);
     let space = Space::of_size(&[&store], Some(1)).unwrap();
@@ -294,6 +331,7 @@ fn damage_excuses_a_violation_unless_the_store_claims_to_detect_it() {
     let cell = &plan("store", None, 0, Shard::WHOLE).parts[0].cell;
     for (store, action, guarantee, expected) in [
         (&store(true), "flip n1", "linearizable", Ending::Violation),
+        (&store(true), "flip n1", "replicas-differ", Ending::Violation),
         (&store(true), "flip n1", "recovery", Ending::Valid),
         (&store(true), "flip n1", "crash", Ending::Valid),
         (&store(true), "truncate n1", "linearizable", Ending::Valid),
@@ -301,7 +339,12 @@ fn damage_excuses_a_violation_unless_the_store_claims_to_detect_it() {
         (&lax, "kill n1", "recovery", Ending::Violation),
     ] {
         let mut record = Record::new(cell, 1, Ending::Violation, String::new(), String::new());
-        record.kind = Some(Signature { guarantee: guarantee.into(), cause: "x".into() });
+        record.kind = Some(match guarantee {
+            "replicas-differ" => {
+                Signature { guarantee: "not-recovered".into(), cause: guarantee.into() }
+            }
+            _ => Signature { guarantee: guarantee.into(), cause: "x".into() },
+        });
         let mut outcome = Outcome { effective: vec![0], ..Outcome::default() };
         let timeline = Timeline::new(1, vec![Step::new(1_000, action, None)]);
         outcome.excuse_damage(&timeline, store, &mut record);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rashomon_nemesis::{CrashPoint, FaultPlan, Moment, Schedule};
 use serde::{Deserialize, Serialize};
 
+use super::points::Kind;
 use crate::plan::{Nemesis, Plan, Request};
 use crate::shell::quote;
 use crate::system::{System, Unsuitable};
@@ -211,6 +212,9 @@ pub struct Timeline {
     /// The time of `space crash-points by`, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) spacing: Option<u64>,
+    /// The kind of crash point that it was generated for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) kind: Option<Kind>,
 }
 
 impl Timeline {
@@ -218,7 +222,8 @@ impl Timeline {
     pub(super) fn new(seed: u64, steps: Vec<Step>) -> Self {
         let ends = steps.iter().filter(|step| !step.is_background()).map(Step::end);
         let length = ends.max().map_or(QUIET_LENGTH, |end| end + TAIL);
-        Timeline { seed, steps, length, lists_points: false, spacing: None }.with_length(length)
+        Timeline { seed, steps, length, lists_points: false, spacing: None, kind: None }
+            .with_length(length)
     }
 
     /// Returns the timeline of any plan, with times rounded down to milliseconds. An administrative action that
@@ -250,7 +255,7 @@ impl Timeline {
             }
             steps.push(step);
         }
-        Timeline { seed: schedule.seed(), steps, length, lists_points: false, spacing }
+        Timeline { seed: schedule.seed(), steps, length, lists_points: false, spacing, kind: None }
     }
 
     /// Returns the lines of the schedule, without its seed.
@@ -311,6 +316,10 @@ impl Timeline {
 
     pub(super) fn points(&self) -> impl Iterator<Item = &CrashPoint> {
         self.steps.iter().filter_map(|step| Some(&step.aim.as_ref()?.point))
+    }
+
+    pub(super) fn has_faults(&self) -> bool {
+        self.steps.iter().any(|step| step.admin_action().is_none())
     }
 
     pub(super) fn crashes_first_start(&self) -> bool {

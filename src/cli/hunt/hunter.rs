@@ -267,6 +267,12 @@ impl Hunter {
                 false => (MINIMISING_SHARE / 2.0, FINDING_SHARE),
             };
             let left = self.working_time.mul_f64(all).saturating_sub(session.minimising);
+            // Early findings must not stop the search. What is held back is used at the end.
+            let worked = self.began.elapsed().saturating_mul(self.steady as u32);
+            let is_ahead = session.minimising > worked.mul_f64(all / 2.0);
+            if is_ahead && self.time_left().saturating_mul(self.steady as u32) > left {
+                return Duration::ZERO;
+            }
             left.min(self.working_time.mul_f64(one)).min(self.time_left())
         };
         let open = hunt.unminimised().into_iter();

@@ -1,0 +1,66 @@
+//! How often each choice has been tested. A hunt has time for few runs, so it takes the least-tried choice in
+//! proportion to its weight, where random draws would repeat some choices and miss others.
+
+use std::collections::BTreeMap;
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
+use super::patterns::CRASH_POINTS;
+use super::state::Hunt;
+use crate::campaign::Ending;
+
+/// A test with the same workload counts this many times as much as one with another.
+const SAME_WORKLOAD: u32 = 4;
+
+/// The patterns, faults and admin actions of the runs with timed faults, counted for one workload.
+#[derive(Debug, Default)]
+pub(super) struct Tried(BTreeMap<String, u32>);
+
+impl Tried {
+    /// A violation may have hidden another, so its run does not count for its workload.
+    pub(super) fn of(hunt: &Hunt, workload: &str) -> Self {
+        let mut tried = Tried::default();
+        for entry in hunt.entries().filter(|it| it.note.trial.pattern != CRASH_POINTS) {
+            let trial = &entry.note.trial;
+            let is_same = trial.setup.workload == workload && entry.record.ending == Ending::Valid;
+            let steps = entry.note.outcome.steps(&trial.timeline);
+            let mut choices: Vec<&str> =
+                steps.map(|step| step.admin_action().unwrap_or(&step.action)).collect();
+            choices.push(&trial.pattern);
+            choices.sort_unstable();
+            choices.dedup();
+            for choice in choices {
+                *tried.0.entry(choice.to_owned()).or_default() +=
+                    if is_same { SAME_WORKLOAD } else { 1 };
+            }
+        }
+        tried
+    }
+
+    /// Returns the least-tried of `options`, each of which has a name and a weight.
+    pub(super) fn least<T>(
+        &self,
+        options: impl IntoIterator<Item = T>,
+        describe: impl Fn(&T) -> (&str, u32),
+        rng: &mut ChaCha8Rng,
+    ) -> Option<T> {
+        least_tried(options, rng, |option| {
+            let (name, weight) = describe(option);
+            (self.0.get(name).copied().unwrap_or(0), weight)
+        })
+    }
+}
+
+/// Returns the option with the lowest count for its weight. Chance decides between those that are close.
+pub(super) fn least_tried<T>(
+    options: impl IntoIterator<Item = T>,
+    rng: &mut ChaCha8Rng,
+    count_and_weight: impl Fn(&T) -> (u32, u32),
+) -> Option<T> {
+    let scored = options.into_iter().map(|option| {
+        let (count, weight) = count_and_weight(&option);
+        ((f64::from(count) + rng.random_range(0.3..1.0)) / f64::from(weight), option)
+    });
+    scored.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, option)| option)
+}
