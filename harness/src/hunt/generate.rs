@@ -148,6 +148,8 @@ impl<'a> Generator<'a> {
         }
         let loads = match pattern.name {
             NO_FAULTS => [0, 0, 1],
+            // Under full load, an action that fills the log is too slow.
+            CATCH_UP if target.can_compact_log() => [1, 2, 0],
             CATCH_UP => [0, 2, 1],
             _ => [3, 4, 3],
         };
@@ -192,7 +194,7 @@ impl<'a> Generator<'a> {
         let is_open = |(kind, _): &(Kind, u32)| points.least_tried(*kind, excluded, rng).is_some();
         let kinds: Vec<_> = KINDS.into_iter().filter(is_open).collect();
         let timelines = || self.hunt.entries().map(|it| &it.note.trial.timeline);
-        let runs = |kind: Kind| timelines().filter(|it| it.kind == Some(kind)).count() as u32;
+        let runs = |kind: Kind| timelines().filter(|it| it.kind == Some(kind)).count() as f64;
         let kind = least_tried(kinds, rng, |(kind, weight)| (runs(*kind), *weight));
         let kind = kind.map_or(Kind::Calls, |it| it.0);
         let kind = if turn == 2 { Kind::Calls } else { kind };
@@ -246,7 +248,7 @@ impl<'a> Generator<'a> {
         let target = self.space.targets.iter().find(is_it)?;
         // The first of the workloads is the simplest.
         let workload = *self.space.workloads.iter().find(|it| target.supports(**it))?;
-        (target.resumes_first_start && rng.random_bool(0.12)).then(|| Trial {
+        (target.resumes_first_start && rng.random_bool(0.08)).then(|| Trial {
             setup: Setup {
                 workload: workload.to_string(),
                 rate: LOADS[0].0,

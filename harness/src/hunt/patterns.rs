@@ -48,13 +48,13 @@ pub(super) const TIMED: [Pattern; 10] = [
     Pattern { name: AT_ONCE, weight: 2, fits: |it| it.can(FaultKind::Kill), steps: at_once },
     Pattern {
         name: "chain",
-        weight: 5,
+        weight: 4,
         fits: |it| it.nodes >= 3 && !outages(it).is_empty(),
         steps: chain,
     },
     Pattern {
         name: CATCH_UP,
-        weight: 5,
+        weight: 6,
         fits: |it| it.nodes >= 3 && !outages(it).is_empty(),
         steps: catch_up,
     },
@@ -236,7 +236,6 @@ fn outage(verb: &str, crash: &str, node: u16) -> String {
 /// or killed while it catches up.
 fn catch_up(target: &Target, _: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let node = rng.random_range(1..=target.nodes);
-    let compacts = target.disruptive_actions.iter().any(|it| it == COMPACT_LOG);
     let interruption = match rng.random_range(0..4) {
         0 if target.can(FaultKind::Restart) => Some("stop"),
         1 if target.can(FaultKind::Kill) => Some("kill"),
@@ -258,7 +257,7 @@ fn catch_up(target: &Target, _: &Tried, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let elects = if round == 0 { election(target, rng).min(LONG) } else { 0 };
         let lasts = elects + between(2_500, 4_000, rng);
         steps.push(Step::new(now, outage(verb, "kill", node), Some(lasts)));
-        if compacts {
+        if target.can_compact_log() {
             let action = format!("admin {COMPACT_LOG} on {}", leader(target));
             steps.push(Step::new(now + elects + BRIEF, action, None));
         }

@@ -103,8 +103,11 @@ impl Target {
 
     /// Whether a node that lags for seconds can need a snapshot.
     pub(super) fn truncates_logs(&self) -> bool {
-        self.store.contains("snapshots=frequent")
-            || self.disruptive_actions.iter().any(|it| it == COMPACT_LOG)
+        self.store.contains("snapshots=frequent") || self.can_compact_log()
+    }
+
+    pub(super) fn can_compact_log(&self) -> bool {
+        self.disruptive_actions.iter().any(|it| it == COMPACT_LOG)
     }
 
     fn all_admin_actions(&self) -> impl Iterator<Item = String> {

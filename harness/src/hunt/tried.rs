@@ -10,12 +10,12 @@ use super::patterns::CRASH_POINTS;
 use super::state::Hunt;
 use crate::campaign::Ending;
 
-/// A test with the same workload counts this many times as much as one with another.
-const SAME_WORKLOAD: u32 = 4;
+/// How much a test with another workload counts.
+const OTHER_WORKLOAD: f64 = 0.12;
 
 /// The patterns, faults and admin actions of the runs with timed faults, counted for one workload.
 #[derive(Debug, Default)]
-pub(super) struct Tried(BTreeMap<String, u32>);
+pub(super) struct Tried(BTreeMap<String, f64>);
 
 impl Tried {
     /// A violation may have hidden another, so its run does not count for its workload.
@@ -32,7 +32,7 @@ impl Tried {
             choices.dedup();
             for choice in choices {
                 *tried.0.entry(choice.to_owned()).or_default() +=
-                    if is_same { SAME_WORKLOAD } else { 1 };
+                    if is_same { 1.0 } else { OTHER_WORKLOAD };
             }
         }
         tried
@@ -47,7 +47,7 @@ impl Tried {
     ) -> Option<T> {
         least_tried(options, rng, |option| {
             let (name, weight) = describe(option);
-            (self.0.get(name).copied().unwrap_or(0), weight)
+            (self.0.get(name).copied().unwrap_or(0.0), weight)
         })
     }
 }
@@ -56,11 +56,11 @@ impl Tried {
 pub(super) fn least_tried<T>(
     options: impl IntoIterator<Item = T>,
     rng: &mut ChaCha8Rng,
-    count_and_weight: impl Fn(&T) -> (u32, u32),
+    count_and_weight: impl Fn(&T) -> (f64, u32),
 ) -> Option<T> {
     let scored = options.into_iter().map(|option| {
         let (count, weight) = count_and_weight(&option);
-        ((f64::from(count) + rng.random_range(0.3..1.0)) / f64::from(weight), option)
+        ((count + rng.random_range(0.3..0.5)) / f64::from(weight), option)
     });
     scored.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, option)| option)
 }

@@ -23,6 +23,9 @@ use crate::cli::system::Chosen;
 const MINIMISING_SHARE: f64 = 0.4;
 /// The share that one finding may take.
 const FINDING_SHARE: f64 = 0.14;
+/// One finding may take as long as this many of its runs, each counted as at least so many seconds.
+const RUNS_MAX: f64 = 14.0;
+const RUN_TIME_MIN: f64 = 12.0;
 /// The share for findings that an earlier command left unminimised.
 const RESUMED_SHARE: f64 = 0.8;
 /// The hunt gives up when this many runs have failed and none has had a verdict.
@@ -267,12 +270,12 @@ impl Hunter {
                 false => (MINIMISING_SHARE / 2.0, FINDING_SHARE),
             };
             let left = self.working_time.mul_f64(all).saturating_sub(session.minimising);
-            // Early findings must not stop the search. What is held back is used at the end.
-            let worked = self.began.elapsed().saturating_mul(self.steady as u32);
-            let is_ahead = session.minimising > worked.mul_f64(all / 2.0);
-            if is_ahead && self.time_left().saturating_mul(self.steady as u32) > left {
+            // The search comes first, so minimising waits until the time that is left is its own.
+            if all < RESUMED_SHARE && self.time_left().saturating_mul(self.steady as u32) > left {
                 return Duration::ZERO;
             }
+            let enough = Duration::from_secs_f64(RUNS_MAX * entry.record.seconds.max(RUN_TIME_MIN));
+            let left = if one < RESUMED_SHARE { left.min(enough) } else { left };
             left.min(self.working_time.mul_f64(one)).min(self.time_left())
         };
         let open = hunt.unminimised().into_iter();
