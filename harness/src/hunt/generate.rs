@@ -107,7 +107,7 @@ impl<'a> Generator<'a> {
         let is_quiet = is_first && weights(workload).0 >= MAIN_WEIGHT;
         // The least-tried choices may be just those that trigger a known finding.
         let is_free = attempt >= ATTEMPTS / 6;
-        let tried = if is_free { Tried::default() } else { Tried::of(self.hunt, workload.name) };
+        let tried = if is_free { Tried::default() } else { Tried::of(self.hunt, workload) };
         let mut target = self.target(workload, is_quiet, |target| target.weight);
         let rng = &mut self.rng;
         let fits =

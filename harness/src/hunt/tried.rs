@@ -7,10 +7,13 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::patterns::CRASH_POINTS;
+use super::space::weights;
 use super::state::Hunt;
 use crate::campaign::Ending;
+use crate::workload::WorkloadName;
 
-/// How much a test with another workload counts.
+/// How much a test with another workload counts for a workload of weight 1. Those with few runs thus share the
+/// patterns among them, and each main workload gets the main patterns first.
 const OTHER_WORKLOAD: f64 = 0.12;
 
 /// The patterns, faults and admin actions of the runs with timed faults, counted for one workload.
@@ -19,11 +22,13 @@ pub(super) struct Tried(BTreeMap<String, f64>);
 
 impl Tried {
     /// A violation may have hidden another, so its run does not count for its workload.
-    pub(super) fn of(hunt: &Hunt, workload: &str) -> Self {
+    pub(super) fn of(hunt: &Hunt, workload: WorkloadName) -> Self {
+        let other = OTHER_WORKLOAD / f64::from(weights(workload).0.pow(2));
         let mut tried = Tried::default();
         for entry in hunt.entries().filter(|it| it.note.trial.pattern != CRASH_POINTS) {
             let trial = &entry.note.trial;
-            let is_same = trial.setup.workload == workload && entry.record.ending == Ending::Valid;
+            let is_same =
+                trial.setup.workload == workload.name && entry.record.ending == Ending::Valid;
             let steps = entry.note.outcome.steps(&trial.timeline);
             let mut choices: Vec<&str> =
                 steps.map(|step| step.admin_action().unwrap_or(&step.action)).collect();
@@ -31,8 +36,7 @@ impl Tried {
             choices.sort_unstable();
             choices.dedup();
             for choice in choices {
-                *tried.0.entry(choice.to_owned()).or_default() +=
-                    if is_same { 1.0 } else { OTHER_WORKLOAD };
+                *tried.0.entry(choice.to_owned()).or_default() += if is_same { 1.0 } else { other };
             }
         }
         tried
