@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn every_variant_is_a_store_with_the_same_guarantees() {
+    fn every_variant_is_a_store_with_the_same_guarantees_or_another_isolation_level() {
         let names = "etcd nats postgres patroni galera rabbitmq redis redis-cluster zookeeper";
         for name in names.split(' ') {
             let system = crate::find(name).unwrap();
@@ -80,7 +80,8 @@ mod tests {
             assert!(!variants.is_empty(), "{name}");
             for variant in variants {
                 let profile = crate::find(&variant).unwrap().profile(nodes).unwrap();
-                assert_eq!(profile.guarantees, system.profile(nodes).unwrap().guarantees);
+                let is_same = profile.guarantees == system.profile(nodes).unwrap().guarantees;
+                assert_eq!(is_same, !variant.contains("isolation="), "{variant}");
                 assert_eq!(profile.name, variant);
             }
         }

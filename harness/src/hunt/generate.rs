@@ -104,11 +104,13 @@ impl<'a> Generator<'a> {
     /// Generates a trial with faults at fixed times. The first of a main workload has all the stress and no faults.
     fn timed(&mut self, workload: WorkloadName, is_first: bool, attempt: usize) -> Trial {
         let is_first = is_first && attempt == 0;
-        let is_quiet = is_first && weights(workload).0 >= MAIN_WEIGHT;
+        let level = self.untested_level(workload).filter(|_| attempt == 0 && !is_first);
+        let is_quiet = is_first && weights(workload).0 >= MAIN_WEIGHT || level.is_some();
         // The least-tried choices may be just those that trigger a known finding.
         let is_free = attempt >= ATTEMPTS / 6;
         let tried = if is_free { Tried::default() } else { Tried::of(self.hunt, workload) };
-        let mut target = self.target(workload, is_quiet, |target| target.weight);
+        let mut target =
+            level.unwrap_or_else(|| self.target(workload, is_quiet, |target| target.weight));
         let rng = &mut self.rng;
         let fits =
             |it: &&patterns::Pattern| (it.fits)(target) && (!is_quiet || it.name == NO_FAULTS);
@@ -161,6 +163,20 @@ impl<'a> Generator<'a> {
             timeline = timeline.with_length(if is_first { length } else { length + QUIET_LENGTH });
         }
         Trial { setup, pattern: pattern.name.to_owned(), timeline }
+    }
+
+    /// Returns a target with an isolation level that `workload` has not tested yet, if it is the one for that.
+    fn untested_level(&self, workload: WorkloadName) -> Option<&'a Target> {
+        let (targets, level) = (&self.space.targets, |it: &Target| it.profile.guarantees.isolation);
+        let is_tested = |store: &String| {
+            let mut setups = self.hunt.entries().map(|it| &it.note.trial.setup);
+            setups.any(|it| it.store == *store && it.workload == workload.name)
+        };
+        targets.iter().filter(|_| workload.name == "list-append").find(|it| {
+            let is_other =
+                targets.iter().all(|own| own.store != targets[0].store || level(own) != level(it));
+            is_other && it.supports(workload) && !is_tested(&it.store)
+        })
     }
 
     /// Generates the plainest test of durability, which no hunt should leave to chance, if this is its turn.

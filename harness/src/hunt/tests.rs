@@ -25,7 +25,7 @@ fn store(has_hosts: bool) -> Store {
 
 impl System for Store {
     fn name(&self) -> String {
-        "store".into()
+        self.guarantees.isolation.map_or("store".into(), |it| format!("store:isolation={it}"))
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -35,7 +35,10 @@ impl System for Store {
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         Ok(Profile {
             name: self.name(),
-            functions: &["read", "write", "cas", "append", "add"],
+            functions: match self.guarantees.isolation {
+                Some(_) => &["txn"],
+                None => &["read", "write", "cas", "append", "add"],
+            },
             faults: FaultKinds(FaultKind::ALL.into_iter().collect()),
             guarantees: self.guarantees.clone(),
             has_leader: true,
@@ -105,11 +108,14 @@ fn reached(trial: &Trial) -> Vec<SeenPoint> {
 
 /// Hunts with made-up results: a run has a violation if `fails`. Returns the state and the log.
 fn hunt(store: &Store, runs: u64, fails: impl Fn(&Trial) -> bool) -> (Hunt, Vec<Entry>) {
-    let space = Space::of(&[store]).unwrap();
+    hunt_in(&Space::of(&[store]).unwrap(), runs, fails)
+}
+
+fn hunt_in(space: &Space, runs: u64, fails: impl Fn(&Trial) -> bool) -> (Hunt, Vec<Entry>) {
     let cell = &plan("store", None, 0, Shard::WHOLE).parts[0].cell;
     let (mut hunt, mut log) = (Hunt::default(), Vec::new());
     for seed in 0..runs {
-        let trial = hunt.trial(&space, seed);
+        let trial = hunt.trial(space, seed);
         let mut record = Record::new(cell, seed, Ending::Valid, String::new(), String::new());
         if fails(&trial) {
             (record.ending, record.kind) = (Ending::Violation, Some(Signature::invariant("x")));
@@ -190,6 +196,19 @@ fn a_finding_without_faults_does_not_hide_one_with_other_settings() {
         hunt.add(first);
         hunt.add(second);
         assert_eq!(hunt.findings(), findings, "{store}, {action}");
+    }
+}
+
+#[test]
+fn each_isolation_level_gets_an_early_run_without_faults() {
+    let stores = ["serializable", "snapshot-isolation", "read-committed"]
+        .map(|level| Store { has_hosts: false, guarantees: level.parse().unwrap() });
+    let (_, log) =
+        hunt_in(&Space::of(&[&stores[0], &stores[1], &stores[2]]).unwrap(), 12, |_| false);
+    for store in &stores[1..] {
+        let mut trials =
+            log.iter().map(|it| &it.note.trial).filter(|it| it.setup.store == store.name());
+        assert!(trials.any(|it| it.setup.workload == "list-append" && it.pattern == "no faults"));
     }
 }
 

@@ -124,8 +124,15 @@ impl System for Postgres {
         session::ACTIONS.map(String::from).into()
     }
 
+    /// The checks of the default level can mask a bug of the weaker ones, so those are variants too.
     fn stress_variants(&self) -> Vec<String> {
-        PROGRAM.variants(&self.name())
+        let weaker =
+            LEVELS.iter().rev().filter(|it| self.level == SERIALIZABLE && it.0 != self.level);
+        let varied = weaker.map(|(level, _)| {
+            let name = Postgres { level, choice: self.choice.clone() }.name();
+            crate::stress::variants(&name, &[Stress::Statements.setting()]).pop().unwrap_or(name)
+        });
+        varied.chain(PROGRAM.variants(&self.name())).collect()
     }
 
     /// There is no election, so longer faults test nothing more.
