@@ -72,9 +72,11 @@ impl Hunt {
         let attempts = if generator.rng.random_bool(0.1) { 0 } else { ATTEMPTS };
         let mut attempt = 0;
         loop {
+            // The least-tried choices may be just those that trigger a known finding.
+            let is_free = !groups.is_empty() && attempts == 0 || attempt >= ATTEMPTS / 6;
             let trial = match aims {
                 true => generator.aimed(turn),
-                false => generator.timed(workload, is_first, attempt),
+                false => generator.timed(workload, is_first, attempt, is_free),
             };
             let nearby: usize = groups.iter().map(|group| group.runs_like(&trial)).sum();
             let is_avoided = groups.iter().any(|group| group.is_triggered_by(&trial))
@@ -102,12 +104,17 @@ struct Generator<'a> {
 
 impl<'a> Generator<'a> {
     /// Generates a trial with faults at fixed times. The first of a main workload has all the stress and no faults.
-    fn timed(&mut self, workload: WorkloadName, is_first: bool, attempt: usize) -> Trial {
+    /// If it `is_free`, its pattern does not depend on earlier runs.
+    fn timed(
+        &mut self,
+        workload: WorkloadName,
+        is_first: bool,
+        attempt: usize,
+        is_free: bool,
+    ) -> Trial {
         let is_first = is_first && attempt == 0;
         let level = self.untested_level(workload).filter(|_| attempt == 0 && !is_first);
         let is_quiet = is_first && weights(workload).0 >= MAIN_WEIGHT || level.is_some();
-        // The least-tried choices may be just those that trigger a known finding.
-        let is_free = attempt >= ATTEMPTS / 6;
         let tried = if is_free { Tried::default() } else { Tried::of(self.hunt, workload) };
         let mut target =
             level.unwrap_or_else(|| self.target(workload, is_quiet, |target| target.weight));

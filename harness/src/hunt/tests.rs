@@ -274,7 +274,8 @@ fn the_trigger_of_a_finding_becomes_rare() {
     let count = |log: Vec<Entry>| log.iter().filter(|entry| fails(&entry.note.trial)).count();
     let usual = count(hunt(&store(false), 400, |_| false).1);
     let (hunt, log) = hunt(&store(false), 400, fails);
-    assert!(3 * count(log) < usual);
+    let avoided = count(log);
+    assert!(3 * avoided < usual, "{avoided} of {usual}");
     assert_eq!(hunt.findings(), 1);
 }
 
