@@ -272,8 +272,8 @@ fn a_hunt_without_runs_is_not_valid() {
 fn the_trigger_of_a_finding_becomes_rare() {
     let fails = |trial: &Trial| trial.timeline.ingredients() == BTreeSet::from(["cut".to_owned()]);
     let count = |log: Vec<Entry>| log.iter().filter(|entry| fails(&entry.note.trial)).count();
-    let usual = count(hunt(&store(false), 400, |_| false).1);
-    let (hunt, log) = hunt(&store(false), 400, fails);
+    let usual = count(hunt(&store(false), 1_000, |_| false).1);
+    let (hunt, log) = hunt(&store(false), 1_000, fails);
     let avoided = count(log);
     assert!(3 * avoided < usual, "{avoided} of {usual}");
     assert_eq!(hunt.findings(), 1);
