@@ -23,8 +23,9 @@ use crate::cli::system::Chosen;
 const MINIMISING_SHARE: f64 = 0.4;
 /// The share that one finding may take.
 const FINDING_SHARE: f64 = 0.14;
-/// One finding may take as long as this many of its runs, each counted as at least so many seconds.
+/// The time limit for minimising one finding, as a multiple of the duration of its run.
 const RUNS_MAX: f64 = 14.0;
+/// The minimum run duration used for that limit, in seconds.
 const RUN_TIME_MIN: f64 = 12.0;
 /// The share for findings that an earlier command left unminimised.
 const RESUMED_SHARE: f64 = 0.8;
