@@ -14,7 +14,7 @@ use crate::text::{Cursor, ParseError, from_quotes, in_quotes};
 pub enum CrashPoint {
     /// The start of a disk call: `calls fdatasync on wal/* in wal.Save`.
     Call {
-        /// One of [`CrashPoint::CALLS`].
+        /// One of [`CrashPoint::CALLS`], or [`CrashPoint::FIRST_WRITE`].
         call: String,
         /// The pattern of the file's path, relative to the node's data directory.
         files: String,
@@ -42,6 +42,9 @@ impl CrashPoint {
         "write",
     ];
 
+    /// The first write to a file that the node has just created or emptied. A crash there leaves a file without contents.
+    pub const FIRST_WRITE: &'static str = "first-write";
+
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let name = |cursor: &mut Cursor<'_>, what: &str| {
             let expected = format!("{what}, made of letters, digits and `{PUNCTUATION}`");
@@ -57,8 +60,9 @@ impl CrashPoint {
         }
         cursor.word("`calls`, `enters` or `logs`", |word| (word == "calls").then_some(()))?;
         let call = cursor.peek();
-        if !Self::CALLS.contains(&call) {
-            return Err(cursor.unknown("disk call", &Self::CALLS));
+        let calls = [&Self::CALLS[..], &[Self::FIRST_WRITE]].concat();
+        if !calls.contains(&call) {
+            return Err(cursor.unknown("disk call", &calls));
         }
         cursor.advance();
         cursor

@@ -145,11 +145,11 @@ fn any_write() -> CrashPoint {
 }
 
 /// Returns how much attention other points get before this one. Renames and syncs end the steps of an update that must be
-/// atomic, and a call with a function only refines the call without one.
+/// atomic, a first write is preceded by an empty file, and a call with a function only refines the call without one.
 fn handicap(point: &CrashPoint) -> u32 {
     let CrashPoint::Call { call, within, .. } = point else { return 6 };
     let of_call = match &**call {
-        "rename" | "fsync" | "fdatasync" | "msync" | "truncate" => 0,
+        "rename" | "fsync" | "fdatasync" | "msync" | "truncate" | CrashPoint::FIRST_WRITE => 0,
         "unlink" | "mkdir" => 3,
         _ => 2,
     };

@@ -159,6 +159,16 @@ impl Call {
         is_file.then_some(Call { name: *name, effect: *effect, arguments, path, descriptor })
     }
 
+    /// Whether the call is about to create its file, or to empty it.
+    pub(super) fn makes_empty_file(&self) -> bool {
+        match self.effect {
+            Effect::Open(flags) => {
+                self.arguments[flags] as i32 & libc::O_TRUNC != 0 || !self.path.exists()
+            }
+            effect => effect == Effect::Create,
+        }
+    }
+
     /// Returns a path by which the supervisor can open the file.
     pub(super) fn link(&self, thread: Tid) -> PathBuf {
         match self.descriptor {

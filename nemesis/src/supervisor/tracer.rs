@@ -1,8 +1,9 @@
 //! The thread that traces one start of a node, until all its processes have ended.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::rc::Rc;
 use std::sync::{Arc, mpsc};
@@ -23,6 +24,8 @@ use crate::crash_point::{CallError, CrashPoint, Hit};
 const RECOVERY: Duration = Duration::from_secs(2);
 /// How often a held thread's release is looked for. Only the tracer can resume it, and nothing wakes `waitpid`.
 const POLL: Duration = Duration::from_micros(100);
+/// The most files that are remembered as unwritten. Some, such as lock files, stay so.
+const UNWRITTEN_MAX: usize = 10_000;
 
 type Release = (Tid, Option<CallError>);
 
@@ -35,6 +38,8 @@ pub(super) struct Tracer {
     /// The held threads, with the call that each is about to make.
     held: HashMap<Tid, Option<Call>>,
     pending: HashMap<Tid, Pending>,
+    /// The files that were created or emptied, and not written since.
+    unwritten: HashSet<PathBuf>,
     releases: (mpsc::Sender<Release>, mpsc::Receiver<Release>),
     /// The phase and the [`State::generation`] for which breakpoints were last set.
     planted: (Phase, u64),
@@ -50,6 +55,7 @@ impl Tracer {
             images: HashMap::new(),
             held: HashMap::new(),
             pending: HashMap::new(),
+            unwritten: HashSet::new(),
             releases: mpsc::channel(),
             planted: (Phase::FirstStart, 0),
         }
@@ -235,19 +241,27 @@ impl Tracer {
         {
             return false;
         }
+        if call.makes_empty_file() {
+            if self.unwritten.len() >= UNWRITTEN_MAX {
+                self.unwritten.clear();
+            }
+            self.unwritten.insert(call.path.clone());
+        }
+        let is_first_write = name == "write" && self.unwritten.remove(&call.path);
+        let exact_name = if is_first_write { CrashPoint::FIRST_WRITE } else { name };
         let path = call.path.strip_prefix(&state.data).unwrap_or(&call.path).to_string_lossy();
         let path = match path.trim_end_matches(" (deleted)") {
             "" => ".",
             path => path,
         };
         let (stack, phase) = (stack(), self.phase(state));
-        state.catalogue.count_call(name, path, &stack, phase);
+        state.catalogue.count_call(exact_name, path, &stack, phase);
         let is_reached = |point: &CrashPoint| {
             let CrashPoint::Call { call, files, within } = point else { return false };
             // The pattern may leave out leading directories.
             let is_file = matches(files, path) || matches(&format!("*/{files}"), path);
             let is_on_stack = |name: &String| stack.iter().any(|function| function.is_named(name));
-            call == name && is_file && within.iter().all(is_on_stack)
+            (call == name || call == exact_name) && is_file && within.iter().all(is_on_stack)
         };
         self.hold(state, thread, is_reached, || names(&stack))
     }

@@ -11,6 +11,7 @@ log       early-ack        acknowledges before it appends
 snapshot  none             writes and syncs a new file, renames it, then syncs the directory
 snapshot  unsynced-rename  does not sync the directory
 any       half-created     does not start after a crash before it has created its file
+any       empty-file       does not start if its file `pid` is empty
 
 It imports little, so that it restarts quickly on a busy machine.
 """
@@ -25,6 +26,12 @@ marker = os.path.join(data, "created")
 if bug == "half-created" and os.path.exists(marker) and not os.path.exists(path):
     sys.exit("the data is incomplete")
 os.makedirs(marker, exist_ok=True)
+pid = os.path.join(data, "pid")
+if bug == "empty-file" and os.path.exists(pid) and not os.path.getsize(pid):
+    sys.exit("the file pid is empty")
+with open(pid, "wb", buffering=0) as file:
+    file.write(b"%d" % os.getpid())
+    file.write(b"\n")
 directory = os.open(data, os.O_RDONLY)
 lock = _thread.allocate_lock()
 
