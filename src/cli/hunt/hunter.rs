@@ -13,7 +13,7 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{System, Unsuitable};
 use rashomon_report::campaign::short;
 
-use super::load::{doubt_if_overloaded, load_average};
+use super::load::{IdleMeter, doubt_if_overloaded};
 use super::replay::{Replay, command};
 use super::text;
 use crate::cli::campaign::crew::{Bounds, Crew, seconds};
@@ -31,8 +31,7 @@ const RUN_TIME_MIN: f64 = 12.0;
 const RESUMED_SHARE: f64 = 0.8;
 /// The hunt gives up when this many runs have failed and none has had a verdict.
 const FAILURES_MAX: usize = 4;
-/// How long after a run has begun the load average is asked whether another fits, and how often.
-const SETTLING: Duration = Duration::from_secs(3);
+/// How often a waiting job looks for room.
 const ADMISSION_POLL: Duration = Duration::from_millis(50);
 /// The least time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
@@ -64,9 +63,10 @@ struct Session {
     minimising: Duration,
     /// The seeds of the jobs that wait for room.
     waiting: BTreeSet<u64>,
-    /// The number of jobs at work, and when the latest began.
+    /// The number of jobs at work.
     active: usize,
-    last_start: Instant,
+    /// Restarted whenever a job begins.
+    idle: IdleMeter,
     runs: usize,
     verdicts: usize,
     last_progress: Instant,
@@ -95,7 +95,7 @@ impl Hunter {
             minimising: Duration::ZERO,
             waiting: BTreeSet::new(),
             active: 0,
-            last_start: Instant::now(),
+            idle: IdleMeter::start(),
             runs: 0,
             verdicts: 0,
             last_progress: Instant::now(),
@@ -181,12 +181,10 @@ impl Hunter {
         if session.waiting.first() != Some(&seed) {
             return false;
         }
-        let is_idle = || load_average().is_some_and(|load| load < self.steady as f64);
-        let has_room =
-            session.active < self.steady || session.last_start.elapsed() >= SETTLING && is_idle();
+        let has_room = session.active < self.steady || session.idle.has_room();
         if has_room {
             session.waiting.remove(&seed);
-            (session.active, session.last_start) = (session.active + 1, Instant::now());
+            (session.active, session.idle) = (session.active + 1, IdleMeter::start());
         }
         has_room
     }
