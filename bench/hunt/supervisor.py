@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures what the supervisor costs, and how much more aimed crashes find than random ones."""
+"""Measures what the supervisor costs, how fast it checks crashes, and how much more they find than random ones."""
 
 import argparse
 import contextlib
@@ -13,7 +13,8 @@ import statistics
 import subprocess
 import sys
 import tempfile
-from collections import defaultdict
+import time
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,6 +24,8 @@ from matching import action_of, option, steps_of
 from scoreboard import ROOT, log, positive, seconds
 
 CRASHES = ("kill", "power-loss", "unplug")
+LIST = "list crash-points"
+SOAK_RUN, HOLD_MAX = 30_000, 200  # In milliseconds.
 SAMPLE_PERIOD = 0.2  # In seconds.
 UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 
@@ -35,6 +38,7 @@ class MeasurementError(Exception):
 class Run:
     results: dict[str, Any]
     cpu: float  # In seconds, of all its processes.
+    points: list[dict[str, Any]]  # Its crash-points.json.
 
     @property
     def operations(self) -> int:
@@ -72,9 +76,11 @@ def run(rashomon: str, arguments: Sequence[str]) -> Run:
                 ticks.update(tree_ticks(process.pid))
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     output, errors = process.communicate(timeout=SAMPLE_PERIOD)
+        listing = Path(out, "latest", "crash-points.json")
+        points = json.loads(listing.read_text()) if listing.exists() else []
     if process.returncode not in (0, 1, 3):
         raise MeasurementError(f"{shlex.join(command)} exited with {process.returncode}:\n{errors}")
-    return Run(json.loads(output), sum(ticks.values()) / os.sysconf("SC_CLK_TCK"))
+    return Run(json.loads(output), sum(ticks.values()) / os.sysconf("SC_CLK_TCK"), points)
 
 
 def cost(options: argparse.Namespace) -> None:
@@ -82,7 +88,7 @@ def cost(options: argparse.Namespace) -> None:
     common = ["test", "--store", options.store, *(["--binary", options.binary] if options.binary else [])]
     common += ["--rate", str(options.rate), "--concurrency", "24", "--time-limit", f"{options.time}s"]
     # A power loss in the schedule makes the supervisor keep the durable copy from the start.
-    schedule = f"list crash-points; at {options.time * 1000 - 200}ms power-loss n1"
+    schedule = f"{LIST}; at {options.time * 1000 - 200}ms power-loss n1"
     variants = {"plain": ["--nemesis", "none"], "supervised": ["--schedule", schedule]}
     ratios = []
     for seed in range(1, options.rounds + 1):
@@ -97,6 +103,36 @@ def cost(options: argparse.Namespace) -> None:
             print(f"{name:10} {it.operations:8,} operations {it.cpu:7.1f} s of CPU {micros[-1]:8,.0f} µs each")
         ratios.append(micros[1] / micros[0])
     print(f"CPU per operation, supervised / plain: {statistics.median(ratios):.2f} (median of {len(ratios)})")
+
+
+def crashes(options: argparse.Namespace) -> None:
+    """Crashes one node at the disk calls of its work, each time as soon as it serves again."""
+    common = ["test", "--store", options.store, *(["--binary", options.binary] if options.binary else [])]
+    common += ["--nodes", "1", "--workload", options.workload, "--rate", "200"]
+    background = [f"every 500ms admin {action} on n1" for action in options.admin]
+    listing = run(options.rashomon, [*common, "--time-limit=5s", "--schedule", "; ".join([LIST, *background])])
+    calls = [it["point"]["call"] for it in listing.points if it["work"] and "call" in it["point"]]
+    points = sorted({f"calls {it['call']} on {it['files']}" for it in calls if not it["files"].startswith("/")})
+    if not points:
+        raise MeasurementError(f"the store made no disk call: {listing.results['why']}")
+    rng, began, checked = random.Random(options.seed), time.monotonic(), 0
+    verdicts: Counter[str] = Counter()
+    while checked < options.count and time.monotonic() - began < options.time:
+        verb, steps = rng.choice(CRASHES[:2]), ["space crash-points by 50ms", *background]
+        for at in range(100, SOAK_RUN - 1000, 100):
+            hold = round(HOLD_MAX ** rng.random())
+            steps.append(f"at {at}ms when n1 {rng.choice(points)} hold {hold}ms then {verb} n1 for 10ms")
+        arguments = [*common, f"--time-limit={SOAK_RUN}ms", f"--seed={rng.randrange(10**6)}"]
+        arguments += ["--schedule", "; ".join(steps)]
+        it = run(options.rashomon, arguments)
+        verdict = it.results["verdict"]
+        verdicts[verdict] += 1
+        checked += it.crashes if verdict != "unknown" else 0
+        log(f"{it.crashes} times {verb}, {verdict}: {it.results['why']}")
+        if verdict == "violation":
+            print(f"violation: {it.results['why']}\n  {shlex.join(['rashomon', *arguments])}")
+    minutes = (time.monotonic() - began) / 60
+    print(f"{checked} checked crashes at {len(points)} points, {checked / minutes:.0f} a minute; runs: {dict(verdicts)}")
 
 
 def time_of(text: str) -> float:
@@ -127,7 +163,7 @@ def unaimed(step: str, time_limit: float, rng: random.Random) -> list[str]:
     else:
         windows = [(start, end)]
     times = [rng.uniform(first, min(last, time_limit)) for first, last in windows if first < time_limit]
-    return [f"at {int(time * 1000)}ms {action}" for time in times]
+    return [f"at {int(at * 1000)}ms {action}" for at in times]
 
 
 def with_option(words: Sequence[str], name: str, value: str) -> list[str]:
@@ -169,19 +205,27 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     commands = parser.add_subparsers(required=True)
     costs = commands.add_parser("cost", help="CPU per operation with and without the supervisor")
-    costs.add_argument("--store", default="etcd")
-    costs.add_argument("--binary", metavar="PATH")
     costs.add_argument("--rate", type=positive, default=20_000, help="operations a second (default: 20000)")
     costs.add_argument("--time", type=seconds, default=30, help="of each run (default: 30s)")
     costs.add_argument("--rounds", type=positive, default=3, help="pairs of runs (default: 3)")
     costs.set_defaults(measure=cost)
+    soak = commands.add_parser("crashes", help="checked crashes a minute on one node, and the alarms that they raise")
+    soak.add_argument("--workload", default="set")
+    soak.add_argument("--admin", metavar="ACTION", action="append", default=[], help="runs twice a second; repeatable")
+    soak.add_argument("--count", type=positive, default=1000, help="the crashes to make (default: 1000)")
+    soak.add_argument("--time", type=seconds, default=1800, help="the longest time for them (default: 30m)")
+    soak.add_argument("--seed", type=int, default=1, help="of the points and holds (default: 1)")
+    soak.set_defaults(measure=crashes)
+    for command in (costs, soak):
+        command.add_argument("--store", default="etcd")
+        command.add_argument("--binary", metavar="PATH")
     yields = commands.add_parser("yield", help="violations per crash, aimed and at random times")
     yields.add_argument("again", metavar="COMMAND", help="the command of a finding, as one argument")
     yields.add_argument("--runs", type=positive, default=10, help="of each variant (default: 10)")
     yields.add_argument("--random-runs", type=positive, help="another number of runs with random crashes")
     yields.add_argument("--seed", type=int, default=1, help="of the random times (default: 1)")
     yields.set_defaults(measure=crash_yield)
-    for command in (costs, yields):
+    for command in (costs, soak, yields):
         command.add_argument("--rashomon", metavar="PATH", default=str(ROOT / "target/release/rashomon"))
     options = parser.parse_args()
     if not shutil.which(options.rashomon):
