@@ -64,7 +64,7 @@ impl Hunt {
                 self.entries().filter(|it| (it.note.trial.pattern == CRASH_POINTS) == is_aimed);
             entries.map(|it| it.record.seconds).sum()
         };
-        if aims && turn > 2 && time(true) > AIMED_RATIO * time(false) {
+        if aims && turn > 3 && time(true) > AIMED_RATIO * time(false) {
             aims = false;
             workload = *space.rotation.choose(&mut generator.rng).expect("there are workloads");
         }
@@ -205,9 +205,9 @@ impl<'a> Generator<'a> {
     }
 
     /// Generates a trial with aimed faults. The first has all the stress, the second none, and the third a single
-    /// node, which shows what each point needs.
+    /// node, which shows what each point needs. The fourth crashes a single node in its recovery.
     fn aimed(&mut self, turn: usize) -> Trial {
-        if turn > 2
+        if turn > 3
             && let Some(trial) = self.first_start()
         {
             return trial;
@@ -220,10 +220,14 @@ impl<'a> Generator<'a> {
         let runs = |kind: Kind| timelines().filter(|it| it.kind == Some(kind)).count() as f64;
         let kind = least_tried(kinds, rng, |(kind, weight)| (runs(*kind), *weight));
         let kind = kind.map_or(Kind::Calls, |it| it.0);
-        let kind = if turn == 2 { Kind::Calls } else { kind };
+        let kind = match turn {
+            2 => Kind::Calls,
+            3 => Kind::Recovery,
+            _ => kind,
+        };
         // Some runs go where the least-tried point is. The others explore, and find new points.
         let is_rare = matches!(kind, Kind::RareFunctions | Kind::Logs);
-        let follows = turn > 2 && (is_rare || rng.random_bool(0.4));
+        let follows = turn > 3 && (is_rare || rng.random_bool(0.4));
         let needs = follows.then(|| points.least_tried(kind, excluded, rng)).flatten();
         // Runs often share their workload and settings by chance, so these needs are doubted.
         let needed_workload =
@@ -239,7 +243,7 @@ impl<'a> Generator<'a> {
         let weight = |it: &Target| match it.nodes {
             _ if !it.can_aim() || needed_store.is_some_and(|store| *store != it.store) => 0,
             1 if has_peers => 0,
-            2.. if turn == 2 => 0,
+            2.. if turn == 2 || turn == 3 => 0,
             // A single node has no replica to hide its losses, and restarts without an election.
             1 if turn > 1 && kind.follows_restarts() => 60 * it.weight,
             1 if turn > 1 => (it.pace / 500).clamp(10, 20) as u32 * it.weight,

@@ -43,7 +43,7 @@ impl Needs {
             |need: &Option<String>, own| u32::from(need.as_ref().is_some_and(|it| it != own));
         differs(&self.store, &setup.store)
             + differs(&self.workload, &setup.workload)
-            + 3 * u32::from(self.has_peers && setup.nodes == 1)
+            + 10 * u32::from(self.has_peers && setup.nodes == 1)
             + 3 * u32::from(!self.background.is_subset(background))
     }
 }
