@@ -106,7 +106,6 @@ fn a_kill_in_the_first_start_exposes_half_created_data() {
     passes("log", schedule, 1);
 }
 
-/// The second start writes `pid` twice, and only one of those writes is the first.
 #[test]
 fn a_kill_at_a_first_write_exposes_an_empty_file() {
     let step = "at 600ms when n1 calls first-write on pid";
@@ -114,11 +113,7 @@ fn a_kill_at_a_first_write_exposes_an_empty_file() {
     let Some(buggy) = run("log", "empty-file", &schedule, 1) else { return };
     assert_eq!(buggy.code(), Some(1), "{}", buggy.everything());
     assert!(buggy.everything().contains("the file pid is empty"), "{}", buggy.everything());
-
-    let schedule = format!("{step} hold 10ms then continue; {schedule}");
-    let Some(spared) = run("log", "empty-file", &schedule, 1) else { return };
-    assert!(!spared.stderr.contains("is empty"), "{}", spared.everything());
-    assert!(matches!(spared.code(), Some(0 | 3)), "{}", spared.everything());
+    passes("log", &schedule, 1);
 }
 
 #[test]
