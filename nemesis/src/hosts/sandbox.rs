@@ -17,7 +17,10 @@ use super::tool::{IP, UNSHARE};
 ///
 /// The program is a child of the shell, which goes on as the first process. Whose parent is killed becomes a child of
 /// the first process, and stays a zombie until that one asks for it. A shell does; the program would not.
-const FURNISH: &str = r#"mount -t tmpfs tmpfs /run && mount --make-shared /run && mkdir /run/netns && "$0" link set lo up && "$@"; exit $?"#;
+///
+/// The route applies to the networks of runs that have ended. Without it a connection to them fails at once, and a client
+/// library that then retries without yielding, as ZooKeeper's does, blocks the runtime for all later runs.
+const FURNISH: &str = r#"mount -t tmpfs tmpfs /run && mount --make-shared /run && mkdir /run/netns && "$0" link set lo up && "$0" route add 10.77.0.0/16 dev lo table default && "$@"; exit $?"#;
 
 /// A command that runs a program in a new sandbox. [`Hosts`](super::Hosts) can
 /// be opened there without root. When the program ends, all other processes in the sandbox are

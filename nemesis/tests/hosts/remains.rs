@@ -13,7 +13,7 @@ use rashomon_nemesis::{Action, Injector, Launch, Node, NodeProcess};
 
 use crate::support::{
     INSIDE, again, arguments, as_nobody, inside, mark, marked, not_tested, reachable, refusal, run,
-    told,
+    sandboxed, told,
 };
 
 /// How long it is waited for what is to go. Reached by a failure only.
@@ -186,4 +186,16 @@ fn zombies_do_not_pile_up() {
     assert!(processes.lines().count() >= 2, "{}", told(&ran));
     let zombies: Vec<&str> = processes.lines().filter(|line| line.contains(") Z ")).collect();
     assert_eq!(zombies, Vec::<&str>::new());
+}
+
+#[test]
+fn a_late_connection_to_a_removed_host_does_not_fail_at_once() {
+    let test = "remains::a_late_connection_to_a_removed_host_does_not_fail_at_once";
+    sandboxed(test, &["ip", "nft"], || async {
+        let hosts = Hosts::open(Node::first(1)).await.expect("a host");
+        let address = (hosts.address(Node(1)), 2181).into();
+        drop(hosts);
+        let result = std::net::TcpStream::connect_timeout(&address, Duration::from_millis(50));
+        assert_eq!(result.unwrap_err().kind(), std::io::ErrorKind::TimedOut);
+    });
 }
