@@ -119,6 +119,8 @@ pub mod history;
 pub mod linearizability;
 pub mod model;
 pub mod online;
+#[cfg(feature = "program")]
+pub mod program;
 pub mod recorder;
 pub mod text;
 mod threads;

@@ -70,3 +70,44 @@ pub fn quote(word: impl Display) -> String {
     }
     quoted + "'"
 }
+
+/// Values with at most this many characters are shown whole.
+pub(crate) const SHOWN_MAX: usize = 80;
+
+/// Describes how the printed collection `value` differs from `base`, as in `the same with 7, without 3, 4`.
+/// Returns `None` if `value` is short enough to be shown, or has little in common with `base`.
+pub fn difference(base: &str, value: &str) -> Option<String> {
+    const LISTED: usize = 6;
+    fn elements(text: &str) -> Vec<&str> {
+        text.split(|it: char| it.is_whitespace() || "[]{}#,".contains(it))
+            .filter(|it| !it.is_empty())
+            .collect()
+    }
+    fn surplus<'a>(of: &[&'a str], over: &[&str]) -> Vec<&'a str> {
+        let mut counts = std::collections::BTreeMap::<&str, usize>::new();
+        over.iter().for_each(|it| *counts.entry(it).or_default() += 1);
+        let is_extra = |it: &&str| {
+            counts.get_mut(*it).filter(|count| **count > 0).map(|count| *count -= 1).is_none()
+        };
+        of.iter().copied().filter(is_extra).collect()
+    }
+    if value.chars().count() <= SHOWN_MAX {
+        return None;
+    }
+    let (base, value) = (elements(base), elements(value));
+    let (added, removed) = (surplus(&value, &base), surplus(&base, &value));
+    let listed = |word: &str, elements: &[&str]| {
+        let more = elements.len().saturating_sub(LISTED);
+        let more = if more == 0 { String::new() } else { format!(" and {more} more") };
+        (!elements.is_empty())
+            .then(|| format!("{word} {}{more}", elements[..elements.len().min(LISTED)].join(", ")))
+    };
+    let changes: Vec<String> =
+        listed("with", &added).into_iter().chain(listed("without", &removed)).collect();
+    match base.iter().zip(&value).position(|(one, other)| one != other) {
+        _ if 2 * added.len() > value.len() => None,
+        _ if !changes.is_empty() => Some(format!("the same {}", changes.join(", "))),
+        Some(place) => Some(format!("the same with {} before {}", value[place], base[place])),
+        None => None,
+    }
+}

@@ -165,10 +165,23 @@ pub(crate) fn explain<S: Specification>(
         .unwrap_or(Finding { cause: Cause::NoOrder, proof: Vec::new() });
     let states = &states[..states.len().min(MAX_STATES)];
     let (states, legal) = part.specification.alternatives(history, states, &stuck.operation);
+    // What a long read should have returned differs from its result in a few elements, which shortening would hide.
+    let seen = part
+        .specification
+        .is_read(&stuck.operation)
+        .then(|| history.operation(stuck.id).output().to_string());
+    let shown = |words: &String| {
+        shortened(
+            seen.as_ref()
+                .and_then(|seen| crate::text::difference(seen, words))
+                .as_ref()
+                .unwrap_or(words),
+        )
+    };
     let listed = |mut words: Vec<String>| {
         // Shorter first, so that natural numbers ascend.
         words.sort_by(|one, other| (one.len(), one).cmp(&(other.len(), other)));
-        words.iter().take(MAX_STATES).map(|words| shortened(words)).collect::<Vec<String>>()
+        words.iter().take(MAX_STATES).map(shown).collect::<Vec<String>>()
     };
     let minimal: Vec<OpId> = smallest.calls.iter().map(|call| call.id).collect();
     let start = after(part, &smallest.before);

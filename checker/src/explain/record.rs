@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::history::{OpId, Operation, Outcome, Place};
+use crate::text::SHOWN_MAX;
 
 /// An operation, told.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,16 +64,13 @@ impl OperationRecord {
     }
 }
 
-/// How many characters of a value a sentence or a list of states shows.
-const MAX_SHOWN: usize = 80;
-
 /// A long value with its middle left out.
 pub(super) fn shortened(text: &str) -> String {
     let length = text.chars().count();
-    if length <= MAX_SHOWN {
+    if length <= SHOWN_MAX {
         return text.to_owned();
     }
-    let end = MAX_SHOWN / 2;
+    let end = SHOWN_MAX / 2;
     let head: String = text.chars().take(end).collect();
     let tail: String = text.chars().skip(length - end).collect();
     format!("{head}…{tail} ({length} characters)")

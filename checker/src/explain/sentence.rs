@@ -80,6 +80,12 @@ impl Teller<'_> {
             }
             Cause::TwoOwners => self.unpaired("released"),
             Cause::NotHeld => self.unpaired("acquired"),
+            Cause::NoOrder if self.explanation.minimal.len() == 1 => {
+                match &self.explanation.start {
+                    Some(start) => format!("but that is impossible in the state {}", start.state),
+                    None => "but that is impossible in the initial state".to_owned(),
+                }
+            }
             Cause::NoOrder => {
                 let count = self.explanation.minimal.len();
                 format!("and no order of the {count} operations around it explains that")
@@ -121,9 +127,11 @@ impl Teller<'_> {
 
     /// What the object could have been instead.
     fn instead(&self) -> String {
-        let Explanation { legal, states, .. } = self.explanation;
+        let Explanation { legal, states, cause, minimal, .. } = self.explanation;
         match (listed(states), listed(legal)) {
             (None, _) => String::new(),
+            // The sentence has named the state.
+            (_, None) if *cause == Cause::NoOrder && minimal.len() == 1 => String::new(),
             (Some(states), None) => format!(" The state could only have been {states}."),
             (Some(_), Some(results)) if legal == states => {
                 format!(" It could only have returned {results}.")
@@ -170,18 +178,24 @@ fn listed(list: &[String]) -> Option<String> {
 /// What was done, in the past tense.
 pub(super) fn deed(record: &OperationRecord) -> String {
     let (input, output) = (shortened(&record.input), shortened(&record.output));
+    let has_result = record.outcome == Outcome::Ok && record.output != record.input;
+    let has_result = has_result && !matches!(&*output, "" | "nil");
     match &*record.f {
         "read" | "r" => format!("read {output}"),
         "get" => format!("got {output}"),
         "write" | "w" => format!("wrote {input}"),
         "put" => format!("put {input}"),
         "append" => format!("appended {input}"),
+        "acquire" if has_result => format!("acquired the lock and got {output}"),
         "acquire" => "acquired the lock".to_owned(),
         "release" => "released the lock".to_owned(),
         "txn" if record.outcome == Outcome::Ok => format!("ran {output}"),
         "txn" => format!("ran {input}"),
         f if input.is_empty() && output.is_empty() => format!("did {}", shortened(f)),
-        f if input.is_empty() => format!("did {}, which returned {output}", shortened(f)),
+        f if input.is_empty() || input == "nil" && has_result => {
+            format!("did {}, which returned {output}", shortened(f))
+        }
+        f if has_result => format!("did {f} {input}, which returned {output}"),
         f => format!("did {f} {input}"),
     }
 }

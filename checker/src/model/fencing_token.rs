@@ -74,6 +74,6 @@ impl Specification for FencingToken {
     }
 
     fn describe(&self, _history: &History, last: &Option<i64>) -> String {
-        last.map_or("no token yet".to_owned(), |last| format!("the last token was {last}"))
+        last.map_or("no token yet".to_owned(), |last| format!("last token {last}"))
     }
 }

@@ -33,6 +33,8 @@ pub(crate) struct Machine<'a> {
     /// Which operations leave every state as it is, if the search may answer such ones at once.
     reads: Option<Vec<bool>>,
     states: Mutex<Box<dyn States + 'a>>,
+    /// Whether explanations show operations as the history has them, and not as the model's types print them.
+    keeps_records: bool,
 }
 
 impl<'a> Machine<'a> {
@@ -58,7 +60,14 @@ impl<'a> Machine<'a> {
             one_state,
             several: Arc::clone(several),
         };
-        Machine { reads: one_state.then_some(reads), states: Mutex::new(Box::new(table)) }
+        let states = Mutex::new(Box::new(table) as Box<dyn States>);
+        Machine { reads: one_state.then_some(reads), states, keeps_records: false }
+    }
+
+    /// Makes explanations show operations as the history has them.
+    #[cfg(feature = "program")]
+    pub(crate) fn keeping_records(self) -> Self {
+        Machine { keeps_records: true, ..self }
     }
 
     fn states(&self) -> MutexGuard<'_, Box<dyn States + 'a>> {
@@ -116,6 +125,9 @@ impl Specification for Machine<'_> {
     }
 
     fn tell(&self, &operation: &u32, record: &mut OperationRecord) {
+        if self.keeps_records {
+            return;
+        }
         let (op, ret) = self.states().tell(operation);
         (record.f, record.input, record.output) = (op, String::new(), ret.unwrap_or_default());
     }

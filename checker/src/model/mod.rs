@@ -24,6 +24,8 @@ mod mutex;
 mod name;
 mod owner_lock;
 mod priority_queue;
+#[cfg(feature = "program")]
+mod program;
 mod queue;
 mod sequential;
 mod set;
@@ -55,6 +57,10 @@ pub use mutex::{Mutex, MutexOperation};
 pub use name::{Model, NilRead, ParseModelError};
 pub use owner_lock::{OwnerLock, OwnerLockOperation};
 pub use priority_queue::Priority;
+#[cfg(feature = "program")]
+pub use program::ModelProgram;
+#[cfg(feature = "program")]
+pub(crate) use program::ProgramCheck;
 pub use queue::Fifo;
 pub use sequential::SequentialModel;
 pub use set::{Set, SetOperation};
@@ -231,6 +237,10 @@ pub enum ModelError {
         /// What it found.
         found: Value,
     },
+    /// The model is a program, and has failed.
+    #[cfg(feature = "program")]
+    #[error(transparent)]
+    Program(#[from] crate::program::ProgramError),
 }
 
 /// Something to do with the parts of a history, whatever specification they are for.

@@ -38,6 +38,16 @@ impl Spec {
         if let Some(why) = self.why_not_shardable(&history, format) {
             return Err(CheckError::NotShardable { file, why });
         }
+        #[cfg(feature = "program")]
+        if let Some(program) = &self.program {
+            let mut report = match self.check_by_program(program, &history) {
+                Ok(report) => report,
+                Err(error) => return Err(CheckError::of(file, error)),
+            };
+            report.add_source(file, Loaded { history, format, warnings });
+            report.time(read, began);
+            return Ok(report);
+        }
         let visibility = self.visibility().filter(|_| !self.has_levels());
         let subject = self.subject(&history, format).filter(|_| visibility.is_none());
         match subject {
@@ -65,12 +75,6 @@ impl Spec {
             let what = bound.key.as_ref().map_or("it".to_owned(), |key| format!("key {key}"));
             return Err(CheckError::Engine { file, engine, what, model: report.model });
         }
-        report.warnings = warnings.iter().map(|it| it.quoting(&history.first_skipped)).collect();
-        report.warnings.extend_from_slice(&history.file_warnings);
-        if history.lacks_invocations {
-            caveats::doubt_orders(&mut report.guarantees);
-            report.conclude();
-        }
         // These take further searches, which a run does not need: it knows its model.
         if let Some(Subject::Object(model)) = &subject {
             let budget = budget.extended();
@@ -81,10 +85,7 @@ impl Spec {
                 report.hint = caveats::ignored_nil_reads(&history, model, &limits);
             }
         }
-        if report.verdict() == VerdictWord::Valid {
-            report.warnings.extend(caveats::coarse_clock(&history));
-        }
-        (report.file, report.format, report.history) = (file, format.to_string(), history);
+        report.add_source(file, Loaded { history, format, warnings });
         report.time(read, began);
         Ok(report)
     }
@@ -111,7 +112,7 @@ impl Spec {
 
     /// Says why a share of the keys cannot be checked by itself, if one is asked for.
     fn why_not_shardable(&self, history: &History, format: Format) -> Option<String> {
-        self.read.share?;
+        self.read.share.filter(|_| !self.has_model_program())?;
         if let Some(guarantee) = self.required().others.iter().find(|it| !it.is_local()) {
             return Some(format!("{guarantee} needs the whole history"));
         }
@@ -276,6 +277,20 @@ impl Spec {
 }
 
 impl Report {
+    /// Adds the history that was checked, and what was irregular about its `file`.
+    fn add_source(&mut self, file: String, Loaded { history, format, warnings }: Loaded) {
+        self.warnings = warnings.iter().map(|it| it.quoting(&history.first_skipped)).collect();
+        self.warnings.extend_from_slice(&history.file_warnings);
+        if history.lacks_invocations {
+            caveats::doubt_orders(&mut self.guarantees);
+            self.conclude();
+        }
+        if self.verdict() == VerdictWord::Valid {
+            self.warnings.extend(caveats::coarse_clock(&history));
+        }
+        (self.file, self.format, self.history) = (file, format.to_string(), history);
+    }
+
     /// Records the time for reading, and the time for checking since `began`.
     fn time(&mut self, read: f64, began: Instant) {
         let times = &mut self.milliseconds;

@@ -146,7 +146,7 @@ pub enum JudgeError {
     #[error("the run's history makes no sense")]
     History(#[from] HistoryError),
     /// The workload's model cannot read the operations.
-    #[error("the workload's model cannot read the run's operations")]
+    #[error("the run's operations cannot be checked against the workload's model")]
     Model(#[from] ModelError),
     /// The engine's witness was refused: a bug in the checker.
     #[error("the order that was found is refused by the verifier")]

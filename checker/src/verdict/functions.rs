@@ -29,7 +29,8 @@ pub(super) fn why_no_model(history: &History) -> Option<String> {
         }
     };
     Some(format!(
-        "{why}; see `rashomon list models`, and if your recorder has other names, say so: --map read=fetch"
+        "{why}; see `rashomon list models`, and if your recorder has other names, say so: --map read=fetch; \
+         for operations of your own, give --model-program"
     ))
 }
 

@@ -324,7 +324,7 @@ impl Judgement<'_> {
     }
 }
 
-fn strongest(given: bool, history: &History, verdict: &Verdict) -> Row {
+pub(super) fn strongest(given: bool, history: &History, verdict: &Verdict) -> Row {
     let finding = match verdict {
         Verdict::Valid(_) => Finding::Held { tested: history.len() as u64 },
         Verdict::Unknown(bound) => Finding::Unknown { why: bound.to_string() },

@@ -33,6 +33,8 @@ mod hints;
 pub mod isolation;
 mod merge;
 mod outcomes;
+#[cfg(feature = "program")]
+mod program;
 mod report;
 mod spec;
 #[cfg(feature = "stream")]

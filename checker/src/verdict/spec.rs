@@ -15,6 +15,8 @@ use crate::history::{
 };
 use crate::linearizability::Options;
 use crate::model::Model;
+#[cfg(feature = "program")]
+use crate::model::ModelProgram;
 use crate::transactions::{self, ElleLevel, Isolation, Level, Order};
 
 /// How to read a history, and what it must satisfy.
@@ -25,6 +27,8 @@ use crate::transactions::{self, ElleLevel, Isolation, Level, Order};
 #[derive(Clone, Debug, Default)]
 pub struct Spec {
     pub(super) model: Option<ModelChoice>,
+    #[cfg(feature = "program")]
+    pub(super) program: Option<ModelProgram>,
     pub(super) guarantees: Option<Guarantees>,
     pub(super) clocks: Option<Clocks>,
     pub(super) levels: Vec<Level>,
@@ -62,6 +66,21 @@ impl Spec {
     #[must_use]
     pub fn model(self, model: impl Into<Option<ModelChoice>>) -> Self {
         Spec { model: model.into(), ..self }
+    }
+
+    /// Sets a program as the model, in place of any other. Only linearizability is checked then.
+    #[cfg(feature = "program")]
+    #[must_use]
+    pub fn model_program(self, program: impl Into<Option<ModelProgram>>) -> Self {
+        Spec { program: program.into(), ..self }
+    }
+
+    /// Returns whether the model is a program.
+    pub fn has_model_program(&self) -> bool {
+        #[cfg(feature = "program")]
+        return self.program.is_some();
+        #[cfg(not(feature = "program"))]
+        false
     }
 
     /// Sets the guarantees that objects must keep, in place of linearizability.
@@ -162,7 +181,10 @@ impl Spec {
 
     /// Returns whether [`model`](Self::model), [`guarantees`](Self::guarantees) or [`levels`](Self::levels) is set.
     pub fn is_explicit(&self) -> bool {
-        self.model.is_some() || self.guarantees.is_some() || self.has_levels()
+        self.model.is_some()
+            || self.has_model_program()
+            || self.guarantees.is_some()
+            || self.has_levels()
     }
 
     /// Returns the guarantees that objects must keep.
@@ -188,7 +210,11 @@ impl Spec {
             Ok(loaded) => self.check_loaded(file, loaded, began),
             // Other checkers have short forms of transactions, such as `r(key,value,session,transaction)`.
             Err(error) => match transactions::read_file(path) {
-                Ok(history) if !history.is_empty() && self.read.share.is_none() => {
+                Ok(history)
+                    if !history.is_empty()
+                        && self.read.share.is_none()
+                        && !self.has_model_program() =>
+                {
                     self.check_transactions_of(file, None, &history, began)
                 }
                 _ => Err(error.into()),
@@ -243,6 +269,7 @@ impl Spec {
         let is_plain = format.is_none() && keyed.is_none() && share.is_none() && self.map.is_none();
         is_plain
             && !self.keeps_operations
+            && !self.has_model_program()
             && self.system.is_none()
             && self.guarantees.is_none()
             && self.model.as_ref().is_none_or(ModelChoice::is_transactional)

@@ -131,6 +131,7 @@ impl Spec {
         let is_known = self.system.is_some() || self.model.is_some() || required.others.is_empty();
         let is_suitable = has_our_lines
             && is_known
+            && !self.has_model_program()
             && !self.has_levels()
             && self.visibility().is_none()
             && ByKey::can_judge(&model, &required);

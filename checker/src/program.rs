@@ -1,0 +1,261 @@
+//! Programs in any language that exchange JSON lines with us, such as a user's model or workload.
+//!
+//! A program that exits, hangs or prints nonsense gives a [`ProgramError`] with the end of its standard error.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::FileExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, Signal, kill_process_group};
+
+/// How long a program may take for an answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+/// The same for its first answer, before which it may be compiled.
+const START_LIMIT: Duration = Duration::from_secs(60);
+/// How long a program that has closed its output may take to exit.
+const EXIT_LIMIT: Duration = Duration::from_secs(1);
+/// The most output that may wait to be read as lines, in bytes.
+const OUTPUT_MAX: usize = 64 << 20;
+/// How many lines of standard error, and how many characters of a line, an error shows.
+const LINES_SHOWN: usize = 12;
+const CHARACTERS_SHOWN: usize = 300;
+
+/// Why a program cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct ProgramError(String);
+
+impl ProgramError {
+    /// Adds the request that the program was answering.
+    #[must_use]
+    pub fn while_answering(self, request: &str) -> Self {
+        ProgramError(format!("{}\nthe request was: {}", self.0, shortened(request)))
+    }
+}
+
+/// A running program. Dropping it kills its process group.
+#[derive(Debug)]
+pub struct Program {
+    /// How errors call it.
+    title: String,
+    child: Child,
+    input: ChildStdin,
+    output: ChildStdout,
+    errors: File,
+    unsent: Vec<u8>,
+    received: Vec<u8>,
+    /// Where the next line begins in `received`.
+    start: usize,
+    limit: Duration,
+}
+
+impl Program {
+    /// Runs `command` by the shell in `directory`. Errors call it "the `role` program". Its standard error goes to
+    /// the file `log`, or else to a temporary file.
+    ///
+    /// # Errors
+    /// When the shell cannot be started, or the file cannot be created.
+    pub fn start(
+        role: &str,
+        command: &str,
+        directory: &Path,
+        log: Option<&Path>,
+    ) -> Result<Self, ProgramError> {
+        let title = format!("the {role} program `{command}`");
+        let start = || -> io::Result<Self> {
+            let open = |path| File::options().read(true).append(true).create(true).open(path);
+            let errors = log.map_or_else(tempfile::tempfile, open)?;
+            let mut shell = Command::new("/bin/sh");
+            // In a group of its own, it does not get the terminal's Ctrl-C, after which it is still needed.
+            shell.args(["-c", command]).current_dir(directory).process_group(0);
+            shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
+            let mut child = shell.spawn()?;
+            let pipes = child.stdin.take().zip(child.stdout.take());
+            let (input, output) = pipes.ok_or(ErrorKind::BrokenPipe)?;
+            let (title, unsent, received) = (title.clone(), Vec::new(), Vec::new());
+            let (start, limit) = (0, START_LIMIT);
+            let program =
+                Program { title, child, input, output, errors, unsent, received, start, limit };
+            rustix::io::ioctl_fionbio(&program.input, true)?;
+            Ok(program)
+        };
+        start().map_err(|error| ProgramError(format!("cannot start {title}: {error}")))
+    }
+
+    /// Queues a line. It is sent by the next [`receive`](Self::receive), so that many lines cost one round trip.
+    pub fn send(&mut self, line: &str) {
+        self.unsent.extend_from_slice(line.as_bytes());
+        self.unsent.push(b'\n');
+    }
+
+    /// Sends the queued lines, and returns the next line that the program prints.
+    ///
+    /// # Errors
+    /// When the program exits, or prints no line in time.
+    pub fn receive(&mut self) -> Result<String, ProgramError> {
+        let (mut deadline, mut searched) = (None, 0);
+        loop {
+            let waiting = &self.received[self.start..];
+            if let Some(end) = memchr::memchr(b'\n', &waiting[searched..]) {
+                let line = String::from_utf8_lossy(&waiting[..searched + end]).into_owned();
+                self.start += searched + end + 1;
+                self.limit = ANSWER_LIMIT;
+                return Ok(line);
+            }
+            searched = waiting.len();
+            if searched > OUTPUT_MAX {
+                return Err(self.error(&format!("printed a line over {} MiB", OUTPUT_MAX >> 20)));
+            }
+            self.received.drain(..std::mem::take(&mut self.start));
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + self.limit);
+            match self.transfer(deadline) {
+                Ok(()) => {}
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::TimedOut => {
+                    let seconds = self.limit.as_secs();
+                    return Err(self.error(&format!(
+                        "did not answer within {seconds} s; it must print one line for each request, and flush it"
+                    )));
+                }
+                Err(_) => return Err(self.exit_error()),
+            }
+        }
+    }
+
+    /// Checks that the program has printed no more lines than were received.
+    ///
+    /// # Errors
+    /// When it has. Such a line would be taken for the next answer.
+    pub fn expect_silence(&mut self) -> Result<(), ProgramError> {
+        if self.start == self.received.len() {
+            return Ok(());
+        }
+        let extra = shortened(&String::from_utf8_lossy(&self.received[self.start..]));
+        Err(self.error(&format!(
+            "printed {extra:?}, which answers no request; other output belongs on standard error"
+        )))
+    }
+
+    /// Returns the error for an answer `line` that does not have the `expected` form.
+    pub fn wrong_answer(&self, line: &str, expected: &str) -> ProgramError {
+        self.error(&format!("answered {:?}; expected {expected}", shortened(line)))
+    }
+
+    /// Returns an error that names the program, says `what` it did, and shows the end of its standard error.
+    pub fn error(&self, what: &str) -> ProgramError {
+        let length = self.errors.metadata().map_or(0, |file| file.len());
+        let mut tail = vec![0; length.min(16 << 10) as usize];
+        let offset = length - tail.len() as u64;
+        let count = self.errors.read_at(&mut tail, offset).unwrap_or(0);
+        let tail = String::from_utf8_lossy(&tail[..count]);
+        let lines: Vec<&str> = tail.lines().filter(|line| !line.trim().is_empty()).collect();
+        let mut message = format!("{} {what}", self.title);
+        if !lines.is_empty() {
+            message += "\nits standard error ends with:";
+        }
+        for line in &lines[lines.len().saturating_sub(LINES_SHOWN)..] {
+            message += &format!("\n  {}", crate::text::one_line(shortened(line)));
+        }
+        ProgramError(message)
+    }
+
+    /// Writes what the pipe takes, and waits until there is output or more room.
+    fn transfer(&mut self, deadline: Instant) -> io::Result<()> {
+        if !self.unsent.is_empty() {
+            match self.input.write(&self.unsent) {
+                Ok(count) => drop(self.unsent.drain(..count)),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                // What it printed before it exited may say more.
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => self.unsent.clear(),
+                Err(error) => return Err(error),
+            }
+        }
+        let mut pipes =
+            [PollFd::new(&self.output, PollFlags::IN), PollFd::new(&self.input, PollFlags::OUT)];
+        let left = Timespec::try_from(deadline.saturating_duration_since(Instant::now()));
+        let count = if self.unsent.is_empty() { 1 } else { 2 };
+        if poll(&mut pipes[..count], left.ok().as_ref())? == 0 {
+            return Err(ErrorKind::TimedOut.into());
+        }
+        if !pipes[0].revents().is_empty() {
+            let mut buffer = [0; 8 << 10];
+            match self.output.read(&mut buffer)? {
+                0 => return Err(ErrorKind::UnexpectedEof.into()),
+                count => self.received.extend_from_slice(&buffer[..count]),
+            }
+        }
+        Ok(())
+    }
+
+    fn exit_error(&mut self) -> ProgramError {
+        let began = Instant::now();
+        while began.elapsed() < EXIT_LIMIT {
+            if let Ok(Some(status)) = self.child.try_wait() {
+                return self.error(&format!("ended with {status}"));
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        self.error("closed its standard output")
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        // An error means that the group is empty.
+        let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+        let _ = self.child.wait();
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.trim_end().chars().take(CHARACTERS_SHOWN).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn start(command: &str) -> Program {
+        Program::start("model", command, Path::new("."), None).unwrap()
+    }
+
+    #[test]
+    fn more_lines_than_both_pipes_hold_do_not_deadlock() {
+        let (mut program, line) = (start("cat"), "x".repeat(1_000));
+        (0..1_000).for_each(|_| program.send(&line));
+        assert!((0..1_000).all(|_| program.receive().unwrap() == line));
+        assert_eq!(program.expect_silence(), Ok(()));
+    }
+
+    #[test]
+    fn every_failure_names_the_program_and_shows_its_standard_error() {
+        for (command, words) in [
+            (
+                "echo oops >&2; exit 3",
+                "ended with exit status: 3\nits standard error ends with:\n  oops",
+            ),
+            ("no-such-program", "no-such-program: "),
+            ("exec sleep 60 >&-", "closed its standard output"),
+            ("cat /dev/zero", "printed a line over 64 MiB"),
+        ] {
+            let mut program = start(command);
+            program.send("{}");
+            let error = program.receive().unwrap_err().to_string();
+            assert!(error.starts_with(&format!("the model program `{command}` ")), "{error}");
+            assert!(error.contains(words), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_program_that_hangs_is_given_up() {
+        let mut program = start("sleep 60");
+        program.limit = Duration::from_millis(50);
+        program.send(&"x".repeat(1 << 20));
+        assert!(program.receive().unwrap_err().to_string().contains("did not answer within"));
+    }
+}

@@ -1,0 +1,44 @@
+//! The report on a history whose model is a program.
+
+use super::guarantees::strongest;
+use super::{Counterexample, Findings, JudgeError, Outcomes, Report, Spec};
+use crate::history::History;
+use crate::linearizability::{Examined, Verdict};
+use crate::model::{ModelError, ModelProgram, ProgramCheck};
+
+impl Spec {
+    /// Checks that each key of `history` is linearizable by the model that `program` implements.
+    ///
+    /// # Errors
+    /// [`ModelError::Program`] when the program exits, hangs or answers nonsense.
+    pub fn check_by_program(
+        &self,
+        program: &ModelProgram,
+        history: &History,
+    ) -> Result<Report, JudgeError> {
+        let check = ProgramCheck::start(program, history, self.limits.memory);
+        let check = check.map_err(ModelError::from)?;
+        let Examined { verdict, parts, engines, memory } = check.examine(&self.limits);
+        let mut report = Report::new(None, history.len());
+        program.command().clone_into(&mut report.model);
+        (report.keys, report.engines) = (parts, engines);
+        (report.memory.history, report.memory.engines) = (history.bytes(), memory);
+        let (mut row, mut certified) = (strongest(true, history, &verdict), None);
+        match verdict {
+            Verdict::Valid(witness) => {
+                certified = self.certify.then(|| check.certify(&witness));
+                row.tested = if check.is_tested() { row.tested } else { Some(0) };
+                report.witness = Some(witness);
+            }
+            Verdict::Invalid(explanation) => {
+                report.counterexample = Some(Counterexample::of(history, &explanation));
+            }
+            Verdict::Unknown(bound) => report.bound = Some(bound),
+        }
+        check.finish().map_err(ModelError::from)?;
+        report.certified = certified.transpose()?.map(|()| true);
+        report.guarantees = vec![row];
+        report.add_history(Outcomes::of(history), Findings::of_events(history.named_events()));
+        Ok(report)
+    }
+}
