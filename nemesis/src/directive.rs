@@ -1,4 +1,4 @@
-//! The parts of a schedule step that a [`Step`](crate::Step) cannot hold: crash points and administrative actions.
+//! The parts of a schedule step that a [`Step`](crate::Step) cannot hold: crash points, administrative actions and custom faults.
 //!
 //! ```text
 //! at 2s when n2 calls fdatasync on wal/* hold 30ms then power-loss n2 for 200ms
@@ -7,6 +7,7 @@
 //! at 2s when n3 calls rename on * hold 1s then continue
 //! at start when n1 calls rename on * then kill n1
 //! at 3s admin compact on leader
+//! at 3s inject slow-disk on leader for 2s
 //! ```
 
 use std::fmt;
@@ -32,6 +33,16 @@ pub enum Directive {
         action: String,
         /// The nodes that perform it.
         nodes: NodeSet,
+    },
+    /// Injects a fault that the store defines: `inject slow-disk on leader for 2s`.
+    #[non_exhaustive]
+    Inject {
+        /// The name of the fault.
+        fault: String,
+        /// The nodes that get it.
+        nodes: NodeSet,
+        /// How long after its injection it is healed; `None` for the end of the work.
+        lasts: Option<Duration>,
     },
 }
 
@@ -71,20 +82,28 @@ impl Directive {
     /// Returns the nodes to arm, or those that perform the action.
     pub fn nodes(&self) -> &NodeSet {
         match self {
-            Directive::When(When { nodes, .. }) | Directive::Admin { nodes, .. } => nodes,
+            Directive::When(When { nodes, .. })
+            | Directive::Admin { nodes, .. }
+            | Directive::Inject { nodes, .. } => nodes,
         }
     }
 
-    /// Reads a directive and the fault of its step, if one begins at the cursor. `for` is left to the caller.
+    /// Reads a directive and the fault of its step, if one begins at the cursor. The `for` of a crash point is left to the caller.
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Option<(Self, Fault)>, ParseError> {
-        if cursor.take("admin") {
-            let action = cursor.word("the name of an action, such as `compact`", |word| {
-                is_word(word).then(|| word.to_owned())
-            })?;
+        let named = |cursor: &mut Cursor<'_>, expected: &str| {
+            let name = cursor.word(expected, |word| is_word(word).then(|| word.to_owned()))?;
             cursor
                 .word("`on` and nodes, as in `on leader`", |word| (word == "on").then_some(()))?;
-            let nodes = NodeSet::parse(cursor)?;
+            Ok::<_, ParseError>((name, NodeSet::parse(cursor)?))
+        };
+        if cursor.take("admin") {
+            let (action, nodes) = named(cursor, "the name of an action, such as `compact`")?;
             return Ok(Some((Directive::Admin { action, nodes }, no_fault())));
+        }
+        if cursor.take("inject") {
+            let (fault, nodes) = named(cursor, "the name of a fault that the store file defines")?;
+            let lasts = cursor.take("for").then(|| cursor.time()).transpose()?;
+            return Ok(Some((Directive::Inject { fault, nodes, lasts }, no_fault())));
         }
         if !When::begins(cursor) {
             return Ok(None);
@@ -136,6 +155,10 @@ impl Directive {
         }?;
         let when = match self {
             Directive::Admin { action, nodes } => return write!(f, "admin {action} on {nodes}"),
+            Directive::Inject { fault, nodes, lasts } => {
+                write!(f, "inject {fault} on {nodes}")?;
+                return lasts.map_or(Ok(()), |it| write!(f, " for {}", display_short_time(it)));
+            }
             Directive::When(when) => when,
         };
         if let Some(window) = when.window {
@@ -201,6 +224,8 @@ mod tests {
             "at 1s pause n1 for 5s",
             "at 2s when n2 calls fdatasync on wal/* hold 30ms then power-loss n2 for 200ms",
             "at 2s when n1, n3 calls write on * in a::b$c@d+e-f then fail ENOSPC",
+            "at 2s inject slow-disk on leader, n2 for 300ms",
+            "at 2s inject slow-disk on everyone",
             "at 2s when random 1 calls rename on * hold 1s then continue",
             "at 2s when n1 calls fsync on * then hold n1 | rest",
             "at 2s when n2 calls fsync on * then resume n1",

@@ -13,6 +13,7 @@
 mod confinement;
 mod delay;
 mod limit;
+mod names;
 mod network;
 mod reset;
 mod sandbox;
@@ -47,6 +48,7 @@ use tool::IP;
 
 pub(crate) use confinement::ConfinedHost;
 pub use confinement::Confinement;
+pub use names::publish_names;
 pub use sandbox::{sandbox, sandbox_of_root};
 
 /// The end of links that clients and the harness are on. No schedule can name it.

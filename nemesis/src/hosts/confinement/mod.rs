@@ -57,6 +57,9 @@ pub struct Confinement {
     writable: Vec<PathBuf>,
     visible: Vec<PathBuf>,
     private: BTreeMap<PathBuf, Private>,
+    /// The unpacked image that the node sees in place of the machine's files.
+    root: Option<PathBuf>,
+    host_name: Option<String>,
 }
 
 /// A directory that a private one covers.
@@ -84,6 +87,8 @@ impl Confinement {
             visible: vec![working_directory.clone()],
             private: directories.map(|path| (resolve(path), Private::default())).collect(),
             working_directory,
+            root: None,
+            host_name: None,
         }
     }
 
@@ -114,6 +119,18 @@ impl Confinement {
         }
     }
 
+    /// Makes `directory`, an unpacked container image, the node's root. Of the machine's files, the node then sees
+    /// only its working directory. It can write anywhere: changes are kept in its scratch directory. Needs Linux 5.11.
+    pub fn root_file_system(&mut self, directory: &Path) {
+        self.root = Some(resolve(directory));
+        self.keep_visible(directory);
+    }
+
+    /// Gives the node a host name of its own.
+    pub fn host_name(&mut self, name: &str) {
+        self.host_name = Some(name.to_owned());
+    }
+
     /// Confines the calling thread, and so every process that it starts.
     fn confine_thread(&self) -> io::Result<()> {
         mounts::unshare()?;
@@ -134,12 +151,44 @@ impl Confinement {
         mounts::mount_tmpfs(Path::new("/dev/shm"))?;
         // The map is sorted, so a directory comes before those below it.
         for (directory, private) in &self.private {
-            self.make_private(directory, private)?;
+            if self.root.is_none() || !private.is_data {
+                self.make_private(directory, private)?;
+            }
         }
+        self.root.iter().try_for_each(|image| self.enter_image(image))?;
+        self.host_name.iter().try_for_each(|name| mounts::set_host_name(name))?;
         // The old working directory is the one that was covered.
         std::env::set_current_dir(&self.working_directory)
             .map_err(about("enter", &self.working_directory))?;
         Ok(DROPPED.into_iter().try_for_each(remove_capability_from_bounding_set)?)
+    }
+
+    /// Replaces `/` by a writable overlay of `image`, with what a container gets from its host.
+    fn enter_image(&self, image: &Path) -> io::Result<()> {
+        let [root, changes, work] = ["root", "changes", "work"].map(|it| self.scratch.join(it));
+        [&root, &changes, &work].into_iter().try_for_each(|it| create_directory(it))?;
+        mounts::mount_overlay(image, &changes, &work, &root)?;
+        let inside = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
+        let shared = ["/dev", "/proc", "/sys", "/run"].map(Path::new).into_iter();
+        let own = Some(&*self.working_directory).filter(|it| it.parent().is_some());
+        for directory in shared.chain(own) {
+            create_directory(&inside(directory))?;
+            mounts::replace(&inside(directory), directory)?;
+        }
+        for (directory, _) in self.private.iter().filter(|(_, it)| it.is_data) {
+            let storage = self.data.join(PRIVATE).join(storage_name(directory));
+            [&storage, &inside(directory)].into_iter().try_for_each(|it| create_directory(it))?;
+            mounts::bind(&storage, &inside(directory))?;
+        }
+        let hosts = Path::new("/etc/hosts");
+        if hosts.is_file() {
+            create_directory(&root.join("etc"))?;
+            // A link in the image would lead out of it.
+            let _ = fs::remove_file(inside(hosts));
+            File::create_new(inside(hosts)).map_err(about("create", hosts))?;
+            mounts::bind(hosts, &inside(hosts))?;
+        }
+        mounts::replace(Path::new("/"), &root)
     }
 
     /// Replaces `/run` by a directory that has only this node's data and scratch directory.

@@ -1,6 +1,6 @@
 //! Mount operations on the calling thread's namespace, with errors that name the path.
 
-use std::ffi::OsString;
+use std::ffi::{CString, OsString};
 use std::fs::{self, File, FileType};
 use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStringExt;
@@ -92,6 +92,30 @@ pub(super) fn bind(source: &Path, target: &Path) -> io::Result<()> {
 /// Mounts an empty file system in memory at `target`.
 pub(super) fn mount_tmpfs(target: &Path) -> io::Result<()> {
     mount("tmpfs", target, "tmpfs", MountFlags::empty(), None).map_err(about("mount", target))
+}
+
+/// Mounts `lower` at `target`, and keeps all changes to it in `upper`.
+pub(super) fn mount_overlay(
+    lower: &Path,
+    upper: &Path,
+    work: &Path,
+    target: &Path,
+) -> io::Result<()> {
+    let escaped = |path: &Path| {
+        path.display().to_string().replace('\\', "\\\\").replace(',', "\\,").replace(':', "\\:")
+    };
+    let [lower_text, upper, work] = [lower, upper, work].map(escaped);
+    let options =
+        CString::new(format!("userxattr,lowerdir={lower_text},upperdir={upper},workdir={work}"))?;
+    mount("overlay", target, "overlay", MountFlags::empty(), &*options)
+        .map_err(about("mount an overlay (it needs Linux 5.11) of", lower))
+}
+
+/// Gives the thread a host name of its own.
+pub(super) fn set_host_name(name: &str) -> io::Result<()> {
+    #[expect(deprecated, reason = "only unsharing the table of open files is unsound")]
+    rustix::thread::unshare(UnshareFlags::NEWUTS)?;
+    Ok(rustix::system::sethostname(name.as_bytes())?)
 }
 
 /// Shows `cover`, with the mounts below it, in place of `directory`.
