@@ -139,7 +139,7 @@ impl Script {
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
-        let mut generator = (workload.generator)();
+        let mut generator = workload.new_generator();
         let gap_us = (1e6 / rate) as u64;
         let (mut at, mut operations) = (Duration::ZERO, Vec::new());
         for (number, client) in (0..clients.clamp(1, CLIENTS_MAX)).cycle().enumerate() {

@@ -77,6 +77,39 @@ pub trait System: Send + Sync {
         Inputs { programs: self.program().into_iter().flatten().collect(), ..Inputs::default() }
     }
 
+    /// Fetches what its nodes need, such as images, while the network can be reached: before a sandbox is entered.
+    ///
+    /// # Errors
+    /// When that fails.
+    fn prepare(&self) -> Result<(), SystemError> {
+        Ok(())
+    }
+
+    /// Returns the workloads that it defines itself. The first is its default.
+    fn own_workloads(&self) -> Vec<WorkloadName> {
+        Vec::new()
+    }
+
+    /// Whether its clients can pad values to the size that a workload's option `value-size` gives.
+    fn pads_values(&self) -> bool {
+        false
+    }
+
+    /// Returns how long a client waits for one operation, unless the plan says otherwise.
+    fn operation_timeout(&self) -> Duration {
+        Duration::from_millis(Plan::OPERATION_TIMEOUT_MS)
+    }
+
+    /// Returns its roles, each with its nodes. A schedule can name them as `role:NAME`.
+    fn roles(&self) -> Vec<(String, Vec<Node>)> {
+        Vec::new()
+    }
+
+    /// Returns the names of its [custom faults](Cluster::custom_fault).
+    fn custom_faults(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the names of its [administrative actions](Cluster::admin), such as `compact`.
     fn admin_actions(&self) -> Vec<String> {
         Vec::new()
@@ -396,6 +429,23 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { Err(error) })
     }
 
+    /// Injects one of [`System::custom_faults`] at `node`, or heals it if `is_active` is false. A cluster must heal
+    /// what is still active when it stops.
+    fn custom_fault(
+        &self,
+        name: &str,
+        _node: Node,
+        _is_active: bool,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        let error = format!("there is no fault `{name}`");
+        Box::pin(async { Err(error) })
+    }
+
+    /// Returns the nodes that clients do not talk to.
+    fn internal_nodes(&self) -> BTreeSet<Node> {
+        BTreeSet::new()
+    }
+
     /// Of these faults of links those that anything has run into so far.
     fn took_effect(&self, faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>>;
 
@@ -449,6 +499,12 @@ pub trait Cluster: Send + Sync {
     /// Takes note of what became of the members.
     fn note(&mut self, _change: Membership) {}
 
+    /// Makes [`Cluster::stop`] leave the nodes' data, and returns where it will be. The caller copies it after a
+    /// violation, and removes it. By default the data is in the run's directory anyway, or out of reach.
+    fn leave_data(&mut self) -> Vec<(Node, PathBuf)> {
+        Vec::new()
+    }
+
     /// Stops every node and leaves nothing behind.
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()>;
 }
@@ -460,6 +516,12 @@ pub trait Cluster: Send + Sync {
 pub trait Client: Send {
     /// The node that the next operation is sent to first.
     fn home(&self) -> Node;
+
+    /// Whether it knows which node it has reached: with its last operation, or before the first, with any. If not,
+    /// the history names no node.
+    fn knows_node(&self) -> bool {
+        true
+    }
 
     /// Goes on as another process, because the outcome of the last operation is unknown.
     fn renew(&mut self, process: u64);

@@ -27,12 +27,14 @@ use std::borrow::Cow;
 
 use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::history::{History, Operation, Outcome};
+use rashomon_nemesis::{Action, Shutdown};
 use serde::{Deserialize, Serialize};
 
 use crate::guarantees::{self, LINEARIZABLE, Row};
 use crate::operation::{TRANSACTION, is_read};
 use crate::results::{Coverage, Finding, OperationLine};
 use crate::run::FINAL_READERS;
+use crate::run::chronicle::FaultSpan;
 use nodes::{Concern, Nodes, Stretch, Trouble};
 use scene::{Fate, Scene, Symptom};
 use suspects::Circumstances;
@@ -157,6 +159,9 @@ fn reads_by_lease(system: &str) -> bool {
     settings.split(',').any(|setting| setting == "reads=lease")
 }
 
+/// The stores whose algorithms are known, so that a suspect may be named without evidence of its own.
+const BUILT_IN: [&str; 4] = ["raft", "paxos", "eventual", "single"];
+
 /// So many suspects are named.
 const MOST_SUSPECTS: usize = 2;
 
@@ -177,7 +182,19 @@ struct Teller<'a> {
 impl<'a> Teller<'a> {
     fn new(case: &Case<'a>, scene: Scene, agrees: bool) -> Self {
         let observer = case.history.operation(scene.observer);
+        let since = scene.other.and_then(|id| case.history.operation(id).call_time()).unwrap_or(0);
+        let between = since..=observer.return_time().unwrap_or(u64::MAX);
+        let is_power_loss = |fault: &FaultSpan| {
+            fault.took_effect
+                && matches!(fault.done.parse(), Ok(Action::Shutdown(Shutdown::Unplug, _)))
+        };
         let so = Circumstances {
+            is_built_in: BUILT_IN.contains(&case.system.split(':').next().unwrap_or_default()),
+            lost_power: case
+                .coverage
+                .faults
+                .iter()
+                .any(|it| is_power_loss(it) && between.contains(&it.from_ns)),
             is_ours: !case.system.is_empty(),
             has_leader: !case.coverage.leaders.is_empty(),
             agrees,
@@ -198,6 +215,8 @@ impl<'a> Teller<'a> {
         if let Some(other) = &other {
             self.other(other);
             self.between(other, &observer);
+        } else if !self.so.is_built_in && self.so.is_ours {
+            self.last_restart(&observer);
         }
         self.clocks(&observer);
         self.fate();
@@ -294,6 +313,19 @@ impl<'a> Teller<'a> {
         self.because.push(Statement::new(text + ".", [node]));
     }
 
+    /// Names the last restart before `observer`, if no second operation says since when faults matter.
+    fn last_restart(&mut self, observer: &Operation<'_>) {
+        let Some(during) = stretch(observer) else { return };
+        let restarted = self.nodes.restarted(Stretch { from: 0, to: during.to });
+        let Some((names, how, back)) = restarted.last() else { return };
+        let nodes: Vec<String> = names.iter().cloned().collect();
+        let (who, at, how) = (listed(&nodes), moment(*back), how.name());
+        self.because.push(Statement {
+            text: format!("Before that {who} came back at {at} ({how})."),
+            nodes,
+        });
+    }
+
     /// Who was restarted, elected or removed between the two.
     fn between(&mut self, other: &Operation<'_>, observer: &Operation<'_>) {
         let (Some(first), Some(last)) = (stretch(other), stretch(observer)) else { return };
@@ -356,7 +388,7 @@ impl<'a> Teller<'a> {
                 self.because.push(Statement::new(text, [node]));
             }
             Fate::SeenAgain(later) => {
-                self.scene.symptom = Symptom::Stale;
+                (self.scene.symptom, self.so.seen_again) = (Symptom::Stale, true);
                 // That a deposed leader did not know it needs no proof.
                 let later = self.history.operation(later);
                 if self.so.deposed {

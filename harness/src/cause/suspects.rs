@@ -13,6 +13,12 @@ use super::{MOST_SUSPECTS, Suspect};
 pub(super) struct Circumstances {
     /// Whether it was a run of Rashomon's own, which names its system.
     pub(super) is_ours: bool,
+    /// Whether the store is a built-in one, whose algorithm is known.
+    pub(super) is_built_in: bool,
+    /// Whether a node lost power before the violation showed.
+    pub(super) lost_power: bool,
+    /// Whether what was missed was seen again later.
+    pub(super) seen_again: bool,
     /// Whether nodes were seen to lead others.
     pub(super) has_leader: bool,
     /// Whether one order was to explain everything, so that nodes must agree.
@@ -181,7 +187,60 @@ pub(super) fn of(symptom: Symptom, so: &Circumstances) -> Vec<Suspect> {
         Symptom::Nowhere | Symptom::Shared if so.agrees => lost(so),
         _ => apart(symptom, so),
     };
-    found.into_iter().take(MOST_SUSPECTS).collect()
+    if so.is_built_in {
+        return found.into_iter().take(MOST_SUSPECTS).collect();
+    }
+    let may_be_loss = match symptom {
+        Symptom::Stale | Symptom::Forgotten => !so.seen_again,
+        Symptom::Lost
+        | Symptom::Other
+        | Symptom::Reordered
+        | Symptom::Clobbered
+        | Symptom::Shared
+        | Symptom::Apart => true,
+        _ => false,
+    };
+    if so.lost_power && may_be_loss {
+        return vec![UNSYNCED];
+    }
+    // Without a power loss, a restart loses only what was in memory.
+    let found = found.into_iter().map(|it| if it == UNSYNCED { AMNESIA } else { it });
+    let others = [EARLY_CONFIRMATION, AMNESIA].into_iter().filter(|_| symptom == Symptom::Lost);
+    let mut all = Vec::new();
+    for suspect in found.chain(others) {
+        if !all.contains(&suspect) {
+            all.push(suspect);
+        }
+    }
+    let supported = all.into_iter().filter(|it| is_supported(it, symptom, so));
+    // It may have neither votes nor terms.
+    let what = "what a node keeps only in memory, and so forgets in a restart";
+    let general = |it| if it == AMNESIA { Suspect { what: what.into(), ..it } } else { it };
+    supported.map(general).take(MOST_SUSPECTS).collect()
+}
+
+/// Whether the history itself points at `suspect`, in a store of whose algorithm nothing is known.
+fn is_supported(suspect: &Suspect, symptom: Symptom, so: &Circumstances) -> bool {
+    let is_stale = matches!(symptom, Symptom::Stale | Symptom::Forgotten);
+    let conditions = [
+        (PROPOSAL, false),
+        (AMNESIA, so.restarted),
+        (EARLY_CONFIRMATION, symptom == Symptom::Lost && so.elected),
+        (ELECTION, so.elected && symptom == Symptom::Reordered),
+        (LOG_REPAIR, so.elected && symptom == Symptom::Reordered),
+        (MEMBERSHIP, so.members),
+        (UNCONFIRMED_READ, is_stale && so.deposed),
+        (FOLLOWER_READ, is_stale && so.follows),
+        (COPY_READ, is_stale && !so.at_one_node && (so.seen_again || !so.restarted)),
+        (SENT_AGAIN, symptom == Symptom::Twice),
+        (CHECK_THEN_ACT, symptom == Symptom::Clobbered),
+        (CONFLICTS, matches!(symptom, Symptom::Clobbered | Symptom::Skewed)),
+        (SESSION, symptom == Symptom::Forgotten),
+        (MERGE, matches!(symptom, Symptom::Apart | Symptom::Siblings)),
+        (ANTI_ENTROPY, matches!(symptom, Symptom::Apart | Symptom::Buried) && !so.has_leader),
+    ];
+    // The others follow from the symptom alone.
+    conditions.into_iter().find(|(it, _)| it == suspect).is_none_or(|(_, holds)| holds)
 }
 
 /// Nodes need not agree at once, and one of them did not keep even what is left then.

@@ -201,7 +201,7 @@ fn a_write_that_is_gone_is_told_apart_from_one_that_was_not_seen() {
 }
 
 #[test]
-fn a_transaction_that_a_killed_node_forgot_points_at_its_disk() {
+fn a_transaction_that_a_killed_node_forgot_points_at_its_restart() {
     let txn = |process, steps: &str, at| operation(process, "txn", steps, at, at + 10, "n1");
     let kill = || fault(1, "kill n1", 1500, 1600);
     // Its element is missing in a list, or is overwritten by who has not seen it.
@@ -232,7 +232,24 @@ fn a_transaction_that_a_killed_node_forgot_points_at_its_disk() {
             cause.told().contains("Between the two n1 came back at 1.60 s (kill)"),
             "{cause:?}"
         );
-        assert_eq!(names(&cause)[0], "unsynced");
+        // A kill loses nothing that was written to a file, synced or not.
+        assert_eq!(names(&cause)[0], "amnesia");
+    }
+}
+
+#[test]
+fn a_foreign_store_gets_only_the_hints_that_its_history_supports() {
+    let hints = |step: Option<&str>, system| {
+        let write = operation(1, "write", "1", 1000, 1010, "n1");
+        let read = operation(2, "read", "null", 2000, 2010, "n1");
+        let faults = step.map(|step| fault(1, step, 1500, 1600));
+        cause([write, read].into_iter().chain(faults).collect(), "linearizable", system).hints()
+    };
+    let after_power_loss = hints(Some("unplug n1"), "store.toml");
+    assert!(after_power_loss.contains("synced"), "{after_power_loss}");
+    for step in [None, Some("kill n1"), Some("pause n1"), Some("cut n1 | n2")] {
+        let hints = hints(step, "store.toml");
+        assert!(!["ballot", "votes", "synced"].iter().any(|it| hints.contains(it)), "{hints}");
     }
 }
 

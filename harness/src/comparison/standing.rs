@@ -197,7 +197,7 @@ impl Standing {
     pub fn new(candidate: &Candidate, workload: WorkloadName) -> Self {
         let guarantees = candidate.guarantees();
         Standing {
-            name: candidate.profile.name.clone(),
+            name: crate::plan::as_given(&candidate.profile.name).to_owned(),
             nodes: candidate.nodes,
             verdict: VerdictWord::Valid,
             why: String::new(),

@@ -48,7 +48,8 @@ const SEEDS: u64 = 1_000_000;
 /// Returns the campaign that a hunt is. It has more runs than any time budget allows.
 pub fn plan(store: &str, bug: Option<&str>, seed: u32, shard: Shard) -> Plan {
     let planted = bug.map_or(String::new(), |bug| format!(" --bug {bug}"));
-    let command = format!("rashomon hunt --store {}{planted} --seed {seed}", quote(store));
+    let given = quote(crate::plan::as_given(store));
+    let command = format!("rashomon hunt --store {given}{planted} --seed {seed}");
     let (store, bug) = (store.to_owned(), bug.map(str::to_owned));
     let cell = Cell { store, bug, workload: "all".into(), faults: FAULTS.into() };
     let first = u64::from(seed) * SEEDS;

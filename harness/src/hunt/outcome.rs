@@ -146,7 +146,11 @@ fn effective(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
                 Some(aim) => {
                     fault.stack().is_some() && fault.asked.contains(&format!(" {aim}then "))
                 }
-                None => fault.took_effect && fault.asked.ends_with(action),
+                None => {
+                    // A custom fault is recorded with its duration.
+                    let asked = fault.asked.split(" for ").next().unwrap_or_default();
+                    fault.took_effect && asked.ends_with(action)
+                }
             };
             // Steps are late when earlier ones take long, but never early.
             matches && fault.from_ns / 1_000_000 + 1 >= step.at && !indices.contains(index)

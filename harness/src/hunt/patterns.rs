@@ -154,7 +154,10 @@ fn faults(target: &Target) -> Vec<(String, u32)> {
         (target.can(FaultKind::Clock), format!("drift {leader} at 25%"), 1),
         (target.can_lose_power(), format!("{POWER_LOSS} {leader}"), 2),
     ];
-    all.into_iter().filter(|(fits, ..)| *fits).map(|(_, fault, weight)| (fault, weight)).collect()
+    let built_in =
+        all.into_iter().filter(|(fits, ..)| *fits).map(|(_, fault, weight)| (fault, weight));
+    let custom = target.custom_faults.iter().map(|name| (format!("inject {name} on {leader}"), 6));
+    built_in.chain(custom).collect()
 }
 
 fn least_tried(faults: &[(String, u32)], tried: &Tried, rng: &mut ChaCha8Rng) -> Option<String> {

@@ -38,8 +38,14 @@ const WORKLOADS: [(&str, u32, u32); 9] = [
     ("watch", 1, 3),
 ];
 
+/// The weights of a system's own workloads.
+const OWN_WEIGHTS: (u32, u32) = (6, 10);
+
 /// Returns the weights of a workload with timed and with aimed faults.
 pub(super) fn weights(workload: WorkloadName) -> (u32, u32) {
+    if workload.custom().is_some() {
+        return OWN_WEIGHTS;
+    }
     let listed = WORKLOADS.iter().find(|(name, ..)| *name == workload.name);
     listed.map_or((1, 1), |(_, timed, aimed)| (*timed, *aimed))
 }
@@ -66,6 +72,7 @@ pub(super) struct Target {
     pub(super) admin_actions: Vec<String>,
     /// The others, apart from [`UPGRADE`].
     pub(super) disruptive_actions: Vec<String>,
+    pub(super) custom_faults: Vec<String>,
     pub(super) can_upgrade: bool,
     pub(super) can_transfer_leader: bool,
     pub(super) resumes_first_start: bool,
@@ -169,6 +176,7 @@ impl Space {
                     profile,
                     admin_actions,
                     disruptive_actions,
+                    custom_faults: system.custom_faults(),
                     can_upgrade: !upgrade.is_empty(),
                     can_transfer_leader: system.admin_actions().contains(&TRANSFER_LEADER.into()),
                     resumes_first_start: system.resumes_first_start(),
@@ -182,7 +190,11 @@ impl Space {
         let is_supported = |it: &WorkloadName| {
             targets.iter().any(|target| target.supports(*it)) && !systems[0].is_unsuited_to(it.name)
         };
-        let workloads: Vec<WorkloadName> = WorkloadName::all().filter(is_supported).collect();
+        let mut workloads = systems[0].own_workloads();
+        let is_shadowed = |it: &WorkloadName| workloads.iter().any(|own| own.name == it.name);
+        let built_in: Vec<_> =
+            WorkloadName::all().filter(|it| is_supported(it) && !is_shadowed(it)).collect();
+        workloads.extend(built_in);
         if workloads.is_empty() {
             return Err(Unsuitable("the store supports no workload".into()));
         }

@@ -350,7 +350,7 @@ impl Trial {
     /// When the system cannot be tested like this.
     pub fn plan(&self, system: &dyn System, bug: Option<&str>) -> Result<Plan, Unsuitable> {
         let Trial { setup, timeline, .. } = self;
-        let workload = setup.workload.parse().map_err(|error| Unsuitable(format!("{error}")))?;
+        let workload = crate::plan::workload(system, &setup.workload)?;
         let request = Request {
             nodes: Some(setup.nodes),
             bug: bug.map(str::to_owned),

@@ -6,6 +6,8 @@
 //!
 //! These rules need the plan, so a run records their findings in its history, where `rashomon check` finds them.
 
+use std::collections::BTreeMap;
+
 use rashomon_checker::collections::Collection;
 use rashomon_checker::history::{Event, History, Outcome, Process, Value};
 use rashomon_checker::verdict::{Finding, FindingKind, OutcomeCounter, Outcomes};
@@ -25,18 +27,30 @@ pub(crate) struct Evidence {
 }
 
 /// When a read and a write were seen to succeed, in nanoseconds since the run began.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Succeeded {
     read: Option<u64>,
     write: Option<u64>,
+    /// The same for each function. In a system's own workload, the name does not say whether it reads.
+    functions: BTreeMap<String, u64>,
+    /// When the last operation succeeded.
+    last: u64,
 }
 
 impl Succeeded {
     /// Keeps the time of the first read and the first write that are added.
     fn add(&mut self, f: &str, value: impl Fn() -> Value, time: Option<u64>) {
         let time = time.unwrap_or(0);
+        self.last = self.last.max(time);
         self.read = self.read.or_else(|| tells(f, &value).then_some(time));
         self.write = self.write.or_else(|| (!is_read(f, &value)).then_some(time));
+        if !self.functions.contains_key(f) {
+            self.functions.insert(f.to_owned(), time);
+        }
+    }
+
+    fn first_of(&self, functions: &[String]) -> Option<u64> {
+        functions.iter().filter_map(|f| self.functions.get(f)).copied().min()
     }
 }
 
@@ -67,7 +81,7 @@ impl Evidence {
 
     /// Returns what the run has not tested.
     pub(crate) fn findings(&self, plan: &Plan) -> Vec<Finding> {
-        missing(plan, self.succeeded, self.outcomes(), &chronicle::faults(&self.named))
+        missing(plan, &self.succeeded, self.outcomes(), &chronicle::faults(&self.named))
     }
 }
 
@@ -86,16 +100,16 @@ pub(super) fn findings(
         working.filter(|it| it.outcome() == Outcome::Ok && is_in_time(it.return_time()))
     {
         succeeded.add(operation.f(), || operation.input(), operation.return_time());
-        if succeeded.read.is_some() && succeeded.write.is_some() {
+        if succeeded.read.and(succeeded.write).is_some() && plan.workload.custom().is_none() {
             break;
         }
     }
-    missing(plan, succeeded, outcomes, faults)
+    missing(plan, &succeeded, outcomes, faults)
 }
 
 fn missing(
     plan: &Plan,
-    succeeded: Succeeded,
+    succeeded: &Succeeded,
     outcomes: &Outcomes,
     faults: &[FaultSpan],
 ) -> Vec<Finding> {
@@ -103,10 +117,17 @@ fn missing(
     let only_reads =
         matches!(plan.workload.model.parse(), Ok(Collection::Echo | Collection::UniqueIds));
     let is_late = |time: Option<u64>| time.is_none_or(|time| time >= deadline(plan, faults));
-    for (kind, what, is_missing) in [
-        (FindingKind::NoReads, "read", is_late(succeeded.read)),
-        (FindingKind::NoWrites, "write", is_late(succeeded.write) && !only_reads),
-    ] {
+    let (no_reads, no_writes) = match plan.workload.custom() {
+        // A write such as `acquire` may observe the state too. The checker says whether any operation did.
+        Some(custom) if !custom.writes.is_empty() => {
+            (false, is_late(succeeded.first_of(&custom.writes)))
+        }
+        Some(custom) => (is_late(succeeded.first_of(&custom.reads)), false),
+        None => (is_late(succeeded.read), is_late(succeeded.write) && !only_reads),
+    };
+    for (kind, what, is_missing) in
+        [(FindingKind::NoReads, "read", no_reads), (FindingKind::NoWrites, "write", no_writes)]
+    {
         if is_missing {
             let message = format!(
                 "no {what} succeeded while clients were working, so consistency was not tested{}",
@@ -118,6 +139,14 @@ fn missing(
     let were_requested = !faults.is_empty() || requests_faults(&plan.faults);
     if were_requested && !faults.iter().any(|fault| fault.took_effect) {
         let message = "no fault took effect, so the store was not tested under faults";
+        findings.push(Finding::new(FindingKind::NoEffectiveFault, message));
+    }
+    let first_fault = faults.iter().filter(|it| it.took_effect).map(|it| it.from_ns).min();
+    let lacks_final_reads = plan.workload.custom().is_some_and(|it| it.final_read.is_none());
+    if findings.is_empty() && lacks_final_reads && first_fault.is_some_and(|it| succeeded.last < it)
+    {
+        let message = "no operation succeeded after the first fault, so its effect was not tested; \
+                       keep the workload going, or give it a `final_read`";
         findings.push(Finding::new(FindingKind::NoEffectiveFault, message));
     }
     findings

@@ -127,7 +127,8 @@ impl Digest {
         let which = if rows.is_some() { "the last of the work" } else { "those of the key" };
         let shown = format!("the timeline has {} operations: {which}", count(history.len()));
         // One key says nothing of whether weaker guarantees held.
-        let (subject, spec) = Scope { all: false, ..Scope::live() }.spec(plan)?;
+        let spec = Scope { all: false, ..Scope::live() }.spec(plan)?;
+        let subject = plan.workload.model.parse()?;
         let report = match rows {
             Some(rows) => {
                 let outcomes = self.evidence.outcomes().clone();

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use rashomon_checker::history::{Event, History, ReadOptions, load_file};
 use rashomon_checker::linearizability::{Limit, Options};
+use rashomon_checker::model::ModelProgram;
 pub use rashomon_checker::verdict::JudgeError;
 pub use rashomon_checker::verdict::guarantees::collection_rows as judge_collection;
 pub use rashomon_checker::verdict::stream::{ByKey, Found};
@@ -24,7 +25,6 @@ use crate::plan::{Plan, models};
 use crate::results::{Coverage, FunctionSummary, Remarks, Results, VerdictWord};
 use crate::run::run_dir::RunDir;
 use crate::run::{NodeNames, Recovery};
-use crate::subject::Subject;
 
 pub use caveat::{Caveat, Trigger};
 pub use coverage::{coverage, functions};
@@ -63,17 +63,33 @@ impl Scope {
         Scope { all, limits }
     }
 
-    fn spec(&self, plan: &Plan) -> Result<(Subject, Spec), JudgeError> {
+    fn spec(&self, plan: &Plan) -> Result<Spec, JudgeError> {
         let extra = match self.all {
             // A solution of an exercise has no use for examples of guarantees that were not asked for.
             _ if models::is_maelstrom(&plan.store) => Extra::Nothing,
+            // The weaker guarantees know only the operations of built-in workloads.
+            _ if plan.workload.custom().is_some() => Extra::Nothing,
             true => Extra::Everything,
             false => Extra::Linearizability,
         };
-        let subject: Subject = plan.workload.model.parse()?;
-        let spec = Spec::new().system(subject.clone(), plan.guarantees.clone());
+        let spec = match model_program(plan) {
+            Some(program) => Spec::new().model_program(program.clone()),
+            None => Spec::new().system(plan.workload.model.parse()?, plan.guarantees.clone()),
+        };
         let spec = models::require(spec, &plan.store, &plan.guarantees);
-        Ok((subject, spec.limits(self.limits).certify(true).extra(extra)))
+        Ok(spec.limits(self.limits).certify(true).extra(extra))
+    }
+}
+
+fn model_program(plan: &Plan) -> Option<&'static ModelProgram> {
+    plan.workload.custom()?.program.as_ref()
+}
+
+/// Checks `history` against the model of the plan's workload.
+fn check(plan: &Plan, spec: &Spec, history: &History) -> Result<Report, JudgeError> {
+    match model_program(plan) {
+        Some(program) => spec.check_by_program(program, history),
+        None => spec.check_as(&plan.workload.model.parse()?, history),
     }
 }
 
@@ -159,13 +175,13 @@ pub fn judge_events(
 /// As [`judge`].
 pub fn is_broken_already(plan: &Plan, history: &Path) -> Result<bool, JudgeError> {
     let history = load_file(history, ReadOptions::default())?.history;
-    let (subject, spec) = Scope::live().spec(plan)?;
-    Ok(spec.extra(Extra::Nothing).check_as(&subject, &history)?.certain_violation().is_some())
+    let spec = Scope::live().spec(plan)?.extra(Extra::Nothing);
+    Ok(check(plan, &spec, &history)?.certain_violation().is_some())
 }
 
 /// Returns the specification that a live run is checked against while it is under way.
 pub(crate) fn live_spec(plan: &Plan) -> Result<Spec, JudgeError> {
-    Ok(Scope::live().spec(plan)?.1.extra(Extra::Nothing).certify(false))
+    Ok(Scope::live().spec(plan)?.extra(Extra::Nothing).certify(false))
 }
 
 fn judge_history(
@@ -174,9 +190,12 @@ fn judge_history(
     (recovery, mut findings): End,
     scope: &Scope,
 ) -> Result<Judged, JudgeError> {
-    let (subject, spec) = scope.spec(plan)?;
-    let report = spec.check_as(&subject, &history)?;
-    let figures = (coverage(&history), functions(&history));
+    let report = check(plan, &scope.spec(plan)?, &history)?;
+    let mut figures = (coverage(&history), functions(&history));
+    if let Some(custom) = plan.workload.custom() {
+        let reads = figures.1.iter().filter(|it| custom.reads.contains(&it.f));
+        figures.0.successful_reads = reads.map(|it| it.ok).sum();
+    }
     let none = Outcomes::default();
     let outcomes = report.outcomes().unwrap_or(&none);
     findings.extend(evidence::findings(plan, &history, outcomes, &figures.0.faults));

@@ -3,6 +3,7 @@
 mod file;
 pub(crate) mod models;
 mod request;
+mod roles;
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::guarantees::Guarantees;
 use crate::judge::ByKey;
+use crate::run::run_dir::RunDir;
 use crate::script::Script;
 use crate::shell::quote;
 use crate::subject::Subject;
@@ -21,8 +23,9 @@ use crate::workload::{Reads, WorkloadName};
 pub use file::{Claims, PlanFile, PlanFileError};
 pub use models::ConsistencyModel;
 pub use request::{
-    Nemesis, Request, check_bug, check_directives, check_schedule, profile, random_seed,
+    Nemesis, Request, check_bug, check_directives, check_schedule, profile, random_seed, workload,
 };
+pub use roles::{expand_roles, names_roles};
 
 /// What a run does, fully resolved; written to `plan.toml` in the run's directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -74,10 +77,26 @@ pub struct Plan {
     pub faults: FaultPlan,
 }
 
+/// Splits a store file that has a `name` into the store as the user gave it, and that name.
+fn split_name(store: &str) -> Option<(&str, &str)> {
+    let is_file = store.split(':').any(crate::text_file::is_toml);
+    let (store, name) = store.rsplit_once(Plan::NAME_SETTING)?;
+    let store = store.strip_suffix([':', ','])?;
+    (is_file && RunDir::file_name(name) == name).then_some((store, name))
+}
+
+/// Returns a store as the user gave it, for commands and messages.
+pub(crate) fn as_given(store: &str) -> &str {
+    split_name(store).map_or(store, |(store, _)| store)
+}
+
 impl Plan {
     /// How long a client waits for one operation, in milliseconds: longer than an election takes, so that most
     /// operations outlive one, and much shorter than a partition.
     pub const OPERATION_TIMEOUT_MS: u64 = 1_000;
+
+    /// Begins the last setting of a store file that has a name.
+    pub const NAME_SETTING: &'static str = "@name=";
 
     /// How much memory a live run may take if nobody says, in MiB.
     pub const MEMORY_LIMIT_MIB: u32 = 8_192;
@@ -120,6 +139,12 @@ impl Plan {
         (has_keys && ByKey::can_judge(&model, &self.guarantees)).then_some(model)
     }
 
+    /// Returns the store as reports call it: `orders (store.toml:w=1)` for a store file with the name `orders`.
+    pub fn store_title(&self) -> String {
+        split_name(&self.store)
+            .map_or(self.store.clone(), |(store, name)| format!("{name} ({store})"))
+    }
+
     /// How long the clients work.
     pub fn time_limit(&self) -> Duration {
         Duration::from_secs_f64(self.time_limit_s)
@@ -131,7 +156,7 @@ impl Plan {
         let mut command = format!(
             "rashomon test --store {} --workload {} {} --nodes {} --concurrency {} --rate {} \
              --time-limit {}s --seed {}",
-            quote(&self.store),
+            quote(as_given(&self.store)),
             self.workload,
             self.faults.arguments(),
             self.nodes,
@@ -145,6 +170,9 @@ impl Plan {
         }
         if let Some(limit) = self.memory_limit_mib {
             command += &format!(" --memory-limit {limit}");
+        }
+        if self.operation_timeout_ms != Plan::OPERATION_TIMEOUT_MS {
+            command += &format!(" --operation-timeout {}ms", self.operation_timeout_ms);
         }
         if self.expected {
             command += &format!(" --expect '{}'", self.guarantees.names());

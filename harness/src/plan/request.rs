@@ -10,12 +10,14 @@ use rashomon_nemesis::{Directive, Fault, FaultKind, FaultKinds, FaultPlan, Parse
 use super::Plan;
 use crate::guarantees::Guarantees;
 use crate::system::{Profile, System, Unsuitable};
-use crate::workload::WorkloadName;
+use crate::workload::{Custom, WorkloadName};
 
 /// The longest run: a year.
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// The lowest and the highest rate, in operations per second.
 const RATES: (f64, f64) = (0.01, 100_000.0);
+/// The shortest and the longest time that a client waits for an operation, in milliseconds.
+const OPERATION_TIMEOUTS: (u64, u64) = (100, 600_000);
 /// The most clients.
 const CONCURRENCY_MAX: u16 = 1_000;
 
@@ -27,7 +29,7 @@ pub struct Request {
     pub nodes: Option<u16>,
     /// A bug to plant in a built-in store.
     pub bug: Option<String>,
-    /// What the clients do; by default the first workload that the system supports.
+    /// What the clients do; by default the system's first own workload, or else the first that it supports.
     pub workload: Option<WorkloadName>,
     /// The number of clients.
     pub concurrency: u16,
@@ -35,6 +37,8 @@ pub struct Request {
     pub rate: f64,
     /// How long the clients work.
     pub time_limit: Duration,
+    /// How long a client waits for one operation; by default what the system says.
+    pub operation_timeout: Option<Duration>,
     /// Whether clients change their node with each operation.
     pub roam: bool,
     /// The faults; by default partitions, or kills for a system that cannot be partitioned.
@@ -84,6 +88,7 @@ impl Default for Request {
             concurrency: 10,
             rate: 200.0,
             time_limit: Duration::from_secs(20),
+            operation_timeout: None,
             roam: false,
             nemesis: None,
             client_links: false,
@@ -122,11 +127,14 @@ impl Request {
             Some(expect) => Guarantees { clocks: profile.guarantees.clocks, ..expect.clone() },
             None => profile.guarantees.clone(),
         };
+        let timeout = self.operation_timeout.unwrap_or(system.operation_timeout());
         let plan = Plan {
+            operation_timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             bug: self.bug.clone(),
             expected: self.expect.is_some(),
             guarantees,
-            workload: profile.workload(self.workload)?,
+            workload: profile
+                .workload(self.workload.or(system.own_workloads().first().copied()))?,
             concurrency: self.concurrency,
             rate: self.rate,
             roam: self.roam,
@@ -138,6 +146,9 @@ impl Request {
         };
         if self.concurrency > CONCURRENCY_MAX {
             return Err(Unsuitable(format!("--concurrency must be at most {CONCURRENCY_MAX}")));
+        }
+        if !(OPERATION_TIMEOUTS.0..=OPERATION_TIMEOUTS.1).contains(&plan.operation_timeout_ms) {
+            return Err(Unsuitable("--operation-timeout must be from 100ms to 10m".into()));
         }
         plan.validate(system).map(|()| plan)
     }
@@ -161,7 +172,7 @@ fn supported(profile: &Profile, asked: &FaultKinds) -> Result<FaultKinds, Unsuit
     if cannot.0.is_empty() || asked.0.len() == FaultKind::ALL.len() {
         return Ok(can);
     }
-    let (name, possible) = (&profile.name, &profile.faults);
+    let (name, possible) = (super::as_given(&profile.name), &profile.faults);
     Err(Unsuitable(format!("--nemesis {cannot}: {name} cannot have that; it can have {possible}")))
 }
 
@@ -176,10 +187,23 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
     if !range.contains(&nodes) {
         let (least, most) = range.into_inner();
         let can = if least == most { format!("{least}") } else { format!("{least} to {most}") };
-        return Err(Unsuitable(format!("--nodes {nodes}: {} runs on {can}", system.name())));
+        let name = system.name();
+        return Err(Unsuitable(format!(
+            "--nodes {nodes}: {} runs on {can}",
+            super::as_given(&name)
+        )));
     }
     let profile = system.profile(nodes).map_err(|error| Unsuitable(format!("--nodes: {error}")))?;
     Ok((nodes, profile))
+}
+
+/// Returns the workload that `text` names: one of the system's own, or a built-in one.
+///
+/// # Errors
+/// When there is none.
+pub fn workload(system: &dyn System, text: &str) -> Result<WorkloadName, Unsuitable> {
+    WorkloadName::among(&system.own_workloads(), text)
+        .map_err(|error| Unsuitable(error.to_string()))
 }
 
 /// Checks that `bug`, if there is one, can be planted in `system`.
@@ -217,19 +241,19 @@ pub fn check_schedule(
             return Err(unsuitable(format!(
                 "`{}`: members of {} never change",
                 text(),
-                profile.name
+                super::as_given(&profile.name)
             )));
         }
     }
     Ok(())
 }
 
-/// Checks that `system` has the crash points and administrative actions that a schedule asks for.
+/// Checks that `system` has the crash points, administrative actions and custom faults that a schedule asks for.
 ///
 /// # Errors
 /// Says what it lacks.
 pub fn check_directives(schedule: &Schedule, system: &dyn System) -> Result<(), Unsuitable> {
-    let name = system.name();
+    let name = super::as_given(&system.name()).to_owned();
     if schedule.needs_supervisor() && !system.needs_hosts() {
         return Err(Unsuitable(format!(
             "--schedule: crash points need nodes that run on hosts of their own, and those of {name} do not; \
@@ -237,12 +261,15 @@ pub fn check_directives(schedule: &Schedule, system: &dyn System) -> Result<(), 
         )));
     }
     for directive in schedule.directives() {
-        let Directive::Admin { action, .. } = directive else { continue };
-        let actions = system.admin_actions();
+        let (kind, action, actions) = match directive {
+            Directive::Admin { action, .. } => ("admin action", action, system.admin_actions()),
+            Directive::Inject { fault, .. } => ("custom fault", fault, system.custom_faults()),
+            _ => continue,
+        };
         if !actions.contains(action) {
             let has = if actions.is_empty() { "none".to_owned() } else { actions.join(", ") };
             return Err(Unsuitable(format!(
-                "--schedule: {name} has no admin action `{action}`; it has {has}"
+                "--schedule: {name} has no {kind} `{action}`; it has {has}"
             )));
         }
     }
@@ -250,6 +277,34 @@ pub fn check_directives(schedule: &Schedule, system: &dyn System) -> Result<(), 
 }
 
 impl Plan {
+    /// Returns the plan with the system's full definition of its workload. A plan that was read from a file has only
+    /// the name and the model of a system's own workload.
+    ///
+    /// # Errors
+    /// When the system no longer has that workload.
+    pub fn resolved(&self, system: &dyn System) -> Result<Plan, Unsuitable> {
+        let Some(custom) = self.workload.custom() else { return Ok(self.clone()) };
+        let found = system.own_workloads().into_iter().find(|it| it.name == custom.name);
+        let missing = || Unsuitable(format!("{} defines no workload {}", self.store, custom.name));
+        Ok(Plan { workload: found.ok_or_else(missing)?, ..self.clone() })
+    }
+
+    fn check_options(&self, system: &dyn System) -> Result<(), Unsuitable> {
+        let Plan { workload, store, guarantees, .. } = &self.resolved(system)?;
+        if workload.value_size().is_some() && !system.pads_values() {
+            return Err(Unsuitable(format!(
+                "--workload {workload}: the clients of {store} cannot pad values; those of etcd, NATS and store files can"
+            )));
+        }
+        if workload.custom().is_some_and(Custom::has_program) && !guarantees.linearizable {
+            return Err(Unsuitable(format!(
+                "the model of {workload} is a program, by which only linearizability can be checked, not {}",
+                guarantees.names()
+            )));
+        }
+        Ok(())
+    }
+
     /// Checks that `system` can carry out this plan, which may come from a file.
     ///
     /// # Errors
@@ -258,6 +313,7 @@ impl Plan {
         check_bug(system, self.bug.as_deref())?;
         let (_, profile) = profile(system, Some(self.nodes))?;
         profile.check_workload(self.workload)?;
+        self.check_options(system)?;
         let (least, most) = RATES;
         let is_idle = self.rate == 0.0 && self.operations.is_some();
         if !(least..=most).contains(&self.rate) && !is_idle {

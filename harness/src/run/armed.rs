@@ -62,6 +62,14 @@ impl Armed {
                     let _ = sender.send((Report::Administered { fault, result }, None));
                 });
             }
+            Request::Custom { fault, name, node, is_active } => {
+                tasks.spawn(async move {
+                    let change = cluster.read().await.custom_fault(&name, node, is_active);
+                    let late = |_| Err(format!("no answer within {} s", limit.as_secs_f64()));
+                    let result = timeout(limit, change).await.unwrap_or_else(late);
+                    let _ = sender.send((Report::Custom { fault, result }, None));
+                });
+            }
         }
     }
 

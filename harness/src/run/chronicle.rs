@@ -111,7 +111,7 @@ impl Impact {
             // The nodes have names that the schedule language does not have.
             "cut" | "slow" | "lose" => Impact::Links,
             "pause" => Impact::Paused,
-            "slow-cpu" | CRASH_POINT | ADMIN => Impact::Slow,
+            "slow-cpu" | "custom" | CRASH_POINT | ADMIN => Impact::Slow,
             "clock-jump" | "clock-strobe" => Impact::Clock,
             "fsync-failure" | "full-disk" | "bit-rot" | DISK_ERROR => Impact::Disk,
             // Every Jepsen test names its own faults, such as `bump-clock` or `start-partition`.

@@ -116,7 +116,7 @@ impl Clients {
     pub(super) fn reads(&self) -> Vec<Operation> {
         let mut keys: Vec<Value> = self.keys.iter().cloned().collect();
         keys.sort_unstable();
-        self.workload.reads.of(&keys)
+        self.workload.final_reads(&keys)
     }
 
     /// Waits for the next operation, if there is one.
@@ -152,13 +152,23 @@ impl Clients {
                 begun.push(*due - 1);
                 (client, planned.operation.clone())
             }
-            Source::Generator(paced) => match paced.free.pop_front() {
-                Some(client) => (client, paced.generator.next(&mut paced.rng)),
-                None => {
+            Source::Generator(paced) => {
+                let Some(client) = paced.free.pop_front() else {
                     paced.overdue = true;
                     return;
+                };
+                match paced.generator.next_for(client, &mut paced.rng) {
+                    Ok(Some(operation)) => (client, operation),
+                    Ok(None) => {
+                        paced.free.push_back(client);
+                        return self.plan_next(out);
+                    }
+                    Err(why) => {
+                        out.failure = Some(why);
+                        return;
+                    }
                 }
-            },
+            }
         };
         self.begin(client, operation, out);
         self.plan_next(out);
@@ -187,7 +197,7 @@ impl Clients {
         self.busy -= 1;
         self.ended += 1;
         if let Source::Generator(paced) = &mut self.source {
-            paced.generator.observe(&operation, &answer.outcome);
+            paced.generator.observe_for(client, &operation, &answer.outcome);
             if let Some(next) = paced.generator.follow_up(&operation, &answer.outcome) {
                 self.begin(client, next, out);
                 return self.ended;
@@ -204,7 +214,7 @@ impl Clients {
 impl Paced {
     fn new(plan: &Plan) -> Self {
         Paced {
-            generator: (plan.workload.generator)(),
+            generator: plan.workload.new_generator(),
             rng: stream(plan.seed, Stream::Workload),
             interval: Duration::from_secs_f64(1.0 / plan.rate),
             due: Duration::ZERO,

@@ -215,6 +215,9 @@ impl Driver {
             }
             self.reap();
             self.journal.check()?;
+            if let Some(why) = run.out.failure.take() {
+                return Err(SystemError::Missing(why).into());
+            }
             if control.until_violation && !self.is_violated && self.journal.has_violation() {
                 self.is_violated = true;
                 if run.is_working() {
@@ -488,13 +491,18 @@ impl ClientTask {
         mut operations: mpsc::UnboundedReceiver<Operation>,
         news: &mpsc::UnboundedSender<News>,
     ) {
+        let knows_home = self.client.knows_node();
         while let Some(operation) = operations.recv().await {
             let home = Arc::from(self.names.of(self.client.home()));
-            self.recorder.record(self.worker.begins(&operation, home));
+            let mut entry = self.worker.begins(&operation, home);
+            entry.node.take_if(|_| !knows_home);
+            self.recorder.record(entry);
             let mut answer = self.perform(&operation).await;
             let process = self.worker.process();
             let node = Arc::from(self.names.of(answer.node));
-            self.recorder.record(self.worker.ends(&operation, &mut answer, node));
+            let mut entry = self.worker.ends(&operation, &mut answer, node);
+            entry.node.take_if(|_| !self.client.knows_node());
+            self.recorder.record(entry);
             self.tally.count(&answer.outcome);
             if self.worker.process() != process {
                 self.client.renew(self.worker.process());

@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind, Findings};
 use tokio::sync::{RwLock, watch};
+use tokio::task::JoinSet;
 
 use super::driver::{Driver, Journal};
 use super::limits::{Limits, within};
+use super::node_data::NodeData;
 use super::recorder::{HistoryLost, Recorder};
 use super::run_dir::RunDir;
-use super::{NodeNames, Recovery, Run};
+use super::{NodeNames, Recovery, Run, logs};
 use crate::judge::remarks;
 use crate::operation::Outcome;
 use crate::plan::Plan;
@@ -142,6 +144,7 @@ pub(super) struct Ending {
     /// The findings that were recorded, or would have been if the history had been writable.
     pub(super) findings: Findings,
     pub(super) is_stopped_by_violation: bool,
+    pub(super) data: NodeData,
 }
 
 /// Starts the system, runs the plan, records its findings, and stops the system whatever happened. Returns `None`
@@ -165,11 +168,14 @@ pub(super) async fn record(
     let recorder = Arc::new(Recorder::create(&directory.new_history(plan.is_long()))?);
     tally.began.get_or_init(|| recorder.began());
     cluster.begin(recorder.began());
+    let mut stamping = JoinSet::new();
+    stamping.spawn(logs::stamp(directory.clone(), recorder.began()));
     let mut run = Run::new(plan, &profile);
     run.faults.records_stand_ins = true;
     run.faults.is_live = true;
     run.ending = cluster.ending();
     run.names = NodeNames::new(cluster.node_names());
+    run.internal = cluster.internal_nodes();
     if let Some(generator) = cluster.generator(plan) {
         run.clients.set_generator(generator);
     }
@@ -182,8 +188,10 @@ pub(super) async fn record(
     let mut driver = Driver::new(plan, limits, cluster.clone(), journal.clone(), tally);
     let driven = driver.drive(run, plan, watcher, &mut control).await;
     let is_stopped_by_violation = driver.shut_down().await;
-    if let Ok(cluster) = Arc::try_unwrap(cluster).map(RwLock::into_inner) {
+    let mut data = NodeData::default();
+    if let Ok(mut cluster) = Arc::try_unwrap(cluster).map(RwLock::into_inner) {
         journal.collect(&*cluster);
+        data.0 = cluster.leave_data();
         let hurried = async {
             raised(&mut control.stop).await;
             tokio::time::sleep(LAST_SHUTDOWN).await;
@@ -194,6 +202,7 @@ pub(super) async fn record(
             () = hurried => {}
         }
     }
+    drop(stamping);
     let (recovery, mut failure) =
         match driven.and_then(|recovery| journal.check().map(|()| recovery)) {
             Ok(recovery) => (recovery, None),
@@ -209,7 +218,7 @@ pub(super) async fn record(
     if let (Err(lost), None) = (recorder.finish(), &failure) {
         findings.add(finding_of(failure.insert(lost.into())));
     }
-    Ok(Some(Ending { recovery, failure, findings, is_stopped_by_violation }))
+    Ok(Some(Ending { recovery, failure, findings, is_stopped_by_violation, data }))
 }
 
 fn finding_of(failure: &RunError) -> Finding {

@@ -18,7 +18,7 @@
 //! | [`chronicle`] | how faults and leaders stand in the history |
 //! | `names` | the names of nodes that are not called n1, n2 and so on |
 //! | [`jepsen`] | how faults stand in histories of Jepsen's |
-//! | [`recorder`], `packed`, [`run_dir`] | the files of a live run |
+//! | [`recorder`], `packed`, [`run_dir`], [`logs`], [`node_data`] | the files of a live run |
 
 mod active;
 mod armed;
@@ -32,10 +32,12 @@ pub mod inputs;
 pub mod jepsen;
 mod limits;
 pub mod live;
+pub mod logs;
 mod memory;
 pub mod messages;
 pub mod monitor;
 mod names;
+pub mod node_data;
 pub mod orders;
 mod packed;
 pub mod recorder;
@@ -280,6 +282,8 @@ pub struct Run {
     rewards_progress: bool,
     ending: Ending,
     names: NodeNames,
+    /// The nodes that clients do not talk to, and at which nothing is read after the work.
+    internal: BTreeSet<Node>,
     /// Until when everything goes on before [`Input::PauseOver`].
     pause: u64,
     out: Outbox,
@@ -304,6 +308,8 @@ struct Outbox {
     loudness: Loudness,
     effects: VecDeque<Effect>,
     requests: VecDeque<Request>,
+    /// Why the test cannot go on, such as a workload program that has ended.
+    failure: Option<String>,
 }
 
 impl Outbox {
@@ -350,6 +356,7 @@ impl Run {
             rewards_progress: true,
             ending: Ending::ReadUntilAgreed(Duration::ZERO),
             names: NodeNames::default(),
+            internal: BTreeSet::new(),
             pause: nanoseconds(Duration::from_secs_f64(plan.time_limit_s)),
             out: Outbox::default(),
         }
@@ -432,7 +439,11 @@ impl Run {
     /// Handles the live driver's answer to a [`Request`].
     fn report(&mut self, now: u64, report: Report) {
         self.out.now = now;
+        let is_custom = matches!(report, Report::Custom { .. });
         self.faults.reported(report, &mut self.out);
+        if is_custom {
+            self.go_on(Event::CustomFault);
+        }
         self.end_step();
     }
 

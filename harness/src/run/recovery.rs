@@ -53,6 +53,8 @@ pub(super) enum Event {
     Applied,
     /// A client's operation ended.
     Ended(Outcome),
+    /// A custom fault was injected or healed.
+    CustomFault,
     /// Something became of an order.
     Ordered,
     /// The nodes said whether they agree.
@@ -165,16 +167,16 @@ impl Run {
                 self.phase = Phase::Draining;
                 self.drained();
             }
-            (Phase::Draining, Event::Ended(_)) => self.drained(),
+            (Phase::Draining, Event::Ended(_) | Event::CustomFault) => self.drained(),
             (Phase::Quiet, Event::PauseOver) => self.begin_to_recover(),
             (Phase::Recovering(_), event) => self.recover(event),
             _ => {}
         }
     }
 
-    /// Begins to recover when no client is busy any more.
+    /// Begins to recover when no client is busy any more, and all custom faults are healed.
     fn drained(&mut self) {
-        if self.clients.busy() > 0 {
+        if self.clients.busy() > 0 || self.faults.has_custom() {
             return;
         }
         match self.ending {
@@ -331,7 +333,7 @@ impl Run {
     }
 
     fn begin_to_read(&mut self, missing: Option<String>) {
-        let nodes = self.faults.living_members();
+        let nodes = &self.faults.living_members() - &self.internal;
         let readers =
             nodes.into_iter().map(|node| (self.clients.add_reader(node, &mut self.out), node));
         let readers = readers.collect();
@@ -378,7 +380,7 @@ impl Run {
             Outcome::Ok(value) => {
                 let now = self.out.now;
                 let recovering = self.recovering();
-                recovering.reads.answered(place, value);
+                recovering.reads.answered(place, recovering.readers[reader].1, value);
                 if recovering.is_first_round {
                     recovering.goes_on(now);
                     (recovering.since, recovering.obstacle) = (now, None);
@@ -403,9 +405,10 @@ impl Run {
     }
 
     fn round_over(&mut self) {
+        let names = self.names.clone();
         let recovering = self.recovering();
         (recovering.is_first_round, recovering.obstacle) = (false, None);
-        if let Some(Unsettled { why, state }) = recovering.reads.disagreement() {
+        if let Some(Unsettled { why, state }) = recovering.reads.disagreement(&names) {
             let is_late = self.is_late(Some(state));
             let recovering = self.recovering();
             recovering.obstacle = Some(why.clone());

@@ -12,6 +12,13 @@ use crate::plan::Plan;
 /// Where the nodes of a run leave their traces, below its directory.
 pub const TRACES: &str = "trace";
 
+/// Returns a time as `2026-12-18T11:13:43.250Z`, the form that most logs use.
+pub fn utc(time: SystemTime) -> String {
+    // Later years than 9999 cannot be written like this.
+    let latest = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(253_402_300_799);
+    humantime::format_rfc3339_millis(time.clamp(SystemTime::UNIX_EPOCH, latest)).to_string()
+}
+
 /// The directory of one run.
 #[derive(Clone, Debug)]
 pub struct RunDir {
@@ -53,8 +60,9 @@ impl RunDir {
         // A store may be a path, and its settings may contain whole commands.
         let path = plan.store.split(':').next().unwrap_or_default();
         let store = &plan.store[path.rfind('/').map_or(0, |slash| slash + 1)..];
+        let store = store.rsplit_once(Plan::NAME_SETTING).map_or(store, |(_, name)| name);
         let store: String = store.chars().take(60).collect();
-        let name = format!("{store}-{}-{}", plan.workload, plan.seed);
+        let name = format!("{store}-{}-{}", plan.workload.name, plan.seed);
         RunDir::create(parent, &name, SystemTime::now())
     }
 

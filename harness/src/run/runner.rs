@@ -72,6 +72,18 @@ pub enum RunnerError {
     Check(#[from] JudgeError),
 }
 
+impl RunnerError {
+    /// Whether this is a bug in Rashomon. The operations and the model of a system's own workload are the user's.
+    pub fn is_bug(&self, plan: &Plan) -> bool {
+        match self {
+            RunnerError::Check(
+                JudgeError::Model(_) | JudgeError::Collection(_) | JudgeError::Transactions(_),
+            ) => plan.workload.custom().is_none(),
+            error => matches!(error, RunnerError::Check(_)),
+        }
+    }
+}
+
 impl<'a> Runner<'a> {
     /// Prepares to run `plan` on `system`.
     pub fn new(system: &'a dyn System, plan: &'a Plan) -> Self {
@@ -120,6 +132,7 @@ impl<'a> Runner<'a> {
     /// When there is no history to check.
     pub async fn run(self, directory: &RunDir) -> Result<Finished, RunnerError> {
         let Runner { system, plan, watcher, tally, mut control } = self;
+        let plan = &plan.resolved(system).map_err(|error| RunError::System(error.into()))?;
         let file = PlanFile::new(plan.clone(), control.recovery_timeout);
         let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
         saved.and_then(|()| inputs::save(system, directory)).map_err(RunnerError::Save)?;
@@ -128,7 +141,7 @@ impl<'a> Runner<'a> {
         let follower = Follower::start(plan, directory, move |found| _ = alarm.send(Some(found)));
         let stop = control.stop.clone();
         let ending = live::record(control, system, plan, directory, watcher, tally).await?;
-        let Ending { recovery, failure, findings, is_stopped_by_violation } =
+        let Ending { recovery, failure, findings, is_stopped_by_violation, data } =
             ending.ok_or(RunnerError::Stopped)?;
         let check = Check { plan, directory, recovery, findings };
         let mut judged = match check.within_deadline(follower, stop).await {
@@ -141,6 +154,9 @@ impl<'a> Runner<'a> {
             && results.findings().iter().any(|it| it.kind == FindingKind::Undecided);
         if let Some(proved) = violation.borrow().clone().filter(|_| is_undecided) {
             results.add_finding(proved);
+        }
+        if results.verdict == VerdictWord::Violation {
+            results.figures.extend(data.keep(directory));
         }
         results.stopped_by = is_stopped_by_violation.then(|| A_VIOLATION.to_owned());
         if let Some(timeout) = file.recovery_timeout() {

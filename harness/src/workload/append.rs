@@ -37,4 +37,8 @@ impl Generator for Append {
         self.next_element += 1;
         Operation::new("append", key, self.next_element - 1)
     }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys.resize(count)
+    }
 }

@@ -39,4 +39,8 @@ impl Generator for Counter {
         };
         Operation::new("increment", key, by)
     }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys.resize(count)
+    }
 }

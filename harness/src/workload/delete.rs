@@ -39,6 +39,10 @@ impl Generator for Delete {
     fn observe(&mut self, operation: &Operation, outcome: &Outcome) {
         self.register.observe(operation, outcome);
     }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.register.set_key_count(count)
+    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use rashomon_checker::history::Value;
 
 /// A rotating set of keys, `x0`, `x1`, …
 #[derive(Debug)]
-pub(super) struct Keys {
+pub struct Keys {
     hot: Vec<Key>,
     next: u32,
     operations_per_key: u32,
@@ -21,11 +21,12 @@ struct Key {
 }
 
 impl Keys {
-    /// `hot` keys at a time, each for `operations_per_key` operations.
-    pub(super) fn new(hot: u32, operations_per_key: u32) -> Self {
+    /// Uses `hot` keys at a time, each for `operations_per_key` operations. Both are at least 1.
+    pub fn new(hot: u32, operations_per_key: u32) -> Self {
+        let (hot, operations_per_key) = (hot.max(1), operations_per_key.max(1));
         // The first keys end at different times, so that they are not all replaced at once.
-        let key =
-            |number| Key { name: name(number), left: operations_per_key * (number + 1) / hot };
+        let left = |number| u64::from(operations_per_key) * u64::from(number + 1) / u64::from(hot);
+        let key = |number| Key { name: name(number), left: left(number) as u32 };
         Keys { hot: (0..hot).map(key).collect(), next: hot, operations_per_key, cycle: u32::MAX }
     }
 
@@ -34,8 +35,14 @@ impl Keys {
         Keys { cycle, ..self }
     }
 
-    /// A key for the next operation.
-    pub(super) fn pick(&mut self, rng: &mut ChaCha8Rng) -> Value {
+    /// Starts again with `hot` keys at a time. Returns `true`, as [`set_key_count`](super::Generator::set_key_count) does.
+    pub(super) fn resize(&mut self, hot: u32) -> bool {
+        *self = Keys::new(hot, self.operations_per_key).cycling(self.cycle.max(2 * hot));
+        true
+    }
+
+    /// Returns the key for the next operation.
+    pub fn pick(&mut self, rng: &mut ChaCha8Rng) -> Value {
         let slot = rng.random_range(0..self.hot.len());
         let key = &mut self.hot[slot];
         if key.left == 0 {

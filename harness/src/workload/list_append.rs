@@ -19,7 +19,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["txn"],
     reads: Reads::Transaction,
     initial: nothing,
-    generator: || Box::new(ListAppend { keys: Keys::new(3, 100), next_element: 1 }),
+    generator: || Box::new(ListAppend { keys: Keys::new(3, 100), next_element: 1, length: 4 }),
 };
 
 /// Lists `x0`, `x1`, … and elements `1`, `2`, …
@@ -27,11 +27,13 @@ pub(super) const WORKLOAD: Workload = Workload {
 struct ListAppend {
     keys: Keys,
     next_element: i64,
+    /// The most steps of a transaction.
+    length: u32,
 }
 
 impl Generator for ListAppend {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
-        let steps = rng.random_range(1..=4);
+        let steps = rng.random_range(1..=self.length);
         Operation::transaction((0..steps).map(|_| {
             let key = self.keys.pick(rng);
             if rng.random_bool(0.5) {
@@ -40,5 +42,14 @@ impl Generator for ListAppend {
             self.next_element += 1;
             Step::append(key, self.next_element - 1)
         }))
+    }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys.resize(count)
+    }
+
+    fn set_max_txn_length(&mut self, length: u32) -> bool {
+        self.length = length;
+        true
     }
 }

@@ -37,4 +37,8 @@ impl Generator for Logs {
         self.sent += 1;
         Operation::new("send", key, self.sent)
     }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys.resize(count)
+    }
 }

@@ -128,7 +128,7 @@ pub fn generator(plan: &Plan, options: KeyOptions) -> Box<dyn Generator> {
         "list-append" => transactions(Step::append as fn(Value, i64) -> Step),
         "rw-register" => transactions(Step::write),
         "kafka" => Box::new(Logs::new(options)),
-        _ => (plan.workload.generator)(),
+        _ => plan.workload.new_generator(),
     }
 }
 

@@ -8,6 +8,7 @@
 mod append;
 pub mod bank;
 mod counter;
+mod custom;
 mod delete;
 mod kafka;
 mod key_pool;
@@ -18,6 +19,7 @@ mod lock;
 mod log;
 mod long_fork;
 mod maelstrom;
+mod name;
 mod queue;
 mod register;
 mod rw_register;
@@ -26,18 +28,17 @@ mod watch;
 mod write_skew;
 
 use std::fmt;
-use std::ops::Deref;
-use std::str::FromStr;
 
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::operation::{Operation, Outcome, Step};
 
+pub use custom::Custom;
 pub use key_pool::KeyOptions;
+pub use keys::Keys;
 pub use maelstrom::generator as maelstrom_generator;
+pub use name::{UnknownWorkload, WorkloadName};
 
 /// Every workload.
 pub static ALL: &[Workload] = &[
@@ -139,81 +140,33 @@ pub trait Generator: fmt::Debug + Send {
     fn follow_up(&mut self, _operation: &Operation, _outcome: &Outcome) -> Option<Operation> {
         None
     }
-}
 
-/// A workload, chosen by its name.
-#[derive(Clone, Copy)]
-pub struct WorkloadName(&'static Workload);
-
-/// A name that no workload has.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no workload {0:?}; there are {known}", known = WorkloadName::names().join(", "))]
-pub struct UnknownWorkload(String);
-
-impl WorkloadName {
-    /// The workloads that many systems can have.
-    pub fn all() -> impl Iterator<Item = WorkloadName> {
-        ALL.iter().map(WorkloadName)
+    /// Like [`next`](Self::next), for a generator that tells clients apart or can fail. `None` leaves the client
+    /// idle until its next turn.
+    ///
+    /// # Errors
+    /// When the generator has failed, which ends the run as a failure of the test.
+    fn next_for(
+        &mut self,
+        _client: usize,
+        rng: &mut ChaCha8Rng,
+    ) -> Result<Option<Operation>, String> {
+        Ok(Some(self.next(rng)))
     }
 
-    /// The names of the workloads that many systems can have.
-    pub fn names() -> Vec<&'static str> {
-        ALL.iter().map(|workload| workload.name).collect()
+    /// Like [`observe`](Self::observe), with the client that performed the operation.
+    fn observe_for(&mut self, _client: usize, operation: &Operation, outcome: &Outcome) {
+        self.observe(operation, outcome);
     }
-}
 
-impl Default for WorkloadName {
-    fn default() -> Self {
-        WorkloadName(&ALL[0])
+    /// Sets the number of keys in use at a time, before the first operation. Returns `false` if that is fixed.
+    fn set_key_count(&mut self, _count: u32) -> bool {
+        false
     }
-}
 
-impl Deref for WorkloadName {
-    type Target = Workload;
-
-    fn deref(&self) -> &Workload {
-        self.0
-    }
-}
-
-impl FromStr for WorkloadName {
-    type Err = UnknownWorkload;
-
-    fn from_str(name: &str) -> Result<Self, UnknownWorkload> {
-        let found = ALL.iter().chain(OF_MAELSTROM).find(|workload| workload.name == name);
-        found.map(WorkloadName).ok_or_else(|| UnknownWorkload(name.to_owned()))
-    }
-}
-
-impl PartialEq for WorkloadName {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for WorkloadName {}
-
-impl fmt::Debug for WorkloadName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name)
-    }
-}
-
-impl fmt::Display for WorkloadName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name)
-    }
-}
-
-impl Serialize for WorkloadName {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.name)
-    }
-}
-
-impl<'de> Deserialize<'de> for WorkloadName {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
+    /// Sets the most steps of a transaction. Returns `false` if that is fixed.
+    fn set_max_txn_length(&mut self, _length: u32) -> bool {
+        false
     }
 }
 

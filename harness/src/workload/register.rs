@@ -74,6 +74,10 @@ impl Generator for Register {
             self.seen.insert(key.clone(), now);
         }
     }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys.resize(count)
+    }
 }
 
 #[cfg(test)]

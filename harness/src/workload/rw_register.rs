@@ -18,7 +18,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["txn"],
     reads: Reads::Transaction,
     initial: nothing,
-    generator: || Box::new(RwRegister { keys: Keys::new(4, 100), next_value: 1 }),
+    generator: || Box::new(RwRegister { keys: Keys::new(4, 100), next_value: 1, length: None }),
 };
 
 /// Registers `x0`, `x1`, … and values `1`, `2`, …
@@ -26,12 +26,14 @@ pub(super) const WORKLOAD: Workload = Workload {
 struct RwRegister {
     keys: Keys,
     next_value: i64,
+    /// The most steps of a transaction. By default it touches up to three keys, with one or two steps each.
+    length: Option<u32>,
 }
 
 impl Generator for RwRegister {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
         let mut steps = Vec::new();
-        for _ in 0..rng.random_range(1..=3) {
+        for _ in 0..rng.random_range(1..=self.length.unwrap_or(3)) {
             let key = self.keys.pick(rng);
             let writes = rng.random_bool(0.5);
             if !writes || rng.random_bool(0.8) {
@@ -42,6 +44,16 @@ impl Generator for RwRegister {
                 self.next_value += 1;
             }
         }
+        steps.truncate(self.length.map_or(usize::MAX, |length| length as usize));
         Operation::transaction(steps)
+    }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys.resize(count)
+    }
+
+    fn set_max_txn_length(&mut self, length: u32) -> bool {
+        self.length = Some(length);
+        true
     }
 }

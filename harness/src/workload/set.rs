@@ -38,4 +38,8 @@ impl Generator for Set {
         self.next_element += 1;
         Operation::new("add", key, self.next_element - 1)
     }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys.resize(count)
+    }
 }

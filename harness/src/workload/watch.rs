@@ -49,6 +49,10 @@ impl Generator for LongWatches {
         let value = if rng.random_bool(0.3) { Value::Nil } else { Value::Int(self.written) };
         Operation::new("put", self.keys.pick(rng), value)
     }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys.resize(count)
+    }
 }
 
 #[derive(Debug)]
@@ -77,5 +81,9 @@ impl Generator for Watches {
             // Operations that are drawn before the run are told no revision.
             None => self.revision = self.written,
         }
+    }
+
+    fn set_key_count(&mut self, count: u32) -> bool {
+        self.keys.resize(count)
     }
 }

@@ -23,6 +23,8 @@ pub(in crate::run) enum Request {
     Release { step: usize, error: Option<CallError> },
     /// Begin an administrative action. Answered by [`Report::Administered`].
     Admin { fault: u64, action: String, node: Node },
+    /// Inject or heal a custom fault. Answered by [`Report::Custom`].
+    Custom { fault: u64, name: String, node: Node, is_active: bool },
 }
 
 /// The live driver's answer to a [`Request`].
@@ -31,6 +33,7 @@ pub(in crate::run) enum Report {
     Armed { step: usize, result: Result<(), String> },
     Reached { step: usize, node: Node, stack: Vec<String> },
     Administered { fault: u64, result: Result<String, String> },
+    Custom { fault: u64, result: Result<(), String> },
 }
 
 /// The steps with directives that have begun and not ended.
@@ -106,6 +109,11 @@ impl Faults {
                     self.administer(number, action, node, out);
                 }
             }
+            Directive::Inject { fault, lasts, .. } => {
+                for node in resolve(self.cluster.nodes.clone()) {
+                    self.inject_custom((number, fault), node, *lasts, out);
+                }
+            }
             _ => return false,
         }
         true
@@ -172,7 +180,7 @@ impl Faults {
     }
 
     /// Records and reports the beginning of a fault that is no `Action`. Returns its number.
-    fn record(
+    pub(super) fn record(
         &mut self,
         kind: &'static str,
         number: usize,
@@ -192,6 +200,7 @@ impl Faults {
         match report {
             Report::Armed { step, result } => self.on_armed(step, result, out),
             Report::Reached { step, node, stack } => self.on_reached(step, node, stack, out),
+            Report::Custom { fault, result } => self.custom_done(fault, result, out),
             Report::Administered { fault, result } => {
                 let Some(action) = self.directives.actions.remove(&fault) else { return };
                 let took_effect = result.is_ok();
@@ -252,6 +261,7 @@ impl Faults {
     /// Ends the window, the hold or the `for` of a step, if its time has come.
     pub(super) fn wake_directive(&mut self, number: usize, out: &mut Outbox) {
         self.end_rest(out);
+        self.heal_custom(out);
         let Directives { points, lasting, ending, .. } = &mut self.directives;
         if lasting.get(&number).is_some_and(|(end, _)| *end <= out.now)
             && let Some((end, mend)) = lasting.remove(&number)
@@ -312,6 +322,7 @@ impl Faults {
 
     /// Disarms all points and releases all threads. One whose fault is being injected is released after that.
     pub(super) fn end_directives(&mut self, out: &mut Outbox) {
+        self.heal_custom(out);
         self.current.take_if(|it| matches!(it, Current::Arming(_)));
         let firing = self.directives.firing.map(|(number, ..)| number);
         for number in self.directives.points.keys().copied().collect::<Vec<_>>() {

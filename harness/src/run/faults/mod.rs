@@ -3,6 +3,7 @@
 //! One action at a time is carried out: strikes that fall due meanwhile wait. What a step leaves open,
 //! such as which node leads, is decided when it strikes, and recorded.
 
+mod custom;
 mod directives;
 mod spacing;
 
@@ -68,6 +69,8 @@ pub(super) struct Faults {
     /// Whether the driver carries out [`Request`]s.
     pub(super) is_live: bool,
     directives: Directives,
+    /// The active custom faults, by their numbers.
+    custom: BTreeMap<u64, custom::Custom>,
     turn: Turn,
     /// How many answers to [`Query::Strike`] are to be ignored, because their steps were postponed.
     stale_answers: usize,
@@ -181,6 +184,7 @@ impl Faults {
             is_live: false,
             stale_answers: 0,
             directives: Directives::default(),
+            custom: BTreeMap::new(),
             turn: Turn::Open,
         }
     }

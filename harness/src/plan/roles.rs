@@ -1,0 +1,76 @@
+//! Replaces `role:NAME` in the text of a schedule by the nodes of that role.
+
+use crate::system::{System, Unsuitable};
+
+const PREFIX: &str = "role:";
+
+/// Returns where the first `role:` outside quotes and comments begins.
+fn find(text: &str) -> Option<usize> {
+    let (mut is_quoted, mut is_comment, mut previous) = (false, false, ' ');
+    for (at, character) in text.char_indices() {
+        match character {
+            '\n' => is_comment = false,
+            _ if is_comment => {}
+            '"' if previous != '\\' => is_quoted = !is_quoted,
+            _ if is_quoted => {}
+            '#' => is_comment = true,
+            _ if " \t\n,|>".contains(previous) && text[at..].starts_with(PREFIX) => {
+                return Some(at);
+            }
+            _ => {}
+        }
+        // An escaped backslash escapes nothing.
+        previous = if (previous, character) == ('\\', '\\') { ' ' } else { character };
+    }
+    None
+}
+
+/// Whether the text of a schedule names a role, so that it can be read only with [`expand_roles`].
+pub fn names_roles(text: &str) -> bool {
+    find(text).is_some()
+}
+
+/// Returns the text of a schedule with the nodes of `system` in place of its roles.
+///
+/// # Errors
+/// When the system has no such role.
+pub fn expand_roles(text: &str, system: &dyn System) -> Result<String, Unsuitable> {
+    let (roles, mut text) = (system.roles(), text.to_owned());
+    while let Some(start) = find(&text) {
+        let rest = &text[start + PREFIX.len()..];
+        let is_name = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
+        let name = rest.split(|it| !is_name(it)).next().unwrap_or_default();
+        let (_, nodes) = roles.iter().find(|(role, _)| role == name).ok_or_else(|| {
+            let known: Vec<&str> = roles.iter().map(|(role, _)| &**role).collect();
+            let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+            Unsuitable(format!(
+                "--schedule: {} has no role `{name}`; it has {known}",
+                super::as_given(&system.name())
+            ))
+        })?;
+        let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+        text.replace_range(start..start + PREFIX.len() + name.len(), &nodes.join(", "));
+    }
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_word_of_the_schedule_is_a_role() {
+        for (text, expected) in [
+            ("at 1s kill role:a", true),
+            ("at 1s cut n1|role:a", true),
+            ("when n1 logs \"my role:a\" kill n1", false),
+            ("when n1 logs \"\\\" role:a\" kill n1", false),
+            ("when n1 logs \"\\\\\" kill role:a", true),
+            ("at 1s heal # role:a", false),
+            ("# \"\nat 1s kill role:a", true),
+            ("when n1 enters my_role:a kill n1", false),
+        ] {
+            assert_eq!(names_roles(text), expected, "{text}");
+        }
+    }
+}

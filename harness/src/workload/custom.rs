@@ -1,0 +1,86 @@
+//! Workloads that a system defines itself, such as those of a store file.
+
+use std::sync::{Mutex, PoisonError};
+
+use rand_chacha::ChaCha8Rng;
+use rashomon_checker::history::Value;
+use rashomon_checker::model::ModelProgram;
+
+use super::{Generator, Reads, Workload, nothing};
+use crate::operation::Operation;
+
+/// What a plan says in place of the model's name if the model is a program. A plan never holds its command, so that
+/// checking someone else's run executes nothing.
+pub(super) const PROGRAM: &str = "program";
+
+/// The definition of a system's own workload. Its operations come from [`Cluster::generator`](crate::system::Cluster::generator).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Custom {
+    /// Its name on the command line.
+    pub name: String,
+    /// The name of its model, as for `rashomon check --model`; `program` if the model is a program.
+    pub model: String,
+    /// That program. A workload that was read from a plan has none.
+    pub program: Option<ModelProgram>,
+    /// The functions that leave the store unchanged.
+    pub reads: Vec<String>,
+    /// The other functions.
+    pub writes: Vec<String>,
+    /// The function that reads each key at each node after the work.
+    pub final_read: Option<String>,
+}
+
+impl Custom {
+    /// Defines a workload that is checked against the built-in `model`.
+    pub fn new(name: impl Into<String>, model: impl Into<String>) -> Self {
+        let (name, model) = (name.into(), model.into());
+        Custom { name, model, program: None, reads: vec![], writes: vec![], final_read: None }
+    }
+
+    /// Defines a workload whose model is `program`.
+    pub fn with_program(name: impl Into<String>, program: ModelProgram) -> Self {
+        Custom { program: Some(program), ..Custom::new(name, PROGRAM) }
+    }
+
+    /// Whether its model is a program.
+    pub fn has_program(&self) -> bool {
+        self.model == PROGRAM
+    }
+
+    /// Returns the definition and its [`Workload`] for the life of the process. Equal definitions share them.
+    pub(super) fn intern(self) -> (&'static Custom, &'static Workload) {
+        static KNOWN: Mutex<Vec<(&Custom, &Workload)>> = Mutex::new(Vec::new());
+        let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(entry) = known.iter().find(|(custom, _)| **custom == self) {
+            return *entry;
+        }
+        let custom: &'static Custom = Box::leak(Box::new(self));
+        let functions = custom.reads.iter().chain(&custom.writes).map(String::as_str);
+        let workload = Box::leak(Box::new(Workload {
+            name: &custom.name,
+            summary: "defined by the store",
+            model: &custom.model,
+            functions: functions.collect::<Vec<_>>().leak(),
+            reads: Reads::Whole(custom.final_read.as_deref().unwrap_or_default()),
+            initial: nothing,
+            generator: || Box::new(Missing),
+        }));
+        known.push((custom, workload));
+        (custom, workload)
+    }
+}
+
+/// Takes the place of the generator until a cluster has supplied it.
+#[derive(Debug)]
+struct Missing;
+
+impl Generator for Missing {
+    fn next(&mut self, _: &mut ChaCha8Rng) -> Operation {
+        Operation::keyless("read", Value::Nil)
+    }
+
+    fn next_for(&mut self, _: usize, _: &mut ChaCha8Rng) -> Result<Option<Operation>, String> {
+        Err("the system supplies no generator for its own workload".into())
+    }
+}

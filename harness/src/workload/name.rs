@@ -1,0 +1,269 @@
+//! A workload as a user chooses it: by name, with options, as in `list-append:keys=8,txn-length=6`.
+
+use std::fmt;
+use std::ops::Deref;
+use std::str::FromStr;
+
+use rashomon_checker::history::Value;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::{ALL, Custom, Generator, OF_MAELSTROM, Reads, Workload};
+use crate::operation::Operation;
+
+/// Separates the name of a system's own workload from its model, in a plan.
+const MODEL: &str = ":model=";
+/// Each option, with its largest value.
+const OPTIONS: [(&str, u32); 3] = [("keys", 1_000), ("txn-length", 100), ("value-size", 1 << 20)];
+/// The workloads whose values are never computed with, and so can be padded.
+const PADDED: [&str; 6] = ["register", "delete", "rw-register", "log", "watch", "long-watch"];
+
+/// A workload, chosen by its name.
+#[derive(Clone, Copy)]
+pub struct WorkloadName {
+    workload: &'static Workload,
+    custom: Option<&'static Custom>,
+    /// The values of [`OPTIONS`].
+    options: [Option<u32>; 3],
+}
+
+/// A name that no workload has, or an option that its workload does not have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct UnknownWorkload(String);
+
+impl WorkloadName {
+    fn of(workload: &'static Workload) -> Self {
+        WorkloadName { workload, custom: None, options: [None; 3] }
+    }
+
+    /// The workloads that many systems can have.
+    pub fn all() -> impl Iterator<Item = WorkloadName> {
+        ALL.iter().map(WorkloadName::of)
+    }
+
+    /// The names of the workloads that many systems can have.
+    pub fn names() -> Vec<&'static str> {
+        ALL.iter().map(|workload| workload.name).collect()
+    }
+
+    /// Returns the workload that `text` names. Those in `own` take precedence over the built-in ones.
+    ///
+    /// # Errors
+    /// When there is none, or it lacks an option.
+    pub fn among(own: &[WorkloadName], text: &str) -> Result<Self, UnknownWorkload> {
+        let (name, options) = text.split_once(':').unwrap_or((text, ""));
+        let built_in = ALL.iter().chain(OF_MAELSTROM).map(WorkloadName::of);
+        let found = own.iter().copied().chain(built_in).find(|workload| workload.name == name);
+        let found = found.ok_or_else(|| {
+            let known: Vec<&str> = own.iter().map(|it| it.name).chain(Self::names()).collect();
+            UnknownWorkload(format!(
+                "there is no workload {name:?}; there are {}",
+                known.join(", ")
+            ))
+        })?;
+        let mut options = options.split(',').filter(|it| !it.is_empty());
+        options.try_fold(found, WorkloadName::with).map_err(UnknownWorkload)
+    }
+
+    /// Returns the names of the options that it has.
+    pub fn option_names(self) -> Vec<&'static str> {
+        let mut generator = (self.generator)();
+        let has = [
+            generator.set_key_count(1),
+            generator.set_max_txn_length(1),
+            self.custom.is_none() && PADDED.contains(&self.name),
+        ];
+        OPTIONS.into_iter().zip(has).filter(|(_, has)| *has).map(|((name, _), _)| name).collect()
+    }
+
+    /// Applies an option such as `keys=8`.
+    fn with(mut self, option: &str) -> Result<Self, String> {
+        let (name, value) = option.split_once('=').unwrap_or((option, ""));
+        let known = self.option_names();
+        let place = OPTIONS.iter().position(|it| it.0 == name && known.contains(&name));
+        let place = place.ok_or_else(|| {
+            let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+            format!("the workload {} has no option {name:?}; it has {known}", self.name)
+        })?;
+        let most = OPTIONS[place].1;
+        let value = value.parse().ok().filter(|it| (1..=most).contains(it));
+        let value = value.ok_or_else(|| format!("{option}: give a number from 1 to {most}"))?;
+        self.options[place] = Some(value);
+        Ok(self)
+    }
+
+    /// Returns its definition, if it is a system's own.
+    pub fn custom(self) -> Option<&'static Custom> {
+        self.custom
+    }
+
+    /// Returns the size to which clients pad values, in bytes, if that option is set.
+    pub fn value_size(self) -> Option<usize> {
+        self.options[2].map(|size| size as usize)
+    }
+
+    /// Returns a source of its operations, with its options applied.
+    pub fn new_generator(self) -> Box<dyn Generator> {
+        let (mut generator, [keys, length, _]) = ((self.generator)(), self.options);
+        keys.into_iter().for_each(|count| _ = generator.set_key_count(count));
+        length.into_iter().for_each(|length| _ = generator.set_max_txn_length(length));
+        generator
+    }
+
+    /// Whether `operation` leaves the store unchanged. In a system's own workload, its name says nothing about that.
+    pub fn is_read(self, operation: &Operation) -> bool {
+        match self.custom {
+            Some(custom) => custom.reads.iter().any(|f| **f == *operation.f),
+            None => operation.is_read(),
+        }
+    }
+
+    /// Returns the operations that read `keys` after the work.
+    pub fn final_reads(self, keys: &[Value]) -> Vec<Operation> {
+        match (self.custom, self.reads) {
+            (Some(Custom { final_read: None, .. }), _) => Vec::new(),
+            (Some(_), Reads::Whole(f)) if !keys.is_empty() => Reads::Each(f).of(keys),
+            (_, reads) => reads.of(keys),
+        }
+    }
+}
+
+impl From<Custom> for WorkloadName {
+    fn from(custom: Custom) -> Self {
+        let (custom, workload) = custom.intern();
+        WorkloadName { custom: Some(custom), ..WorkloadName::of(workload) }
+    }
+}
+
+impl Default for WorkloadName {
+    fn default() -> Self {
+        WorkloadName::of(&ALL[0])
+    }
+}
+
+impl Deref for WorkloadName {
+    type Target = Workload;
+
+    fn deref(&self) -> &Workload {
+        self.workload
+    }
+}
+
+impl FromStr for WorkloadName {
+    type Err = UnknownWorkload;
+
+    fn from_str(text: &str) -> Result<Self, UnknownWorkload> {
+        WorkloadName::among(&[], text)
+    }
+}
+
+impl PartialEq for WorkloadName {
+    fn eq(&self, other: &Self) -> bool {
+        let identity = |it: &Self| (it.name, it.model, it.options, it.custom.is_some());
+        identity(self) == identity(other)
+    }
+}
+
+impl Eq for WorkloadName {}
+
+impl fmt::Debug for WorkloadName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self}")
+    }
+}
+
+impl fmt::Display for WorkloadName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let options = OPTIONS.iter().zip(self.options);
+        let options = options.filter_map(|((name, _), value)| Some(format!("{name}={}", value?)));
+        match options.collect::<Vec<_>>().join(",") {
+            options if options.is_empty() => f.pad(self.name),
+            options => f.pad(&format!("{}:{options}", self.name)),
+        }
+    }
+}
+
+/// A system's own workload is written with its model, so that its history can be checked without the system.
+impl Serialize for WorkloadName {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.custom {
+            Some(custom) => serializer.collect_str(&format_args!("{self}{MODEL}{}", custom.model)),
+            None => serializer.collect_str(self),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for WorkloadName {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        match text.split_once(MODEL) {
+            Some((name, model)) => Ok(Custom::new(name, model).into()),
+            None => text.parse().map_err(D::Error::custom),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use rand::SeedableRng;
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    fn sample(text: &str) -> Vec<Operation> {
+        let mut generator = text.parse::<WorkloadName>().expect(text).new_generator();
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        (0..12).map(|_| generator.next(&mut rng)).collect()
+    }
+
+    #[test]
+    fn every_option_changes_the_operations() {
+        for workload in WorkloadName::all().filter(|it| it.option_names().contains(&"keys")) {
+            let keys = |count: u32| -> BTreeSet<Value> {
+                sample(&format!("{workload}:keys={count}"))
+                    .iter()
+                    .flat_map(Operation::keys)
+                    .collect()
+            };
+            assert_eq!(keys(1).len(), 1, "{workload}");
+            assert!(keys(1_000).len() > 4, "{workload}");
+        }
+        for workload in ["list-append", "rw-register"] {
+            let longest = |most: u32| {
+                let operations = sample(&format!("{workload}:txn-length={most}"));
+                operations.iter().map(|it| it.steps().len()).max().unwrap()
+            };
+            assert_eq!(longest(1), 1, "{workload}");
+            assert!((8..=20).contains(&longest(20)), "{workload}");
+        }
+    }
+
+    #[test]
+    fn a_plan_keeps_options_and_the_model_of_a_custom_workload() {
+        let own = WorkloadName::from(Custom::new("lock", "cas-register(0, nil=absent)"));
+        for workload in [own, "rw-register:keys=8,txn-length=6,value-size=100".parse().unwrap()] {
+            let text = serde_json::to_string(&workload).unwrap();
+            assert_eq!(serde_json::from_str::<WorkloadName>(&text).unwrap(), workload, "{text}");
+        }
+        assert_eq!(WorkloadName::among(&[own], "lock"), Ok(own));
+        assert_ne!("lock".parse(), Ok(own));
+    }
+
+    #[test]
+    fn errors_say_what_there_is() {
+        for (text, words) in [
+            ("bank:keys=3", "it has none"),
+            ("set:txn-length=3", "it has keys"),
+            ("register:keys=0", "from 1 to 1000"),
+            ("register:keys", "from 1 to 1000"),
+            ("lock:model=mutex", "no option \"model\""),
+            ("frob", "there are register, "),
+        ] {
+            let error = text.parse::<WorkloadName>().unwrap_err().to_string();
+            assert!(error.contains(words), "{error}");
+        }
+    }
+}
