@@ -14,6 +14,7 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::pursuit::{Attempt, Next, PAUSE, Pursuit};
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::system::{BoxFuture, Client, Leader, SystemError, Unsettled};
+use rashomon_harness::workload::{Generator, WorkloadName};
 use rashomon_nemesis::Node;
 
 /// Why an operation ended that a node did not answer in time.
@@ -56,6 +57,15 @@ pub(crate) struct Place {
 /// The places of a cluster: `n1` first.
 pub(crate) type Places = Arc<[Place]>;
 
+/// The node that a custom fault is for.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    pub(crate) place: Place,
+    pub(crate) places: Places,
+    /// The id of its process, if the run has started one.
+    pub(crate) pid: Option<u32>,
+}
+
 /// The places of a cluster whose members may come and go: its clients see that.
 #[derive(Clone, Debug)]
 pub(crate) struct Members(Arc<RwLock<Roster>>);
@@ -63,14 +73,14 @@ pub(crate) struct Members(Arc<RwLock<Roster>>);
 #[derive(Debug)]
 struct Roster {
     places: Places,
-    /// Those that are not known to be members yet. Clients leave them alone: they might serve what nobody shares with
-    /// them.
+    /// The nodes that clients leave alone: those whose role serves none, and those that are not known to be members
+    /// yet, and so might serve data that no other node has.
     guests: BTreeSet<Node>,
 }
 
 impl Members {
-    fn new(places: Places) -> Self {
-        Members(Arc::new(RwLock::new(Roster { places, guests: BTreeSet::new() })))
+    fn new(places: Places, guests: BTreeSet<Node>) -> Self {
+        Members(Arc::new(RwLock::new(Roster { places, guests })))
     }
 
     /// All that were started and have not left.
@@ -168,6 +178,41 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
         Box::pin(async { Err(unknown_action(action)) })
     }
 
+    /// Injects a custom fault, or heals it if `is_active` is false.
+    fn custom_fault<'a>(
+        &'a self,
+        name: &'a str,
+        _target: Target,
+        _is_active: bool,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move { Err(format!("there is no fault `{name}`")) })
+    }
+
+    /// Heals the custom faults that are still active.
+    fn heal_custom_faults(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
+    /// Returns the generator of the plan's workload, if that is the store's own.
+    fn generator(&self, _plan: &Plan) -> Option<Box<dyn Generator>> {
+        None
+    }
+
+    /// Whether clients talk to `node`.
+    fn serves_clients(&self, _node: Node) -> bool {
+        true
+    }
+
+    /// Whether `node` follows the leader's log, so that its term and position can be compared with the others'.
+    fn is_replica(&self, _node: Node) -> bool {
+        true
+    }
+
+    /// Whether a connection talks to the node that it is given. One that does not can still name the node that answered.
+    fn chooses_nodes(&self) -> bool {
+        true
+    }
+
     /// Whether one of the nodes leads the others.
     fn has_leader(&self) -> bool {
         true
@@ -213,6 +258,7 @@ pub(crate) struct Contact<A> {
     pub(crate) api: A,
     pub(crate) members: Members,
     timeout: Duration,
+    workload: WorkloadName,
     /// Whether a client asks its home node alone: it is on the same side of every partition.
     stays: bool,
     /// Whether a client changes its home with each operation.
@@ -222,8 +268,40 @@ pub(crate) struct Contact<A> {
 impl<A: Api> Contact<A> {
     pub(crate) fn new(api: A, places: Places, plan: &Plan) -> Self {
         let timeout = Duration::from_millis(plan.operation_timeout_ms);
-        let members = Members::new(places);
-        Contact { api, members, timeout, stays: plan.client_links, roams: plan.roam }
+        let internal =
+            places.iter().map(|it| it.node).filter(|it| !api.serves_clients(*it)).collect();
+        let (members, workload) = (Members::new(places, internal), plan.workload);
+        Contact { api, members, timeout, workload, stays: plan.client_links, roams: plan.roam }
+    }
+
+    /// Returns the nodes whose role serves no clients.
+    pub(crate) fn internal_nodes(&self) -> BTreeSet<Node> {
+        self.members
+            .now()
+            .iter()
+            .map(|it| it.node)
+            .filter(|it| !self.api.serves_clients(*it))
+            .collect()
+    }
+
+    /// Injects or heals a custom fault at `node`, whose process has the id `pid`.
+    pub(crate) fn custom_fault(
+        &self,
+        name: &str,
+        (node, pid): (Node, Option<u32>),
+        is_active: bool,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        let (api, places, name) = (self.api.clone(), self.members.now(), name.to_owned());
+        Box::pin(async move {
+            match places.iter().find(|place| place.node == node).copied() {
+                Some(place) => {
+                    api.custom_fault(&name, Target { place, places, pid }, is_active).await
+                }
+                None if is_active => Err(format!("{node} is not a member")),
+                // It has left the cluster, and is healed when the run ends.
+                None => Ok(()),
+            }
+        })
     }
 
     /// What all nodes say of themselves, asked at the same time; nothing of those that are known to be mute.
@@ -288,6 +366,7 @@ impl<A: Api> Contact<A> {
         if let Some((node, _)) = told.iter().find(|(_, said)| said.is_none()) {
             return unsettled(format!("{node} does not answer"));
         }
+        told.retain(|node, _| self.api.is_replica(*node));
         let mut said = told.iter().filter_map(|(node, said)| said.map(|said| (node, said)));
         let Some((first, known)) = said.next() else { return Ok(()) };
         match said.find(|(_, said)| (said.term, said.index) != (known.term, known.index)) {
@@ -310,7 +389,11 @@ impl<A: Api> Contact<A> {
     /// A client; its number spreads the clients over the nodes.
     pub(crate) fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         let places = self.members.serving();
-        let home = at(&places, Node(number % last(&places) + 1));
+        // The number of a final reader is that of its node, less one.
+        let home = match process < FINAL_READERS && !self.internal_nodes().is_empty() {
+            true => places[usize::from(number) % places.len()],
+            false => at(&places, Node(number % last(&places) + 1)),
+        };
         let connection = self.api.connect(home, &places)?;
         let is_pinned = process >= FINAL_READERS && self.api.pins_final_reads();
         Ok(Box::new(Pursuer { contact: self.clone(), connection, home: home.node, is_pinned }))
@@ -354,13 +437,13 @@ struct Pursuer<A> {
 
 impl<A: Api> Pursuer<A> {
     async fn pursue(&mut self, operation: &Operation) -> Answer {
-        let Contact { api, members, timeout, stays, roams } = &self.contact;
+        let Contact { api, members, timeout, workload, stays, roams } = &self.contact;
         let places = members.serving();
         let deadline = Instant::now() + *timeout;
         let left = || deadline.saturating_duration_since(Instant::now());
         let nodes = last(&places);
         self.home = at(&places, self.home).node;
-        let mut pursuit = Pursuit::new(self.home, nodes, operation.is_read())
+        let mut pursuit = Pursuit::new(self.home, nodes, workload.is_read(operation))
             .repeating(api.retries_safe())
             .rejections_per_attempt();
         if *roams {
@@ -392,6 +475,10 @@ impl<A: Api> Client for Pursuer<A> {
         self.home
     }
 
+    fn knows_node(&self) -> bool {
+        self.contact.api.chooses_nodes() || self.connection.answered().is_some()
+    }
+
     fn renew(&mut self, _process: u64) {}
 
     fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
@@ -406,7 +493,7 @@ mod tests {
     #[test]
     fn who_asks_a_node_that_has_left_comes_to_the_next() {
         let place = |node| Place { node: Node(node), address: ([10, 0, 0, 1], node).into() };
-        let members = Members::new([1, 2, 3].map(place).into());
+        let members = Members::new([1, 2, 3].map(place).into(), BTreeSet::new());
         members.leave(Node(2));
         members.invite(place(5));
         assert_eq!((members.now().len(), last(&members.serving())), (3, 3), "not a member yet");

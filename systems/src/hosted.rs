@@ -16,23 +16,25 @@ use rashomon_checker::verdict::Finding;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::judge::Caveat;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::PATIENCE;
 use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::run::{PATIENCE, node_data};
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Leader, Membership, Profile, SystemError, Unsettled,
     Unsuitable,
 };
+use rashomon_harness::workload::Generator;
 use rashomon_nemesis::hosts::{Confinement, Hosts, HostsError};
 use rashomon_nemesis::{
     Action, CleanupJournal, CrashPoint, DiskError, FaultKind, FaultKinds, Hit, InjectError,
-    Injector, KeptFaults, Launch, Node, NodeProcess, Supervisor, Volume,
+    Injector, KeptFaults, Launch, Node, NodeProcess, Shutdown, Supervisor, Volume,
 };
 
 use crate::api::{Api, Contact, Place, Places};
 use crate::configuration::Configuration;
 use crate::faults::Faults;
 use crate::monitor::{DataLoss, Monitor, Replica, Rules, failure_lines};
+use crate::restarts::{Progress, Restarts};
 use crate::supervision::{self, Supervision};
 use crate::upgrade::{self, Upgrade};
 
@@ -83,6 +85,35 @@ pub(crate) trait Database: Api {
     /// The port at which a node serves clients.
     fn port(&self) -> u16;
 
+    /// Returns the port of `node`, where nodes differ.
+    fn port_of(&self, _node: Node) -> u16 {
+        self.port()
+    }
+
+    /// Returns the groups of nodes that start together, in order.
+    fn stages(&self, nodes: u16) -> Vec<Vec<Node>> {
+        vec![Node::first(nodes).collect()]
+    }
+
+    /// Waits until the next group may start, after `nodes` were started.
+    fn finish_stage(
+        &self,
+        _nodes: &[Node],
+        _places: &Places,
+    ) -> BoxFuture<'static, Result<(), SystemError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Returns what must be done after each restart of a node, if anything. It ends when it has succeeded.
+    fn after_restart(
+        &self,
+        _place: Place,
+        _places: &Places,
+        _progress: Progress,
+    ) -> Option<BoxFuture<'static, ()>> {
+        None
+    }
+
     /// The command that starts a node, whose folder in the run's directory is there.
     ///
     /// # Errors
@@ -103,7 +134,7 @@ pub(crate) trait Database: Api {
     }
 
     /// Returns where the node that `launch` starts may write, or `None` if it is not confined.
-    fn confinement(&self, launch: &Launch) -> Option<Confinement> {
+    fn confinement(&self, _place: Place, launch: &Launch) -> Option<Confinement> {
         let mut confinement = confinement(launch, Path::new("."));
         if let Some(configuration) = self.configuration() {
             configuration.map_paths(&mut confinement);
@@ -199,8 +230,13 @@ pub(crate) fn data(directory: &RunDir, node: Node) -> PathBuf {
 }
 
 /// Returns the directory of a confined node's temporary files. Disk faults do not reach it.
-fn scratch(data: &Path) -> PathBuf {
+pub(crate) fn scratch(data: &Path) -> PathBuf {
     data.with_extension("scratch")
+}
+
+/// Returns where a node's data is left when its cluster has stopped.
+fn left(data: &Path) -> PathBuf {
+    data.with_extension("left")
 }
 
 /// Confines a node to its data and to its folder in the run, which holds its log.
@@ -242,7 +278,7 @@ fn equip(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), Inject
 
 /// Where clients reach a node.
 fn place(hosts: &Hosts, database: &impl Database, node: Node) -> Place {
-    Place { node, address: (hosts.address(node), database.port()).into() }
+    Place { node, address: (hosts.address(node), database.port_of(node)).into() }
 }
 
 /// Makes a node's folder and what it needs there.
@@ -266,7 +302,7 @@ fn run(
     mut launch: Launch,
 ) -> Result<NodeProcess, SystemError> {
     supervision.add(hosts, node, &launch)?;
-    let mut confinement = database.confinement(&launch);
+    let mut confinement = database.confinement(place(hosts, database, node), &launch);
     if let Some(upgrade) = database.upgrade() {
         let what = format!("cannot prepare the upgrade of {node}");
         let prepared = upgrade.prepare(node, &mut launch, confinement.as_mut());
@@ -285,9 +321,12 @@ pub(crate) struct Hosted<D> {
     has_disks: bool,
     supervision: Supervision,
     /// The data directories of the nodes.
-    data: Vec<PathBuf>,
+    data: Vec<(Node, PathBuf)>,
+    /// Whether the data outlasts the cluster.
+    leaves_data: bool,
     /// How long the cluster took to serve for the first time.
     start_time: Duration,
+    restarts: Restarts,
 }
 
 impl<D: Database> Hosted<D> {
@@ -306,29 +345,23 @@ impl<D: Database> Hosted<D> {
         let supervision = Supervision::new(plan, has_disks);
         let place = |node| place(&hosts, &database, node);
         let places: Places = Node::first(plan.nodes).map(place).collect();
-        let (mut processes, mut data) = (Vec::new(), Vec::new());
-        let monitor = Monitor::new(database.rules());
-        for Place { node, address } in places.iter().copied() {
-            let launch = prepare(directory, node, || database.launch(node, &places, directory))?;
-            monitor.watch(node, launch.log.clone(), Some(address));
-            data.push(launch.data.clone());
-            processes.push(run(&mut hosts, &database, &supervision, node, launch)?);
-        }
-        let set_up = database.set_up(&places);
+        let (stages, monitor) = (database.stages(plan.nodes), Monitor::new(database.rules()));
         let mut cluster = Hosted {
             contact: Contact::new(database, places, plan),
             faults: Faults::new(
-                Injector::new(hosts, processes).seeded(plan.seed).damaging_any_file(),
+                Injector::new(hosts, Vec::new()).seeded(plan.seed).damaging_any_file(),
                 monitor,
             ),
             directory: directory.clone(),
             has_disks,
             supervision,
-            data,
+            data: Vec::new(),
+            leaves_data: false,
             start_time: Duration::ZERO,
+            restarts: Restarts::default(),
         };
         let began = Instant::now();
-        let served = cluster.wait_until_it_serves(set_up).await;
+        let served = cluster.start_in_stages(&stages).await;
         cluster.start_time = served.as_ref().map_or(Duration::ZERO, |()| began.elapsed());
         cluster.supervision.end_first_start(served)?;
         // A cluster that has been there for a while: only what is written from now on can be lost.
@@ -337,13 +370,41 @@ impl<D: Database> Hosted<D> {
         Ok(cluster)
     }
 
-    async fn wait_until_it_serves(
+    async fn start_in_stages(&mut self, stages: &[Vec<Node>]) -> Result<(), SystemError> {
+        let (database, places) = (self.contact.api.clone(), self.contact.members.now());
+        for nodes in stages {
+            for place in places.iter().filter(|place| nodes.contains(&place.node)) {
+                let launch = || database.launch(place.node, &places, &self.directory);
+                self.launch(*place, prepare(&self.directory, place.node, launch)?)?;
+            }
+            self.watch_start(database.finish_stage(nodes, &places), false).await?;
+        }
+        self.watch_start(database.set_up(&places), true).await
+    }
+
+    /// Starts the process of a node, and begins to monitor it.
+    fn launch(
+        &mut self,
+        Place { node, address }: Place,
+        launch: Launch,
+    ) -> Result<(), SystemError> {
+        self.data.push((node, launch.data.clone()));
+        self.faults.monitor.watch(node, launch.log.clone(), Some(address));
+        let hosts = self.faults.injector.hosts_mut();
+        let process = run(hosts, &self.contact.api, &self.supervision, node, launch)?;
+        self.faults.injector.join(process);
+        Ok(())
+    }
+
+    /// Waits for `set_up`, and then until the cluster serves if it `must_serve`. Fails when a node exits.
+    async fn watch_start(
         &mut self,
         mut set_up: BoxFuture<'static, Result<(), SystemError>>,
+        must_serve: bool,
     ) -> Result<(), SystemError> {
         let (mut began, mut is_set_up) = (Instant::now(), false);
         loop {
-            if is_set_up && self.contact.serves().await {
+            if is_set_up && (!must_serve || self.contact.serves().await) {
                 return Ok(());
             }
             if let Some((node, status)) = self.faults.injector.crashed()?.into_iter().next() {
@@ -395,14 +456,19 @@ impl<D: Database> Hosted<D> {
         let places = self.contact.members.now();
         let launch =
             prepare(&self.directory, node, || database.join(node, &places, &self.directory))?;
-        self.data.push(launch.data.clone());
-        self.faults.monitor.watch(node, launch.log.clone(), Some(place.address));
+        self.launch(place, launch)?;
         self.faults.monitor.set_member(node, false);
-        let hosts = self.faults.injector.hosts_mut();
-        let process = run(hosts, database, &self.supervision, node, launch)?;
-        hosts.supervisors().get(&node).into_iter().for_each(Supervisor::begin_work);
-        self.faults.injector.join(process);
+        let supervisors = self.faults.injector.hosts().supervisors();
+        supervisors.get(&node).into_iter().for_each(Supervisor::begin_work);
         Ok(())
+    }
+
+    /// Begins the steps of the nodes that were restarted since they had the process ids `before`.
+    fn note_restarts(&mut self, before: &[(Node, u32)]) {
+        let (database, places) = (&self.contact.api, self.contact.members.now());
+        self.restarts.note(before, &self.faults.injector.pids(), |node, progress| {
+            database.after_restart(*places.iter().find(|it| it.node == node)?, &places, progress)
+        });
     }
 
     /// The nodes that are known to be unable to answer.
@@ -434,7 +500,9 @@ impl<D: Database> Cluster for Hosted<D> {
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
         Box::pin(async move {
             let Action::Add(nodes) = action else {
+                let before = self.faults.injector.pids();
                 let mut applied = self.faults.try_to_apply(action, (fault, ends)).await?;
+                self.note_restarts(&before);
                 self.supervision.after(
                     self.faults.injector.hosts(),
                     action,
@@ -456,7 +524,12 @@ impl<D: Database> Cluster for Hosted<D> {
         kept: &'a KeptFaults,
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
-        Box::pin(self.faults.try_to_apply_keeping(action, kept, (None, ends)))
+        Box::pin(async move {
+            let before = self.faults.injector.pids();
+            let applied = self.faults.try_to_apply_keeping(action, kept, (None, ends)).await;
+            self.note_restarts(&before);
+            applied
+        })
     }
 
     fn arm(
@@ -486,6 +559,24 @@ impl<D: Database> Cluster for Hosted<D> {
         }
     }
 
+    fn custom_fault(
+        &self,
+        name: &str,
+        node: Node,
+        is_active: bool,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        let pid = self.processes().into_iter().find(|it| it.0 == node).map(|it| it.1);
+        self.contact.custom_fault(name, (node, pid), is_active)
+    }
+
+    fn internal_nodes(&self) -> BTreeSet<Node> {
+        self.contact.internal_nodes()
+    }
+
+    fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
+        self.contact.api.generator(plan)
+    }
+
     fn patience(&self) -> Duration {
         // A restart shows no progress, and on a busy machine it can take as long as the first start.
         self.contact.api.patience().max(2 * self.start_time)
@@ -509,6 +600,9 @@ impl<D: Database> Cluster for Hosted<D> {
         Box::pin(async {
             let (database, places) = (&self.contact.api, self.contact.members.now());
             database.restore(&places).await;
+            if let Some(why) = self.restarts.unfinished() {
+                return Err(Unsettled { why, state: 0 });
+            }
             let settled = self.contact.settled(nodes, &self.mute()).await;
             let is_damaged = self.faults.monitor.has_had(DataLoss::DamagedFiles);
             // Without replicas, a comparison discards the difference that it was waiting for.
@@ -591,12 +685,30 @@ impl<D: Database> Cluster for Hosted<D> {
         }
     }
 
-    fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
+    fn leave_data(&mut self) -> Vec<(Node, PathBuf)> {
+        self.leaves_data = true;
+        self.data.iter().map(|(node, data)| (*node, left(data))).collect()
+    }
+
+    fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async {
+            self.contact.api.heal_custom_faults().await;
             self.supervision.save_points(self.faults.injector.hosts(), &self.directory);
+            if self.leaves_data && self.has_disks {
+                // A disk ends with the injector. What cannot be copied is reported as missing.
+                let kill = Action::Shutdown(
+                    Shutdown::Kill,
+                    self.processes().iter().map(|it| it.0).collect(),
+                );
+                let _ = self.faults.try_to_apply(&kill, (None, &[])).await;
+                self.data.iter().for_each(|(_, data)| _ = node_data::copy(data, &left(data)));
+            }
             // What could not be ended in order was killed.
             let _ = self.faults.injector.stop(GRACE).await;
-            for data in self.data {
+            for (_, data) in self.data {
+                if self.leaves_data && !self.has_disks {
+                    let _ = std::fs::rename(&data, left(&data));
+                }
                 // It is in the memory of the sandbox, and ends with that at the latest.
                 let _ = std::fs::remove_dir_all(&data);
                 let _ = std::fs::remove_dir_all(scratch(&data));

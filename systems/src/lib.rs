@@ -45,6 +45,8 @@ mod rabbitmq;
 #[cfg(target_os = "linux")]
 mod redis;
 #[cfg(target_os = "linux")]
+mod restarts;
+#[cfg(target_os = "linux")]
 mod sql;
 #[cfg(target_os = "linux")]
 mod stress;

@@ -130,6 +130,16 @@ pub(crate) trait Session: Sized + Send + 'static {
     }
 }
 
+/// Returns the settings with which [`Session::open`] connects to `url`, and asks for the isolation `level`.
+pub(crate) fn url_settings(url: &str, level: &str) -> String {
+    format!("{level}\n{url}")
+}
+
+/// Returns the level and the URL of settings that [`url_settings`] made.
+pub(crate) fn level_and_url(settings: &str) -> Option<(&str, &str)> {
+    settings.split_once('\n')
+}
+
 /// How far the current transaction has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {

@@ -5,6 +5,9 @@ use std::hash::{BuildHasher, RandomState};
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+use rashomon_harness::plan::Plan;
+
+use crate::program::Choice;
 
 /// The size of a value with [`Stress::Values`], in bytes.
 const LARGE_VALUE: usize = 8 * 1024;
@@ -47,11 +50,16 @@ pub(crate) fn variants(name: &str, settings: &[&str]) -> Vec<String> {
     additions.map(|addition| format!("{name}{separator}{addition}")).collect()
 }
 
-/// Pads JSON with spaces, which parsers skip. An empty text stands for no value, and stays empty.
-pub(crate) fn padded(json: &[u8]) -> Vec<u8> {
+/// Returns the size to which values are padded: that of the workload's option, or else that of [`Stress::Values`].
+pub(crate) fn value_size(choice: &Choice, plan: &Plan) -> usize {
+    plan.workload.value_size().unwrap_or(if choice.has(Stress::Values) { LARGE_VALUE } else { 0 })
+}
+
+/// Pads JSON to `size` bytes with spaces, which parsers skip. An empty text stands for no value, and stays empty.
+pub(crate) fn padded(json: &[u8], size: usize) -> Vec<u8> {
     let mut padded = json.to_vec();
     if !json.is_empty() {
-        padded.resize(json.len().max(LARGE_VALUE), b' ');
+        padded.resize(json.len().max(size), b' ');
     }
     padded
 }
@@ -90,7 +98,7 @@ mod tests {
 
     #[test]
     fn padding_keeps_the_value() {
-        assert_eq!((padded(b"57").len(), padded(b"").len()), (LARGE_VALUE, 0));
-        assert_eq!(serde_json::from_slice::<u8>(&padded(b"57")).unwrap(), 57);
+        assert_eq!((padded(b"57", 9).len(), padded(b"", 9).len()), (9, 0));
+        assert_eq!(serde_json::from_slice::<u8>(&padded(b"57", 9)).unwrap(), 57);
     }
 }

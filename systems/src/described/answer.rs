@@ -1,7 +1,7 @@
 //! Answers of a store to HTTP requests, and what a file says of them: conditions such as `409`,
 //! `/error = not leader` or `no /kvs`, and where the value stands.
 //!
-//! A place in an answer is a JSON Pointer (RFC 6901); the empty one is the whole answer.
+//! A place in an answer is a JSON Pointer (RFC 6901); the empty one is the whole answer. `header ETag` is a header.
 
 use std::ops::RangeInclusive;
 
@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
 use serde::{Deserialize, Deserializer, de::Error as _};
-use serde_json::Value as Json;
+use serde_json::{Map, Value as Json};
 
 use super::template::{BASE64, OfMember, Template};
 
@@ -19,12 +19,14 @@ pub(super) struct Answer {
     pub(super) status: u16,
     /// What was not JSON is a text.
     pub(super) body: Json,
+    /// By their names in lower case.
+    pub(super) headers: Map<String, Json>,
 }
 
 impl Answer {
     pub(super) fn new(status: u16, body: &str) -> Self {
         let body = serde_json::from_str(body).unwrap_or_else(|_| body.trim_end().into());
-        Answer { status, body }
+        Answer { status, body, headers: Map::new() }
     }
 
     /// In a few words, for the history.
@@ -40,23 +42,45 @@ impl Answer {
 /// Where something stands in an answer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Pointer {
+    /// A JSON Pointer, or the name of a header in lower case.
     path: String,
+    is_header: bool,
     base64: bool,
 }
+
+/// What precedes the name of a header.
+const HEADER: &str = "header ";
 
 impl Pointer {
     fn parse(text: &str) -> Result<Self, String> {
         let path = text.strip_suffix(BASE64).unwrap_or(text);
+        let base64 = path != text;
+        if let Some(name) = path.strip_prefix(HEADER) {
+            return Ok(Pointer { path: name.trim().to_ascii_lowercase(), is_header: true, base64 });
+        }
         if !path.is_empty() && !path.starts_with('/') {
-            let why = "begins with a slash, as in /data/value, or is empty for the whole answer";
+            let why = "begins with a slash, as in /data/value, names a header, as in `header ETag`, or is empty for the whole answer";
             return Err(format!("{text:?} is no place in an answer: one {why}"));
         }
-        Ok(Pointer { path: path.to_owned(), base64: path != text })
+        Ok(Pointer { path: path.to_owned(), is_header: false, base64 })
+    }
+
+    /// Whether it stands for the whole body.
+    pub(super) fn is_whole(&self) -> bool {
+        self.path.is_empty()
+    }
+
+    fn get<'a>(&self, answer: &'a Answer) -> Option<&'a Json> {
+        if self.is_header {
+            answer.headers.get(&self.path)
+        } else {
+            answer.body.pointer(&self.path)
+        }
     }
 
     /// What stands there; null is nothing.
     pub(super) fn find<'a>(&self, answer: &'a Answer) -> Option<&'a Json> {
-        answer.body.pointer(&self.path).filter(|found| !found.is_null())
+        self.get(answer).filter(|found| !found.is_null())
     }
 
     /// The text or the number that stands there.
@@ -67,7 +91,7 @@ impl Pointer {
     /// The value that stands there. Stores that keep texts return one for a number, too. `None` if there is
     /// nothing of which it can be said what it is.
     pub(super) fn value(&self, answer: &Answer) -> Option<Value> {
-        let found = answer.body.pointer(&self.path)?;
+        let found = self.get(answer)?;
         let Some(text) = found.as_str() else { return Value::deserialize(found).ok() };
         if !self.base64 {
             return Some(serde_json::from_str(text).unwrap_or_else(|_| Value::text(text)));
@@ -123,7 +147,7 @@ impl Condition {
                 Some(_) => Test::Same(place, Pointer::parse(said)?),
                 None => Test::Equals(place, Template::parse(said)?),
             }
-        } else if rest.starts_with('/') {
+        } else if rest.starts_with('/') || rest.starts_with(HEADER) {
             Test::Has(Pointer::parse(rest)?)
         } else {
             return Err(wrong());

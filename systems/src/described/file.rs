@@ -10,13 +10,25 @@ use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::workload;
 use reqwest::Method;
+use reqwest::header::{HeaderMap, HeaderName};
 use serde::{Deserialize, Deserializer, de::Error as _};
+use toml::Spanned;
 
 use super::answer::{Condition, Pointer};
+use super::custom_faults::CustomFault;
 use super::faults::Commands;
+use super::leader::Leader;
+use super::own::{Declared, Workload};
+use super::roles::Role;
 use super::settings;
 use super::template::{Lists, OfMember, OfNode, OfOperation, Scope, Template};
 use crate::monitor::{ExpectedExit, Pattern, Rules};
+
+/// The functions that have tables of their own.
+const TABLES: [&str; 8] = ["read", "write", "delete", "cas", "append", "add", "increment", "txn"];
+/// The functions of SQL clients.
+const SQL_FUNCTIONS: [&str; 9] =
+    ["read", "get", "write", "cas", "append", "add", "increment", "txn", "transfer"];
 
 /// What a file says of a store.
 #[derive(Clone, Debug, Deserialize)]
@@ -25,8 +37,36 @@ pub(super) struct File {
     /// Words that were replaced in the text before it was read.
     #[serde(default, rename = "settings")]
     _settings: BTreeMap<String, toml::Value>,
+    /// What reports call the store.
+    pub(super) name: Option<String>,
     /// The command that starts a node.
     pub(super) start: Option<Template<OfNode>>,
+    /// The command that prepares a node's data before its first start.
+    pub(super) init: Option<Template<OfNode>>,
+    /// Groups of nodes with commands of their own, in the order of their starts.
+    #[serde(default)]
+    pub(super) roles: Vec<Spanned<Role>>,
+    /// The container image that nodes run.
+    pub(super) image: Option<String>,
+    /// Whether nodes are root inside the sandbox.
+    pub(super) run_as_root: Option<bool>,
+    /// Whether nodes have host names that resolve.
+    #[serde(default)]
+    pub(super) host_names: bool,
+    /// What is done after each restart of a node.
+    #[serde(default)]
+    pub(super) after_restart: Vec<Step>,
+    /// The URL of a node, if clients speak SQL.
+    pub(super) sql: Option<Template<OfMember>>,
+    pub(super) isolation: Option<Isolation>,
+    /// How long a client waits for one operation.
+    pub(super) operation_timeout_ms: Option<u64>,
+    #[serde(default)]
+    pub(super) operations: BTreeMap<String, Spanned<Declared>>,
+    #[serde(default)]
+    pub(super) workloads: BTreeMap<String, Spanned<Workload>>,
+    #[serde(default)]
+    pub(super) custom_faults: BTreeMap<String, CustomFault>,
     /// Whether started nodes are unable to write outside the run.
     #[serde(default)]
     pub(super) confine: bool,
@@ -44,7 +84,7 @@ pub(super) struct File {
     pub(super) port: u16,
     /// How one node is written in `{nodes}` and `{peers}`.
     #[serde(default = "member")]
-    member: Template<OfMember>,
+    pub(super) member: Template<OfMember>,
     /// What stands between two of them.
     #[serde(default = "separator")]
     separator: String,
@@ -81,10 +121,10 @@ pub(super) struct File {
     pub(super) elsewhere: Vec<Condition>,
     /// Log lines that are findings.
     #[serde(default)]
-    log_patterns: Vec<Pattern>,
+    pub(super) log_patterns: Vec<Pattern>,
     /// Exits that are not findings.
     #[serde(default)]
-    expected_exits: Vec<ExpectedExit>,
+    pub(super) expected_exits: Vec<ExpectedExit>,
     /// How a node is asked whether it leads.
     pub(super) leader: Option<Leader>,
     read: Option<Request>,
@@ -103,6 +143,8 @@ pub(super) struct File {
 pub(super) struct Request {
     pub(super) request: RequestLine<OfOperation>,
     pub(super) body: Option<Template<OfOperation>>,
+    #[serde(default)]
+    pub(super) headers: Headers,
     /// Where the value stands in the answer.
     #[serde(default)]
     pub(super) value: Pointer,
@@ -124,22 +166,56 @@ impl Request {
     /// Whether a name is in it.
     pub(super) fn has(&self, name: &str) -> bool {
         let is_in = |text: &Template<OfOperation>| text.has(name);
-        is_in(&self.request.target) || self.body.as_ref().is_some_and(is_in)
+        is_in(&self.request.target)
+            || self.body.as_ref().is_some_and(is_in)
+            || self.headers.0.iter().any(|(_, it)| is_in(it))
     }
 }
 
-/// How a node is asked whether it leads.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Leader {
-    pub(super) request: RequestLine<OfMember>,
-    pub(super) body: Option<Template<OfMember>>,
-    /// What the node that leads answers.
-    pub(super) is: Condition,
-    /// Where the term stands.
-    pub(super) term: Option<Pointer>,
-    /// Where it stands how far the node has come.
-    pub(super) index: Option<Pointer>,
+/// The headers of one operation's request.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(try_from = "BTreeMap<String, Template<OfOperation>>")]
+pub(super) struct Headers(Vec<(HeaderName, Template<OfOperation>)>);
+
+impl TryFrom<BTreeMap<String, Template<OfOperation>>> for Headers {
+    type Error = String;
+
+    fn try_from(headers: BTreeMap<String, Template<OfOperation>>) -> Result<Self, String> {
+        let header = |(name, value): (String, _)| {
+            Ok((name.parse().map_err(|_| format!("{name:?} is no name of a header"))?, value))
+        };
+        headers.into_iter().map(header).collect::<Result<_, _>>().map(Headers)
+    }
+}
+
+impl Headers {
+    pub(super) fn fill(&self, value: impl Fn(&str) -> String) -> Result<HeaderMap, String> {
+        let header = |(name, template): &(HeaderName, Template<OfOperation>)| {
+            let text = template.fill(&value);
+            Ok((
+                name.clone(),
+                text.parse().map_err(|_| format!("{text:?} cannot be sent in a header"))?,
+            ))
+        };
+        self.0.iter().map(header).collect()
+    }
+}
+
+/// The isolation level that SQL clients ask for.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Isolation {
+    ReadUncommitted,
+    ReadCommitted,
+    RepeatableRead,
+    #[default]
+    Serializable,
+}
+
+impl Isolation {
+    pub(super) fn sql(self) -> &'static str {
+        ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"][self as usize]
+    }
 }
 
 /// How members come and go, and leadership is handed over: requests to the leader, or to a member, and commands.
@@ -155,18 +231,20 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    fn steps(&self) -> impl Iterator<Item = &Step> {
+    pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
         [&self.add, &self.remove, &self.lead].into_iter().flatten()
     }
 }
 
-/// A step after the start, of a change of members or of an administrative action: a request or a command.
+/// A step after the start, of a change of members or of an administrative action: a request, a command or an SQL
+/// statement.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Step {
     pub(super) request: Option<RequestLine<OfNode>>,
     pub(super) body: Option<Template<OfNode>>,
     pub(super) run: Option<Template<OfNode>>,
+    pub(super) sql: Option<Template<OfNode>>,
     /// Answers by which it is done; if there are none, every status 2xx.
     #[serde(default)]
     pub(super) ok: Vec<Condition>,
@@ -229,10 +307,6 @@ impl<'de> Deserialize<'de> for Address {
     }
 }
 
-fn can_be_private(path: &Path) -> bool {
-    path.file_name().is_some() && !path.starts_with("~") && !path.to_string_lossy().contains('{')
-}
-
 fn port() -> u16 {
     8080
 }
@@ -241,7 +315,8 @@ fn election_time_ms() -> u32 {
     3_000
 }
 
-fn is_action_name(name: &str) -> bool {
+/// Whether `name` can be that of an action, a role, a workload or a fault.
+pub(super) fn is_name(name: &str) -> bool {
     name.starts_with(|it: char| it.is_ascii_lowercase())
         && name.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-')
 }
@@ -271,7 +346,7 @@ impl File {
         })
     }
 
-    fn parse(text: &str, settings: &[(String, String)]) -> Result<Self, Fault> {
+    pub(super) fn parse(text: &str, settings: &[(String, String)]) -> Result<Self, Fault> {
         let (text, client) = settings::apply(text, settings)?;
         let mut file: File = toml::from_str(&text).map_err(|error| Fault::of(&error, &text))?;
         if let Some(client) = client {
@@ -279,88 +354,36 @@ impl File {
             file.client = Some(client);
         }
         file.faults.complete();
-        file.check()?;
+        file.check(&text)?;
+        file.check_tables(&text)?;
         Ok(file)
     }
 
-    fn check(&self) -> Result<(), Fault> {
-        let why = match (&self.start, self.nodes.is_empty()) {
-            (None, true) => {
-                "say how a node is started, as in `start = \"./store {address} {peers}\"`, or name nodes \
-                 that run already, as in `nodes = [\"127.0.0.1:7001\"]`"
-            }
-            (Some(_), false) => "`start` and `nodes` exclude each other: leave one out",
-            (Some(_), true) if self.faults != Commands::default() => {
-                "`[faults]` is for nodes that run already: those that are started need no commands"
-            }
-            _ if !self.confine && !self.private_directories.is_empty() => {
-                "`private_directories` needs `confine = true`"
-            }
-            _ if self.private_directories.iter().any(|path| !can_be_private(path)) => {
-                "`private_directories` takes plain paths such as \"/var/lib/store\" or \"logs\", without `~` or \
-                 names in braces. It cannot hide `/` or the store file's directory, where nodes can already \
-                 create files"
-            }
-            (None, _) if self.confine => {
-                "`confine` is for nodes that are started by `start`: remove it for nodes that run already"
-            }
-            _ if let Some(why) = self.faults.missing() => why,
-            _ if self.steps().any(|step| step.request.is_some() == step.run.is_some()) => {
-                "a step of `setup`, `[admin]` or `[members]` has either a `request` or a command to `run`"
-            }
-            _ if self
-                .admin
-                .iter()
-                .any(|(name, steps)| !is_action_name(name) || steps.is_empty()) =>
-            {
-                "each action of `[admin]` needs a name of lower-case letters, digits and hyphens, and a step, as \
-                 in `compact = [{ request = \"POST /compact\" }]`"
-            }
-            _ if self.admin.values().flatten().any(|step| step.whom != Whom::First) => {
-                "a step of `[admin]` is for the node that the schedule names: remove `for`"
-            }
-            (None, _) if self.members.steps().next().is_some() => {
-                "`[members]` is for nodes that are started by `start`"
-            }
-            _ if self.members.add.is_empty() != self.members.remove.is_empty() => {
-                "`[members]` needs both `add` and `remove`, or neither"
-            }
-            _ if !self.expected_exits.iter().all(ExpectedExit::is_meaningful) => {
-                "each of `expected_exits` needs `status`, `signal`, `during` or `log`, and cannot have \
-                 both `status` and `signal`"
-            }
-            (None, _) if !self.log_patterns.is_empty() => {
-                "`log_patterns` is for nodes that are started by `start`"
-            }
-            (None, _) if self.expected_exits.iter().any(ExpectedExit::needs_process) => {
-                "for nodes that run already, `expected_exits` can only have `during`"
-            }
-            _ if self.lacks_version() => {
-                "`{version}` is what a read returns: say in `[read]` where it stands, as in \
-                 `version = \"/version\"`"
-            }
-            _ if self.repeats_blindly() => {
-                "with `retries_safe` a store must know a write again that is sent twice: put `{id}` into \
-                 every request that writes"
-            }
-            _ => return Ok(()),
-        };
-        Err(why.to_owned().into())
+    pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
+        let of_roles = self
+            .numbered_roles()
+            .flat_map(|(role, _)| role.setup.iter().chain(role.after_restart.iter().flatten()));
+        let own = self.setup.iter().chain(&self.after_restart).chain(self.members.steps());
+        own.chain(self.admin.values().flatten()).chain(of_roles)
     }
 
-    fn steps(&self) -> impl Iterator<Item = &Step> {
-        self.setup.iter().chain(self.members.steps()).chain(self.admin.values().flatten())
+    /// Whether the run starts the nodes.
+    pub(super) fn starts_nodes(&self) -> bool {
+        self.start.is_some() || !self.roles.is_empty()
     }
 
-    fn lacks_version(&self) -> bool {
-        let reads_it = self.read.as_ref().is_some_and(|read| read.version.is_some());
-        !reads_it && self.writes().any(|request| request.has("version"))
+    /// Returns the functions that it describes, in `[operations]` or in a table of their own.
+    pub(super) fn declared(&self) -> impl Iterator<Item = &str> {
+        let tables = TABLES.into_iter().filter(|f| self.table_for(f).is_some());
+        self.operations.keys().map(String::as_str).chain(tables.map(|f| f as &str))
     }
 
-    fn repeats_blindly(&self) -> bool {
-        self.retries_safe
-            && self.client.is_none()
-            && !self.writes().all(|request| request.has("id"))
+    /// Whether the function `f` leaves the store unchanged.
+    pub(super) fn is_read(&self, f: &str) -> bool {
+        self.operations
+            .get(f)
+            .and_then(|it| it.get_ref().read)
+            .unwrap_or(matches!(f, "read" | "get"))
     }
 
     /// Whether writes have a request, and deletions have none.
@@ -369,14 +392,30 @@ impl File {
     }
 
     /// The requests that change something.
-    fn writes(&self) -> impl Iterator<Item = &Request> {
+    pub(super) fn writes(&self) -> impl Iterator<Item = &Request> {
         let Self { write, delete, cas, append, add, increment, txn, .. } = self;
-        [write, delete, cas, append, add, increment, txn].into_iter().flatten()
+        let own = self
+            .operations
+            .iter()
+            .filter(|(f, _)| !self.is_read(f))
+            .flat_map(|(_, it)| &it.get_ref().request);
+        [write, delete, cas, append, add, increment, txn].into_iter().flatten().chain(own)
     }
 
     /// Returns the commands that start nodes and clients, and those of steps.
     pub(super) fn commands(&self) -> impl Iterator<Item = &Template<OfNode>> {
-        self.start.iter().chain(&self.client).chain(self.steps().flat_map(|step| &step.run))
+        let of_roles =
+            self.numbered_roles().flat_map(|(role, _)| role.init.iter().chain([&role.start]));
+        let faults = self.custom_faults.values().flat_map(|it| [&it.inject, &it.heal]);
+        let own = self.init.iter().chain(&self.start).chain(of_roles).chain(&self.client);
+        own.chain(self.steps().flat_map(|step| &step.run)).chain(faults)
+    }
+
+    /// Returns the text of every command, with those of workloads, models and `[leader]`.
+    pub(super) fn command_texts(&self) -> Vec<String> {
+        let leader = self.leader.iter().flat_map(|it| &it.run).map(Template::text);
+        let programs = self.workloads.values().flat_map(|it| it.get_ref().commands()).cloned();
+        self.commands().map(Template::text).chain(leader).chain(programs).collect()
     }
 
     /// Returns the rules by which the nodes are monitored.
@@ -389,7 +428,11 @@ impl File {
     }
 
     pub(super) fn lists(&self) -> Lists {
-        Lists { member: self.member.clone(), separator: self.separator.clone() }
+        let role = |(role, nodes): (&Role, _)| {
+            (role.name.clone(), nodes, role.member.as_ref().unwrap_or(&self.member).clone())
+        };
+        let roles = self.numbered_roles().map(role).collect();
+        Lists { member: self.member.clone(), separator: self.separator.clone(), roles }
     }
 
     /// The request that reads.
@@ -406,8 +449,17 @@ impl File {
     }
 
     fn request_for(&self, f: &str) -> Option<&Request> {
+        match self.operations.get(f) {
+            Some(declared) => declared.get_ref().request.as_ref(),
+            None => self.table_for(if f == "get" { "read" } else { f }),
+        }
+    }
+
+    /// Returns the request in the table that is named after the function `f`.
+    pub(super) fn table_for(&self, f: &str) -> Option<&Request> {
         let request = match f {
-            "read" | "get" => &self.read,
+            "read" => &self.read,
+            "delete" => &self.delete,
             "write" => &self.write,
             "cas" => &self.cas,
             "append" => &self.append,
@@ -419,17 +471,20 @@ impl File {
         request.as_ref()
     }
 
-    /// The functions that clients can perform. A client program is given all; what it does not know, it
-    /// refuses. So does a store without compare-and-set.
-    pub(super) fn functions(&self) -> Vec<&'static str> {
+    /// Returns the functions that clients can perform. A client program is given all, unless `[operations]` lists
+    /// them, and rejects those that it does not know. So does a store without compare-and-set.
+    pub(super) fn functions(&self) -> Vec<&str> {
         let known = workload::ALL.iter().flat_map(|workload| workload.functions).copied();
+        let is_open = self.client.is_some() && self.operations.is_empty();
         let can = |f: &&str| {
             // An operation does not tell a client program that it is to take a lock, or to keep a watch open.
-            self.client.is_some() && ![workload::LOCKS, workload::LONG_WATCHES].contains(f)
+            is_open && ![workload::LOCKS, workload::LONG_WATCHES].contains(f)
+                || self.sql.is_some() && self.client.is_none() && SQL_FUNCTIONS.contains(f)
                 || self.request_for(f).is_some()
-                || *f == "cas" && self.write.is_some()
+                || *f == "cas" && self.declared().any(|it| it == "write")
         };
-        let mut functions: Vec<&str> = known.filter(can).collect();
+        let mut functions: Vec<&str> = self.declared().collect();
+        functions.extend(known.filter(can));
         functions.sort_unstable();
         functions.dedup();
         functions
@@ -450,19 +505,33 @@ impl From<String> for Fault {
 }
 
 impl Fault {
+    /// Returns the fault `why` at the byte `offset` of `text`.
+    pub(super) fn at(offset: usize, text: &str, why: String) -> Self {
+        let line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+        Fault { line: Some(line), why }
+    }
+
     pub(super) fn of(error: &toml::de::Error, text: &str) -> Self {
-        let line = |at: usize| text.as_bytes()[..at].iter().filter(|byte| **byte == b'\n').count();
-        let line = error.span().map(|span| line(span.start.min(text.len())) + 1);
         let mut why = error.message().replace('\n', ", ");
         let key = why.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next());
         let is_top_level = |key: &str| {
             let error = toml::from_str::<File>(&format!("{key} = 0")).err();
             error.is_none_or(|error| !error.message().starts_with("unknown field"))
         };
-        if key.is_some_and(is_top_level) {
-            why += "; move it above the first `[table]`";
+        let is_table =
+            |key: &str| text.lines().any(|line| line.trim_start().starts_with(&format!("[{key}]")));
+        let advice = match key {
+            Some(key) if is_top_level(key) => "; move it above the first `[table]`".to_owned(),
+            Some(key) if is_table(key) => {
+                format!("; an operation of your own is declared as `[operations.{key}]`")
+            }
+            _ => String::new(),
+        };
+        why += &advice;
+        match error.span() {
+            Some(span) => Fault::at(span.start, text, why),
+            None => why.into(),
         }
-        Fault { line, why }
     }
 }
 

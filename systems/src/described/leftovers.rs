@@ -7,6 +7,7 @@ use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::system::BoxFuture;
+use rashomon_nemesis::Node;
 
 use super::rehearsal::{KEY, MESSAGE};
 use crate::api::{Connection, Place};
@@ -25,6 +26,10 @@ impl WithoutLeftovers {
 }
 
 impl Connection for WithoutLeftovers {
+    fn answered(&self) -> Option<Node> {
+        self.connection.answered()
+    }
+
     fn begin(&mut self) {
         self.connection.begin();
     }

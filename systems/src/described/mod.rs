@@ -3,55 +3,63 @@
 //!
 //! | module | what it is for |
 //! |---|---|
-//! | `file`, `settings`, `template`, `answer` | what the file says |
-//! | `command` | commands of the file |
-//! | `requests`, `program`, `outcome` | the clients |
+//! | `file`, `check`, `settings`, `template`, `answer` | what the file says |
+//! | `own`, `generator` | its own operations and workloads |
+//! | `roles`, `launch`, `image` | how nodes are started |
+//! | `store`, `command`, `leader`, `custom_faults` | how a run reaches the nodes, and runs the file's commands |
+//! | `requests`, `program`, `sql`, `outcome` | the clients |
 //! | `steps`, `rehearsal`, `leftovers` | what happens between the start and the work |
 //! | `running`, `faults` | nodes that others started, and what is done to them |
 //! | `traffic`, `ports` | what is observed of those nodes |
 
 mod answer;
+mod check;
 mod command;
+mod custom_faults;
 mod faults;
 mod file;
+mod generator;
+#[cfg(target_os = "linux")]
+mod image;
+#[cfg(target_os = "linux")]
+mod launch;
+mod leader;
 mod leftovers;
 mod outcome;
+mod own;
 mod ports;
 mod program;
 mod rehearsal;
 mod requests;
+mod roles;
 mod running;
 pub(crate) mod settings;
+#[cfg(target_os = "linux")]
+mod sql;
 mod steps;
+mod store;
 mod template;
 mod traffic;
 
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::inputs::{self, Inputs};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
-use crate::api::{Api, Connection, Contact, Place, Places, Said};
+use crate::api::{Api, Contact, Place, Places};
 use crate::command_line;
-#[cfg(target_os = "linux")]
-use crate::hosted::{Order, Ordered};
-use command::Shell;
 use faults::Faults;
 use file::File;
-use leftovers::WithoutLeftovers;
-use program::{Pool, Programs};
-use requests::{Http, Requests};
-use running::{Prefixed, Running};
+use running::Running;
 use steps::ANSWER_LIMIT;
-use template::{OfNode, Template, of_member};
-use traffic::Traffic;
+use store::Store;
 
 /// What the name of a file ends with that describes a store.
 const ENDING: &str = ".toml";
@@ -64,6 +72,7 @@ pub(crate) struct Described {
     /// Where the file is, and commands are run.
     directory: Arc<Path>,
     functions: &'static [&'static str],
+    workloads: Vec<WorkloadName>,
 }
 
 /// Whether this text names a file, and not a store in the list.
@@ -87,16 +96,28 @@ impl Described {
     /// When it cannot be read, or makes no sense.
     pub(crate) fn open(text: &str) -> Result<Self, String> {
         let (path, settings) = split(text);
-        let settings = settings::read(settings)?;
+        // The name is the file's to give. It may follow a client's command whose quotes a shell has removed.
+        let named =
+            settings.rsplit_once(Plan::NAME_SETTING).filter(|(_, name)| !name.contains(','));
+        let mut settings =
+            settings::read(named.map_or(settings, |(rest, _)| rest.trim_end_matches(',')))?;
+        let name_setting = Plan::NAME_SETTING.trim_end_matches('=');
+        settings.retain(|(name, _)| name != name_setting);
         let file = File::read(Path::new(path), &settings)?;
         let place = std::path::absolute(path).map_err(|error| format!("{path}: {error}"))?;
         // The copy in a run directory runs its commands where the original did.
         let original = inputs::original_directory(&place);
         let directory = original.as_deref().or(place.parent()).unwrap_or(&place);
         // There are few systems, and each lives as long as the program.
-        let functions = file.functions().leak();
+        let functions = file.functions().into_iter().map(|f| &*f.to_owned().leak());
+        let functions = functions.collect::<Vec<_>>().leak();
+        let workloads = own::in_order(&file.workloads).into_iter();
+        let workloads = workloads
+            .map(|(name, it)| it.get_ref().definition(name, &file, directory).into())
+            .collect();
+        settings.extend(file.name.clone().map(|name| (name_setting.to_owned(), name)));
         let name = path.to_owned() + &settings::written(&settings);
-        Ok(Described { name, file: file.into(), directory: directory.into(), functions })
+        Ok(Described { name, file: file.into(), directory: directory.into(), functions, workloads })
     }
 }
 
@@ -106,15 +127,27 @@ impl System for Described {
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
-        match u16::try_from(self.file.nodes.len()) {
-            Ok(0) | Err(_) => (1..=7, 3),
-            Ok(running) => (running..=running, running),
+        let of_roles = self.file.numbered_roles().last().map(|(_, nodes)| *nodes.end());
+        match of_roles.or(u16::try_from(self.file.nodes.len()).ok()) {
+            Some(0) | None => (1..=7, 3),
+            Some(fixed) => (fixed..=fixed, fixed),
         }
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
         // Checked here and not when the file is read, because `--client` is applied in between.
-        if self.file.client.is_none() && self.file.reads().is_none() {
+        let mut undescribed =
+            self.file.operations.iter().filter(|(_, it)| it.get_ref().request.is_none());
+        if let Some((f, _)) = undescribed.next().filter(|_| self.file.client.is_none()) {
+            return Err(Unsuitable(format!(
+                "{}: give `[operations.{f}]` a `request`, or name a client program, as in `client = \"./client.py {{address}}\"`",
+                self.name
+            )));
+        }
+        let has_clients = self.file.client.is_some()
+            || self.file.sql.is_some()
+            || !self.file.operations.is_empty();
+        if !has_clients && self.file.reads().is_none() {
             return Err(Unsuitable(format!(
                 "{}: say how clients read, in `[read]`, or name a client program, as in \
                  `client = \"./client.py {{address}}\"` or with --client",
@@ -135,6 +168,35 @@ impl System for Described {
         })
     }
 
+    #[cfg(target_os = "linux")]
+    fn prepare(&self) -> Result<(), SystemError> {
+        let unpack = |name| image::unpacked(name, &self.directory).map(drop);
+        self.file.images().try_for_each(unpack).map_err(SystemError::Missing)
+    }
+
+    fn own_workloads(&self) -> Vec<WorkloadName> {
+        self.workloads.clone()
+    }
+
+    fn pads_values(&self) -> bool {
+        self.file.sql.is_none() || self.file.client.is_some()
+    }
+
+    fn operation_timeout(&self) -> Duration {
+        Duration::from_millis(self.file.operation_timeout_ms.unwrap_or(Plan::OPERATION_TIMEOUT_MS))
+    }
+
+    fn roles(&self) -> Vec<(String, Vec<Node>)> {
+        self.file
+            .numbered_roles()
+            .map(|(role, nodes)| (role.name.clone(), nodes.map(Node).collect()))
+            .collect()
+    }
+
+    fn custom_faults(&self) -> Vec<String> {
+        self.file.custom_faults.keys().cloned().collect()
+    }
+
     fn admin_actions(&self) -> Vec<String> {
         self.file.admin.keys().cloned().collect()
     }
@@ -149,7 +211,7 @@ impl System for Described {
     }
 
     fn needs_hosts(&self) -> bool {
-        self.file.start.is_some()
+        self.file.starts_nodes()
     }
 
     fn has_client_processes(&self) -> bool {
@@ -160,8 +222,8 @@ impl System for Described {
         let programs = |command: String| command_line::programs(&command, &self.directory);
         let mut inputs = Inputs::default();
         inputs.files.push(split(&self.name).0.into());
-        inputs.programs.extend(self.file.commands().map(Template::text).flat_map(programs));
-        inputs.commands.extend(self.file.commands().map(Template::text));
+        inputs.programs.extend(self.file.command_texts().into_iter().flat_map(programs));
+        inputs.commands.extend(self.file.command_texts());
         inputs.commands.extend(self.file.faults.texts());
         inputs.project = Some(self.directory.to_path_buf());
         inputs
@@ -173,7 +235,14 @@ impl System for Described {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let store = self.store(plan, directory)?;
+            self.prepare()?;
+            let store = Store::new(&self.file, &self.directory, plan, directory)?;
+            // Mistakes in the programs of a workload are reported before any node starts.
+            if let Some(model) = plan.workload.custom().and_then(|it| it.program.as_ref()) {
+                model.try_out().map_err(|error| SystemError::Missing(error.to_string()))?;
+            }
+            let sample =
+                store.generator(plan).map(|it| rehearsal::custom::sample(plan, it)).transpose()?;
             let cluster = if self.needs_hosts() {
                 start(store, plan, directory).await?
             } else {
@@ -187,7 +256,14 @@ impl System for Described {
             let mut client = cluster.client(0, 0)?;
             // What has just been started may have to choose a leader first.
             let patience = Duration::from_secs(if self.needs_hosts() { 15 } else { 3 });
-            rehearsal::rehearse(&mut *client, plan, Instant::now() + patience).await?;
+            let deadline =
+                Instant::now() + patience + 2 * Duration::from_millis(plan.operation_timeout_ms);
+            match sample {
+                Some(sample) => {
+                    rehearsal::custom::rehearse(&mut *client, &sample, deadline).await?;
+                }
+                None => rehearsal::rehearse(&mut *client, plan, deadline).await?,
+            }
             Ok(cluster)
         })
     }
@@ -210,9 +286,9 @@ async fn start(_: Store, _: &Plan, _: &RunDir) -> Result<Box<dyn Cluster>, Syste
 
 impl Described {
     fn faults(&self, nodes: u16) -> FaultKinds {
-        let mut faults = match &self.file.start {
+        let mut faults = match self.file.starts_nodes() {
             #[cfg(target_os = "linux")]
-            Some(_) => crate::hosted::faults(),
+            true => crate::hosted::faults(),
             _ => self.file.faults.kinds(),
         };
         if !self.file.members.add.is_empty() {
@@ -222,25 +298,6 @@ impl Described {
             faults.0.retain(|kind| !matches!(kind, FaultKind::Partition | FaultKind::Link));
         }
         faults
-    }
-
-    fn store(&self, plan: &Plan, directory: &RunDir) -> Result<Store, SystemError> {
-        let http = Http::new(self.file.clone()).map_err(|error| SystemError::Other {
-            what: "cannot build an HTTP client".into(),
-            source: Box::new(error),
-        })?;
-        let first_id = if self.needs_hosts() { 0 } else { running::first_request_id() };
-        Ok(Store {
-            file: self.file.clone(),
-            http,
-            directory: self.directory.clone(),
-            errors: directory.path().join("clients.log"),
-            numbers: Arc::new(AtomicU64::new(first_id)),
-            clients: plan.concurrency,
-            waiting: Pool::default(),
-            prefix: (!self.needs_hosts()).then(running::prefix),
-            traffic: Traffic::default(),
-        })
     }
 
     /// The cluster of nodes that run already.
@@ -263,8 +320,7 @@ impl Described {
                 tokio::time::sleep(ANSWER_LIMIT).await;
             }
         }
-        steps::set_up(&store, &places).await?;
-        store.warm_up(&places).await?;
+        store.set_up_and_warm_up(&places).await?;
         let faults = Faults {
             commands: self.file.faults.clone(),
             places: places.clone(),
@@ -281,171 +337,5 @@ impl Described {
             traffic,
             self.file.rules(),
         )))
-    }
-}
-
-/// How to speak to the nodes of the store.
-#[derive(Clone)]
-struct Store {
-    file: Arc<File>,
-    http: Http,
-    /// Where commands are run.
-    directory: Arc<Path>,
-    /// What client programs say is wrong.
-    errors: PathBuf,
-    /// Numbers for operations.
-    numbers: Arc<AtomicU64>,
-    /// How many clients will work.
-    clients: u16,
-    /// Client programs that have started already.
-    waiting: Pool,
-    /// What stands before every key, where nodes have those of earlier runs.
-    prefix: Option<Arc<str>>,
-    /// The requests to nodes that run already.
-    traffic: Traffic,
-}
-
-impl Store {
-    fn start_programs(
-        &self,
-        command: &Template<OfNode>,
-        home: Place,
-        places: &Places,
-    ) -> Result<Programs, SystemError> {
-        let (lists, directory) = (self.file.lists(), self.directory.clone());
-        let shell = Shell { command: command.clone(), lists, directory };
-        Programs::new(shell, home, places, self.errors.clone(), self.numbers.clone())
-    }
-
-    /// Starts the programs of all clients: those that work, one that reads at each node in the end, and the one
-    /// that tries out the store before.
-    async fn warm_up(&self, places: &Places) -> Result<(), SystemError> {
-        let Some(command) = &self.file.client else { return Ok(()) };
-        let workers = places.iter().cycle().take(usize::from(self.clients));
-        let homes = workers.chain(places.iter()).chain(&places[..1]);
-        let start = |home: &Place| Ok((*home, self.start_programs(command, *home, places)?));
-        let started = homes.map(start).collect::<Result<_, SystemError>>()?;
-        self.waiting.fill(started).await;
-        Ok(())
-    }
-
-    async fn ask_for_leader(&self, place: Place, leader: &file::Leader) -> Option<Said> {
-        let name = |name: &str| of_member(&place, name);
-        let line = (&leader.request.method, leader.request.target.fill(name));
-        let body = leader.body.as_ref().map(|body| body.fill(name));
-        let (answer, _) = self.http.exchange(place, line, body, ANSWER_LIMIT).await.ok()?;
-        let number = |pointer: &Option<answer::Pointer>| {
-            pointer.as_ref().and_then(|it| it.text(&answer)?.parse().ok()).unwrap_or(0)
-        };
-        Some(Said {
-            leads: leader.is.holds(&answer, &name),
-            term: number(&leader.term),
-            index: number(&leader.index),
-        })
-    }
-}
-
-impl Api for Store {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
-        Box::pin(async move {
-            match &self.file.leader {
-                Some(leader) => self.ask_for_leader(place, leader).await,
-                None => {
-                    let said = Said { leads: false, term: 0, index: 0 };
-                    self.is_ready(place).await.then_some(said)
-                }
-            }
-        })
-    }
-
-    fn admin<'a>(
-        &'a self,
-        action: &'a str,
-        at: Place,
-        places: &'a Places,
-    ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(steps::administer(self, action, at, places))
-    }
-
-    fn connect(&self, home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        let connection: Box<dyn Connection> = match &self.file.client {
-            Some(command) => Box::new(match self.waiting.take(home.node) {
-                Some(programs) => programs,
-                None => self.start_programs(command, home, places)?,
-            }),
-            None => {
-                Box::new(Requests::new(self.http.clone(), places.clone(), self.numbers.clone()))
-            }
-        };
-        let connection = match self.prefix.clone() {
-            Some(prefix) => self.traffic.observe(Box::new(Prefixed { connection, prefix })),
-            None => connection,
-        };
-        Ok(Box::new(WithoutLeftovers::new(connection)))
-    }
-
-    fn has_leader(&self) -> bool {
-        self.file.leader.is_some()
-    }
-
-    fn pins_final_reads(&self) -> bool {
-        true
-    }
-
-    fn retries_safe(&self) -> bool {
-        self.file.retries_safe
-    }
-}
-
-#[cfg(target_os = "linux")]
-impl crate::hosted::Database for Store {
-    fn port(&self) -> u16 {
-        self.file.port
-    }
-
-    fn rules(&self) -> crate::monitor::Rules {
-        self.file.rules()
-    }
-
-    fn launch(
-        &self,
-        node: Node,
-        places: &Places,
-        directory: &RunDir,
-    ) -> std::io::Result<rashomon_nemesis::Launch> {
-        let place = places.iter().find(|place| place.node == node).copied().unwrap_or(places[0]);
-        let data = crate::hosted::data(directory, node);
-        std::fs::create_dir_all(&data)?;
-        let command = self.file.start.clone().expect("only started if the file says how");
-        let shell = Shell { command, lists: self.file.lists(), directory: self.directory.clone() };
-        let (program, args) = shell.words(place, places, &data);
-        let log = directory.node(&node.to_string()).join("log");
-        Ok(rashomon_nemesis::Launch { program, args, data, log })
-    }
-
-    fn confinement(
-        &self,
-        launch: &rashomon_nemesis::Launch,
-    ) -> Option<rashomon_nemesis::hosts::Confinement> {
-        self.file.confine.then(|| {
-            let mut confinement = crate::hosted::confinement(launch, &self.directory);
-            for directory in &self.file.private_directories {
-                confinement.private_directory(&self.directory.join(directory));
-            }
-            confinement
-        })
-    }
-
-    fn order(&self, order: Order, _: &RunDir) -> BoxFuture<'static, Ordered> {
-        let store = self.clone();
-        Box::pin(async move { Ordered::Reply(steps::carry_out(&store, order).await) })
-    }
-
-    fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
-        let (store, places) = (self.clone(), places.clone());
-        Box::pin(async move {
-            steps::set_up(&store, &places).await?;
-            store.warm_up(&places).await
-        })
     }
 }

@@ -3,13 +3,23 @@
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
 use rashomon_harness::pursuit::Attempt;
+use rashomon_harness::workload::WorkloadName;
 
 /// An operation that happened, with the value in its answer. The answer matters for reads, transactions,
 /// operations that take messages, and writes that are given a position. All others did what they were asked to.
+/// In a store's own workload, every answer matters, and a write without one returns its argument.
 ///
 /// # Errors
 /// When the answer is none to this operation.
-pub(super) fn done(operation: &Operation, value: Option<Value>) -> Result<Attempt, &'static str> {
+pub(super) fn done(
+    workload: WorkloadName,
+    operation: &Operation,
+    value: Option<Value>,
+) -> Result<Attempt, &'static str> {
+    if workload.custom().is_some() {
+        let argument = || Some(operation.value.clone()).filter(|_| !workload.is_read(operation));
+        return value.or_else(argument).map(Attempt::Done).ok_or("a read without a value");
+    }
     if &*operation.f == TRANSACTION {
         let value = value.ok_or("a transaction without a value")?;
         return match are_answered(&operation.steps(), &value) {
@@ -50,7 +60,10 @@ mod tests {
         let value = |text: &str| serde_json::from_str::<Value>(text).expect(text);
         let txn: Operation = "txn r x, w y 1".parse().expect("an operation");
         let read = value(r#"[["r","x",7],["w","y",1]]"#);
-        assert_eq!(done(&txn, Some(read.clone())), Ok(Attempt::Done(read)));
+        assert_eq!(
+            done(WorkloadName::default(), &txn, Some(read.clone())),
+            Ok(Attempt::Done(read))
+        );
         for steps in [
             "null",
             "[]",
@@ -59,11 +72,11 @@ mod tests {
             r#"[["r","x",7],["w","y",2]]"#,
             r#"[["r","x",7],["w","y",1],5]"#,
         ] {
-            assert!(done(&txn, Some(value(steps))).is_err(), "{steps}");
+            assert!(done(WorkloadName::default(), &txn, Some(value(steps))).is_err(), "{steps}");
         }
         let reads: Operation = "txn r x".parse().expect("an operation");
         assert!(
-            done(&reads, Some(Value::Int(7))).is_err(),
+            done(WorkloadName::default(), &reads, Some(Value::Int(7))).is_err(),
             "it only reads, and has steps all the same"
         );
     }

@@ -22,6 +22,7 @@ use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::system::{BoxFuture, SystemError};
+use rashomon_harness::workload::{Custom, WorkloadName};
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -32,6 +33,7 @@ use tokio::task::JoinSet;
 use super::command::Shell;
 use super::outcome::done;
 use super::rehearsal::KEY;
+use super::template::of_member;
 use crate::api::{Connection, Place, Places, TIMEOUT, mismatch};
 use crate::limit;
 use crate::process_group::ProcessGroup;
@@ -46,7 +48,13 @@ pub(super) const COMPLAINT: &str = "the client program ";
 pub(super) struct Programs {
     shell: Shell,
     places: Places,
+    workload: WorkloadName,
     running: BTreeMap<Node, Program>,
+    /// The node that the last answer named as the one that gave it.
+    reported: Option<Node>,
+    /// The time limit of the operation's first attempt. Later attempts get it too: a program that runs out of time is
+    /// restarted, which on a busy machine makes others run out of time.
+    limit: Option<Duration>,
     /// Where they say what is wrong.
     errors: PathBuf,
     /// Numbers for operations, so that the store can know one again.
@@ -107,13 +115,23 @@ impl Programs {
     /// Starts the program for the client's home, so that it is ready when the work begins.
     pub(super) fn new(
         shell: Shell,
-        home: Place,
-        places: &Places,
+        (home, places): (Place, &Places),
+        workload: WorkloadName,
         errors: PathBuf,
         numbers: Arc<AtomicU64>,
     ) -> Result<Self, SystemError> {
         let (places, running) = (places.clone(), BTreeMap::new());
-        let mut programs = Programs { shell, places, running, errors, numbers, number: 0 };
+        let mut programs = Programs {
+            shell,
+            places,
+            workload,
+            running,
+            reported: None,
+            limit: None,
+            errors,
+            numbers,
+            number: 0,
+        };
         let program = programs.start(home).map_err(|source| SystemError::Io {
             what: "cannot start a client program".into(),
             source,
@@ -142,7 +160,25 @@ impl Programs {
         })
     }
 
+    /// Performs a read that is no part of the workload, and returns its value.
+    pub(super) async fn query(
+        &mut self,
+        place: Place,
+        operation: &Operation,
+        within: Duration,
+    ) -> Option<Value> {
+        let mut custom = Custom::new("query", "");
+        custom.reads.push(operation.f.to_string());
+        self.workload = custom.into();
+        self.begin();
+        let Attempt::Done(value) = self.perform(place, operation, within).await else {
+            return None;
+        };
+        Some(value)
+    }
+
     async fn perform(&mut self, place: Place, operation: &Operation, within: Duration) -> Attempt {
+        self.reported = None;
         match self.ask(place, operation, within).await {
             Ok(attempt) => attempt,
             Err(why) => {
@@ -151,7 +187,11 @@ impl Programs {
                 let anew = self.start(place);
                 self.running.extend(anew.ok().map(|program| (place.node, program)));
                 // A read of which nothing is known tells nothing, wherever it is repeated.
-                if operation.is_read() { Attempt::Refused(why) } else { Attempt::Unsure(why) }
+                if self.workload.is_read(operation) {
+                    Attempt::Refused(why)
+                } else {
+                    Attempt::Unsure(why)
+                }
             }
         }
     }
@@ -176,8 +216,11 @@ impl Programs {
                 "{COMPLAINT}printed {extra:?} unasked; it must print one line for each operation"
             ));
         }
+        let within = *self.limit.get_or_insert(within);
         let limit = if program.has_answered { within } else { within + START };
-        let line = format!("{}\n", request(operation, self.number));
+        let mut line = request(operation, self.number);
+        self.workload.value_size().into_iter().for_each(|size| line["value_size"] = size.into());
+        let line = format!("{line}\n");
         let answer = match tokio::time::timeout(limit, program.ask(&line)).await {
             Ok(Ok(Some(answer))) => answer,
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
@@ -190,14 +233,29 @@ impl Programs {
             }
             Err(_) => return Err(TIMEOUT.into()),
         };
-        let attempt = understand(operation, self.number, &answer)?;
+        let node_called = |text: &str| self.node_called(text);
+        let (attempt, node) =
+            understand(self.workload, (operation, self.number), &answer, node_called)?;
+        self.reported = node;
         self.running.insert(place.node, program);
         Ok(attempt)
+    }
+
+    /// Returns the node with this name, address or host.
+    fn node_called(&self, text: &str) -> Option<Node> {
+        let names = ["node", "address", "host", "hostname"];
+        let is_it = |place: &&Place| names.iter().any(|name| of_member(place, name) == text);
+        self.places.iter().find(is_it).map(|place| place.node)
     }
 }
 
 impl Connection for Programs {
+    fn answered(&self) -> Option<Node> {
+        self.reported
+    }
+
     fn begin(&mut self) {
+        self.limit = None;
         self.number = self.numbers.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -234,10 +292,14 @@ struct Answer {
     kind: String,
     #[serde(default, deserialize_with = "present")]
     value: Option<Value>,
+    /// What workloads and models call the value, and so a likely mistake.
+    result: Option<Json>,
     error: Option<Json>,
     text: Option<String>,
     code: Option<i64>,
     leader: Option<String>,
+    /// The node that the client reached. Anything but a text is ignored.
+    node: Option<Json>,
     in_reply_to: Option<u64>,
 }
 
@@ -249,7 +311,13 @@ fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<V
 /// What a client program is to answer.
 const FORMS: &str = r#"{"type":"ok","value":5}, or "fail", "info" or "elsewhere" with an "error""#;
 
-fn understand(operation: &Operation, number: u64, line: &str) -> Result<Attempt, String> {
+/// Returns what an answer means, and the node that it names.
+fn understand(
+    workload: WorkloadName,
+    (operation, number): (&Operation, u64),
+    line: &str,
+    node_called: impl Fn(&str) -> Option<Node>,
+) -> Result<(Attempt, Option<Node>), String> {
     let shown: String = line.chars().take(120).collect();
     let wrong = |why: &str| format!("{COMPLAINT}answered {shown:?}, {why}; it is to be {FORMS}");
     let answer: Answer = serde_json::from_str(line).map_err(|error| wrong(&error.to_string()))?;
@@ -260,24 +328,30 @@ fn understand(operation: &Operation, number: u64, line: &str) -> Result<Attempt,
     let said = said.or(answer.text);
     let why = || said.clone().unwrap_or_else(|| "the client program says no more".into());
     let is_ok = answer.kind == "ok" || answer.kind.strip_suffix("_ok") == Some(&*operation.f);
-    match (&*answer.kind, answer.code) {
-        _ if is_ok => done(operation, answer.value).map_err(wrong),
+    let node = answer.node.and_then(|node| node_called(node.as_str()?));
+    let is_misnamed =
+        workload.custom().is_some() && answer.value.is_none() && answer.result.is_some();
+    let attempt = match (&*answer.kind, answer.code) {
+        _ if is_ok && is_misnamed => Err(wrong(r#"which has "result" in place of "value""#)),
+        _ if is_ok => done(workload, operation, answer.value).map_err(wrong),
         ("fail", _) if operation.expected_and_new().is_some() && said.is_none() => Ok(mismatch()),
         ("fail", _) => Ok(Attempt::Refused(why())),
         ("info", _) => Ok(Attempt::Unsure(why())),
         ("elsewhere", _) | ("error", Some(11)) => {
-            let leader = answer.leader.and_then(|node| node.parse().ok());
+            let leader =
+                answer.leader.and_then(|node| node.parse().ok().or_else(|| node_called(&node)));
             Ok(Attempt::Elsewhere { leader, why: why() })
         }
         // The codes of Maelstrom: a key that is not there has no value.
-        ("error", Some(20)) if operation.is_read() => {
-            done(operation, Some(Value::Nil)).map_err(wrong)
+        ("error", Some(20)) if workload.is_read(operation) => {
+            done(workload, operation, Some(Value::Nil)).map_err(wrong)
         }
         ("error", Some(22)) => Ok(mismatch()),
         ("error", Some(10 | 12 | 14 | 20 | 21 | 30)) => Ok(Attempt::Refused(why())),
         ("error", _) => Ok(Attempt::Unsure(why())),
         _ => Err(wrong("which says nothing of the outcome")),
-    }
+    };
+    Ok((attempt?, node))
 }
 
 #[cfg(test)]
@@ -285,7 +359,18 @@ mod tests {
     use super::*;
 
     fn answered(operation: &str, line: &str) -> Result<Attempt, String> {
-        understand(&operation.parse().expect(operation), 3, line)
+        let operation = operation.parse().expect(operation);
+        understand(WorkloadName::default(), (&operation, 3), line, |_| None).map(|it| it.0)
+    }
+
+    #[test]
+    fn an_answer_can_name_nodes_by_address() {
+        let line = r#"{"type":"elsewhere","error":"no","leader":"10.0.0.2:1","node":"10.0.0.3:1"}"#;
+        let node_called = |text: &str| Some(Node(text[7..8].parse().ok()?));
+        let read = "read x".parse().unwrap();
+        let expected = Attempt::Elsewhere { leader: Some(Node(2)), why: "no".into() };
+        let understood = understand(WorkloadName::default(), (&read, 3), line, node_called);
+        assert_eq!(understood, Ok((expected, Some(Node(3)))));
     }
 
     #[test]

@@ -12,8 +12,9 @@ use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, TRANSACTION};
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::system::BoxFuture;
+use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::Node;
-use reqwest::header::{CONTENT_TYPE, LOCATION};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, LOCATION};
 use reqwest::redirect::Policy;
 use reqwest::{Method, StatusCode, Url};
 
@@ -58,6 +59,17 @@ impl Http {
         body: Option<String>,
         within: Duration,
     ) -> Result<(Answer, Option<String>), ExchangeError> {
+        self.exchange_with(place, (method, target), (HeaderMap::new(), body), within).await
+    }
+
+    /// Like [`Self::exchange`], with `headers` that replace those of the same names.
+    async fn exchange_with(
+        &self,
+        place: Place,
+        (method, target): (&Method, String),
+        (headers, body): (HeaderMap, Option<String>),
+        within: Duration,
+    ) -> Result<(Answer, Option<String>), ExchangeError> {
         let url = match target.starts_with('/') {
             true => format!("http://{}{target}", place.address),
             false => target,
@@ -69,7 +81,7 @@ impl Http {
         for (name, value) in &self.file.headers {
             request = request.header(name, value);
         }
-        let mut answer = request.send().await?;
+        let mut answer = request.headers(headers).send().await?;
         let (status, headers) = (answer.status(), answer.headers().clone());
         let location = headers.get(LOCATION).and_then(|it| it.to_str().ok()).map(str::to_owned);
         let mut body = Vec::new();
@@ -79,7 +91,12 @@ impl Http {
             }
             body.extend_from_slice(&chunk);
         }
-        let answer = Answer::new(status.as_u16(), &String::from_utf8_lossy(&body));
+        let mut answer = Answer::new(status.as_u16(), &String::from_utf8_lossy(&body));
+        for (name, value) in &headers {
+            answer
+                .headers
+                .insert(name.to_string(), String::from_utf8_lossy(value.as_bytes()).into());
+        }
         Ok((answer, location.filter(|_| is_elsewhere(status))))
     }
 }
@@ -93,6 +110,7 @@ fn is_elsewhere(status: StatusCode) -> bool {
 pub(super) struct Requests {
     http: Http,
     places: Places,
+    workload: WorkloadName,
     /// Numbers for operations, so that the store can know one again.
     numbers: Arc<AtomicU64>,
     number: u64,
@@ -104,8 +122,21 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    pub(super) fn new(http: Http, places: Places, numbers: Arc<AtomicU64>) -> Self {
-        Requests { http, places, numbers, number: 0, pending_version: None, rehearsed: None }
+    pub(super) fn new(
+        http: Http,
+        places: Places,
+        workload: WorkloadName,
+        numbers: Arc<AtomicU64>,
+    ) -> Self {
+        Requests {
+            http,
+            places,
+            workload,
+            numbers,
+            number: 0,
+            pending_version: None,
+            rehearsed: None,
+        }
     }
 
     async fn perform(&mut self, place: Place, operation: &Operation, within: Duration) -> Attempt {
@@ -126,15 +157,14 @@ impl Requests {
             Ok((answer, location)) => {
                 let name =
                     |name: &str| of_operation(&place, operation, (&version, self.number), name);
-                understand(&self.http.file, request, operation, (&answer, &name)).unwrap_or_else(
-                    || match location {
+                understand((&self.http.file, self.workload), request, operation, (&answer, &name))
+                    .unwrap_or_else(|| match location {
                         Some(location) => Attempt::Elsewhere {
                             leader: self.node_at(&location),
                             why: answer.sketch(),
                         },
                         None => Attempt::Unsure(answer.sketch()),
-                    },
-                )
+                    })
             }
             Err(attempt) => attempt,
         };
@@ -184,7 +214,12 @@ impl Requests {
             Err(attempt) => return Err(attempt),
         };
         let name = |name: &str| of_operation(&place, &read, ("", self.number), name);
-        let found = match understand(&self.http.file, request, &read, (&answer, &name)) {
+        let found = match understand(
+            (&self.http.file, WorkloadName::default()),
+            request,
+            &read,
+            (&answer, &name),
+        ) {
             Some(Attempt::Done(found)) => found,
             Some(Attempt::Unsure(why)) => return Err(nothing_happened(why)),
             Some(attempt) => return Err(attempt),
@@ -207,14 +242,24 @@ impl Requests {
     ) -> Result<(Answer, Option<String>), Attempt> {
         let name = |name: &str| of_operation(&place, operation, (version, self.number), name);
         let line = (&request.request.method, request.request.target.fill_url(name));
-        let body = request.body.as_ref().map(|body| body.fill(name));
-        self.http.exchange(place, line, body, within).await.map_err(|error| match error {
-            // Without a connection nothing can have arrived.
-            ExchangeError::Http(error) if error.is_connect() => {
-                Attempt::Elsewhere { leader: None, why: "no connection".into() }
+        let padded = |word: &str| match (word, name(word), self.workload.value_size()) {
+            // JSON parsers skip the spaces.
+            ("value" | "old" | "new", json, Some(size)) if !operation.value.is_nil() => {
+                json.clone() + &" ".repeat(size.saturating_sub(json.len()))
             }
-            ExchangeError::Http(error) if error.is_timeout() => Attempt::Unsure(TIMEOUT.into()),
-            error => Attempt::Unsure(error.to_string()),
+            (_, text, _) => text,
+        };
+        let body = request.body.as_ref().map(|body| body.fill(padded));
+        let headers = request.headers.fill(name).map_err(Attempt::Refused)?;
+        self.http.exchange_with(place, line, (headers, body), within).await.map_err(|error| {
+            match error {
+                // Without a connection nothing can have arrived.
+                ExchangeError::Http(error) if error.is_connect() => {
+                    Attempt::Elsewhere { leader: None, why: "no connection".into() }
+                }
+                ExchangeError::Http(error) if error.is_timeout() => Attempt::Unsure(TIMEOUT.into()),
+                error => Attempt::Unsure(error.to_string()),
+            }
         })
     }
 
@@ -228,13 +273,16 @@ impl Requests {
 
 /// What an answer means by the store's file; `None` if that does not say.
 fn understand(
-    file: &File,
+    (file, workload): (&File, WorkloadName),
     request: &Request,
     operation: &Operation,
     (answer, name): (&Answer, &dyn Fn(&str) -> String),
 ) -> Option<Attempt> {
     let is = |conditions: &[Condition]| conditions.iter().any(|it| it.holds(answer, name));
-    if operation.is_read() && &*operation.f != TRANSACTION && is(&request.nil) {
+    let is_custom = workload.custom().is_some();
+    let returns_value =
+        operation.is_read() && &*operation.f != TRANSACTION || &*operation.f == "dequeue";
+    if (is_custom || returns_value) && is(&request.nil) {
         return Some(Attempt::Done(Value::Nil));
     }
     if is(&request.elsewhere) || is(&file.elsewhere) {
@@ -253,7 +301,14 @@ fn understand(
         return None;
     }
     let unclear = |why| Attempt::Unsure(format!("an answer to {why}: {}", answer.sketch()));
-    Some(done(operation, request.value.value(answer)).unwrap_or_else(unclear))
+    let mut value = request.value.value(answer);
+    if is_custom && !workload.is_read(operation) {
+        if value.is_none() {
+            return Some(unclear("an operation without its `value`"));
+        }
+        value.take_if(|it| request.value.is_whole() && it.as_text() == Some(""));
+    }
+    Some(done(workload, operation, value).unwrap_or_else(unclear))
 }
 
 impl Connection for Requests {
@@ -321,7 +376,7 @@ value = "/steps"
         let request = file.request(&operation).expect("the file has it");
         let (answer, place) = (Answer::new(status, body), places()[0]);
         let name = |name: &str| of_operation(&place, &operation, ("", 0), name);
-        understand(&file, request, &operation, (&answer, &name))
+        understand((&file, WorkloadName::default()), request, &operation, (&answer, &name))
     }
 
     #[test]

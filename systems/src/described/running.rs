@@ -10,10 +10,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rashomon_checker::history::Value;
 use rashomon_checker::verdict::Finding;
 use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
+use rashomon_harness::plan::Plan;
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled,
 };
+use rashomon_harness::workload::Generator;
 use rashomon_nemesis::{Action, KeptFaults, Node};
 use tokio::task::JoinSet;
 
@@ -176,6 +178,19 @@ impl<A: Api> Cluster for Running<A> {
         self.contact.admin(action, node)
     }
 
+    fn custom_fault(
+        &self,
+        name: &str,
+        node: Node,
+        is_active: bool,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        self.contact.custom_fault(name, (node, None), is_active)
+    }
+
+    fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
+        self.contact.api.generator(plan)
+    }
+
     fn take_findings(&self) -> Vec<Finding> {
         self.ports.take_findings()
     }
@@ -185,7 +200,10 @@ impl<A: Api> Cluster for Running<A> {
     }
 
     fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
-        Box::pin(async move { self.faults.end().await })
+        Box::pin(async move {
+            self.contact.api.heal_custom_faults().await;
+            self.faults.end().await;
+        })
     }
 }
 
@@ -243,6 +261,10 @@ fn with_keys(value: &Value, rename: impl Fn(usize, &Value) -> Value) -> Value {
 }
 
 impl Connection for Prefixed {
+    fn answered(&self) -> Option<Node> {
+        self.connection.answered()
+    }
+
     fn begin(&mut self) {
         self.connection.begin();
     }

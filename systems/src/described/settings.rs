@@ -58,7 +58,10 @@ pub(super) fn apply<'a>(
     let mut values = BTreeMap::new();
     if let Some(settings) = table.get("settings").and_then(toml::Value::as_table) {
         for (name, value) in settings {
-            if OfNode::NAMES.iter().chain(OfOperation::NAMES).any(|known| known == name) {
+            // Files that are older than `{hostname}` may have such a setting.
+            let mut reserved =
+                OfNode::NAMES.iter().chain(OfOperation::NAMES).filter(|it| **it != "hostname");
+            if reserved.any(|known| known == name) {
                 return Err(format!("{{{name}}} has a meaning already: rename the setting").into());
             }
             let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);

@@ -3,8 +3,9 @@
 //! Only a single known word in braces is a name, so JSON can be written as it is: `{"value":{value}}`.
 //! Which names there are depends on what the text is for ([`Scope`]).
 
-use std::fmt::Write;
 use std::marker::PhantomData;
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -35,8 +36,9 @@ pub(super) enum OfMember {}
 pub(super) enum OfOperation {}
 
 impl Scope for OfNode {
-    const NAMES: &'static [&'static str] =
-        &["node", "number", "address", "host", "port", "peers", "nodes", "count", "data"];
+    const NAMES: &'static [&'static str] = &[
+        "node", "number", "address", "host", "hostname", "port", "peers", "nodes", "count", "data",
+    ];
 }
 
 impl Scope for OfLink {
@@ -45,7 +47,8 @@ impl Scope for OfLink {
 }
 
 impl Scope for OfMember {
-    const NAMES: &'static [&'static str] = &["node", "number", "address", "host", "port"];
+    const NAMES: &'static [&'static str] =
+        &["node", "number", "address", "host", "hostname", "port"];
 }
 
 impl Scope for OfOperation {
@@ -64,8 +67,16 @@ pub(super) struct Template<S> {
 #[derive(Clone, Debug, PartialEq)]
 enum Part {
     Text(String),
-    Name { name: &'static str, base64: bool },
+    Name {
+        name: &'static str,
+        base64: bool,
+    },
+    /// `{role:NAME}` or `{role:NAME|host}`, without the braces.
+    Role(String),
 }
+
+/// What precedes the name of a role whose nodes are listed.
+const ROLE: &str = "role:";
 
 /// What is written behind a name or a pointer whose value is in base 64.
 pub(super) const BASE64: &str = "|base64";
@@ -79,6 +90,13 @@ impl<S: Scope> Template<S> {
         let (mut parts, mut rest, mut plain) = (Vec::new(), text, String::new());
         while let Some((before, after)) = rest.split_once('{') {
             plain += before;
+            if let Some((role, after)) = after.split_once('}').filter(|(it, _)| is_role(it))
+                && S::NAMES.contains(&"nodes")
+            {
+                parts.extend([Part::Text(std::mem::take(&mut plain)), Part::Role(role.to_owned())]);
+                rest = after;
+                continue;
+            }
             let inside = after.split_once('}').filter(|(inside, _)| is_name(inside));
             let Some((inside, after)) = inside else {
                 plain.push('{');
@@ -114,6 +132,14 @@ impl<S: Scope> Template<S> {
         self.parts.iter().any(|part| matches!(part, Part::Name { name, .. } if *name == wanted))
     }
 
+    /// Returns the names of the roles that it lists.
+    pub(super) fn roles(&self) -> impl Iterator<Item = &str> {
+        self.parts.iter().filter_map(|part| match part {
+            Part::Role(role) => split_role(role).map(|(name, _)| name),
+            _ => None,
+        })
+    }
+
     /// The text with a value for each name.
     pub(super) fn fill(&self, value: impl Fn(&str) -> String) -> String {
         self.fill_escaped(value, |_, text| text)
@@ -131,6 +157,7 @@ impl<S: Scope> Template<S> {
     ) -> String {
         let written = |part: &Part| match part {
             Part::Text(text) => text.clone(),
+            Part::Role(role) => value(role),
             Part::Name { name, base64: false } => escape(name, value(name)),
             Part::Name { name, base64: true } => escape(name, STANDARD.encode(value(name))),
         };
@@ -156,6 +183,18 @@ fn percent_encode(text: &str) -> String {
     text.bytes().map(encode).collect()
 }
 
+/// Splits `role:NAME|host` into the role's name and what is listed of each node, if that is not its `member`.
+fn split_role(inside: &str) -> Option<(&str, Option<&str>)> {
+    let rest = inside.strip_prefix(ROLE)?;
+    Some(rest.split_once('|').map_or((rest, None), |(role, part)| (role, Some(part))))
+}
+
+fn is_role(inside: &str) -> bool {
+    split_role(inside).is_some_and(|(role, part)| {
+        super::file::is_name(role) && part.is_none_or(|it| OfMember::NAMES.contains(&it))
+    })
+}
+
 /// Whether this may be a name: JSON, code and patterns have other things in braces.
 fn is_name(inside: &str) -> bool {
     let word = inside.strip_suffix(BASE64).unwrap_or(inside);
@@ -174,6 +213,8 @@ impl<'de, S: Scope> Deserialize<'de> for Template<S> {
 pub(super) struct Lists {
     pub(super) member: Template<OfMember>,
     pub(super) separator: String,
+    /// The name of each role, the numbers of its nodes, and how one of them is written.
+    pub(super) roles: Vec<(String, RangeInclusive<u16>, Template<OfMember>)>,
 }
 
 /// The names of a node.
@@ -185,24 +226,35 @@ pub(super) struct Names<'a> {
 }
 
 impl Names<'_> {
-    /// The value of a name that every node has.
+    /// Returns the value of a name that every node has. With roles, its lists have the nodes of its own role.
     pub(super) fn get(&self, name: &str) -> String {
-        match name {
-            "count" => self.places.len().to_string(),
-            "nodes" => self.list(|_| true),
-            "peers" => self.list(|place| place.node != self.place.node),
-            name => of_member(&self.place, name),
+        let Lists { member, separator, roles } = self.lists;
+        let role = match split_role(name) {
+            Some((wanted, _)) => match roles.iter().find(|(role, ..)| role == wanted) {
+                // In a file without roles, this is ordinary text.
+                None => return format!("{{{name}}}"),
+                role => role,
+            },
+            None if ["count", "nodes", "peers"].contains(&name) => {
+                roles.iter().find(|(_, nodes, _)| nodes.contains(&self.place.node.0))
+            }
+            None => return of_member(&self.place, name),
+        };
+        let is_listed = |it: &&Place| {
+            role.is_none_or(|(_, nodes, _)| nodes.contains(&it.node.0))
+                && (name != "peers" || it.node != self.place.node)
+        };
+        let member = role.map_or(member, |(.., member)| member);
+        let part = split_role(name).and_then(|(_, part)| part);
+        let members = self.places.iter().filter(is_listed).map(|it| match part {
+            Some(part) => of_member(it, part),
+            None => member.fill(|name| of_member(it, name)),
+        });
+        if name == "count" {
+            members.count().to_string()
+        } else {
+            members.collect::<Vec<_>>().join(separator)
         }
-    }
-
-    fn list(&self, is_in: impl Fn(&Place) -> bool) -> String {
-        let mut list = String::new();
-        for place in self.places.iter().filter(|place| is_in(place)) {
-            let gap = if list.is_empty() { "" } else { &self.lists.separator };
-            let member = self.lists.member.fill(|name| of_member(place, name));
-            write!(list, "{gap}{member}").expect("a text takes everything");
-        }
-        list
     }
 }
 
@@ -225,12 +277,23 @@ pub(super) fn of_operation(
     }
 }
 
+/// Returns the host name of a node. Runs that share a sandbox have different networks, which all but the first name.
+pub(super) fn host_name(place: &Place) -> String {
+    match place.address.ip() {
+        IpAddr::V4(address) if address.octets()[2] > 0 => {
+            format!("{}-{}", place.node, address.octets()[2])
+        }
+        _ => place.node.to_string(),
+    }
+}
+
 /// The value of a name that says which node it is.
 pub(super) fn of_member(place: &Place, name: &str) -> String {
     match name {
         "node" => place.node.to_string(),
         "number" => place.node.0.to_string(),
         "host" => place.address.ip().to_string(),
+        "hostname" => host_name(place),
         "port" => place.address.port().to_string(),
         _ => place.address.to_string(),
     }
@@ -251,7 +314,19 @@ pub(super) mod tests {
 
     fn lists(member: &str, separator: &str) -> Lists {
         let member = Template::parse(member).expect("its names are known");
-        Lists { member, separator: separator.to_owned() }
+        Lists { member, separator: separator.to_owned(), roles: Vec::new() }
+    }
+
+    #[test]
+    fn with_roles_lists_have_the_nodes_of_one_role() {
+        let (places, mut lists) = (places(), lists("{address}", ","));
+        let member = |text| Template::parse(text).unwrap();
+        lists.roles =
+            vec![("a".into(), 1..=1, member("{host}")), ("b".into(), 2..=3, member("<{node}>"))];
+        let names = Names { place: places[1], places: &places, lists: &lists };
+        let text = "{role:a} {role:b} {role:b|number} {nodes} {peers} {count}";
+        let filled = Template::<OfNode>::parse(text).unwrap().fill(|name| names.get(name));
+        assert_eq!(filled, "10.77.0.1 <n2>,<n3> 2,3 <n2>,<n3> <n3> 2");
     }
 
     #[test]

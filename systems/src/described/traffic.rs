@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use rashomon_harness::operation::Operation;
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::system::BoxFuture;
+use rashomon_harness::workload;
 use rashomon_nemesis::Node;
 
 use crate::api::{Connection, Place};
@@ -139,6 +140,10 @@ struct Observed {
 }
 
 impl Connection for Observed {
+    fn answered(&self) -> Option<Node> {
+        self.connection.answered()
+    }
+
     fn begin(&mut self) {
         self.connection.begin();
     }
@@ -154,9 +159,10 @@ impl Connection for Observed {
             let attempt = self.connection.send(place, operation, within).await;
             let has_failed = match &attempt {
                 Attempt::Done(_) | Attempt::Elsewhere { leader: Some(_), .. } => false,
-                // A healthy store rejects some of these, because clients compete.
+                // A healthy store rejects some of these, because clients compete. It may reject its own operations too.
                 Attempt::Refused(_) => {
-                    !matches!(&*operation.f, "cas" | "txn" | "transfer" | "renew" | "revoke")
+                    workload::ALL.iter().any(|it| it.functions.contains(&&*operation.f))
+                        && !matches!(&*operation.f, "cas" | "txn" | "transfer" | "renew" | "revoke")
                 }
                 Attempt::Elsewhere { .. } | Attempt::Unsure(_) => true,
             };

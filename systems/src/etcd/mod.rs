@@ -178,6 +178,10 @@ impl System for Etcd {
         true
     }
 
+    fn pads_values(&self) -> bool {
+        true
+    }
+
     fn needs_hosts(&self) -> bool {
         true
     }
@@ -214,13 +218,13 @@ impl System for Etcd {
                 true => frequent_snapshots(&program, self.choice.upgrade.as_deref()).await,
                 false => Vec::new(),
             };
-            let pads = self.choice.has(Stress::Values);
+            let value_size = stress::value_size(&self.choice, plan);
             let gateway = Gateway {
                 http,
                 serializable,
                 locks,
                 fences,
-                pads,
+                value_size,
                 requests_progress: self.choice.has(Stress::Progress)
                     && version >= Version::PROGRESS,
                 upgrade: Upgrade::of(&program, &self.choice),
@@ -294,8 +298,8 @@ struct Gateway {
     /// Whether values are changed under locks, and whether such writes demand that the lock is still held.
     locks: bool,
     fences: bool,
-    /// Whether values are padded.
-    pads: bool,
+    /// The size to which values are padded.
+    value_size: usize,
     /// Whether long watches request a progress report.
     requests_progress: bool,
     program: PathBuf,
@@ -621,7 +625,7 @@ impl Gateway {
     /// A value as etcd keeps it: its JSON, in base 64 on the way.
     fn encode(&self, value: &Value) -> String {
         let json = serde_json::to_vec(value).expect("a value has a JSON form");
-        STANDARD.encode(if self.pads { stress::padded(&json) } else { json })
+        STANDARD.encode(stress::padded(&json, self.value_size))
     }
 }
 
@@ -676,7 +680,7 @@ mod tests {
             serializable: true,
             locks: false,
             fences: true,
-            pads: false,
+            value_size: 0,
             requests_progress: false,
             tuning: Vec::new(),
             program: PathBuf::new(),

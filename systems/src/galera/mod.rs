@@ -5,7 +5,7 @@
 //! when it is acknowledged ("no data loss"). Its "Known Limitations" name what to expect without any fault: reads are
 //! stale unless `wsrep_sync_wait` is set, and updates are lost when transactions write what they have read.
 
-mod session;
+pub(crate) mod session;
 
 use std::ffi::OsString;
 use std::io;

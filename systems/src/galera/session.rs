@@ -1,9 +1,9 @@
-//! A connection to MariaDB.
+//! A connection to MariaDB or MySQL.
 
 use std::net::SocketAddr;
 
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Error, OptsBuilder, Params, Value};
+use mysql_async::{Conn, Error, Opts, OptsBuilder, Params, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::api::unknown_action;
@@ -43,6 +43,27 @@ const BARRIER: [&str; 3] = [
 const DEADLOCK: u16 = 1213;
 /// The node has lost the others, or has not joined them yet.
 const NOT_READY: u16 = 1047;
+/// The server is read-only, as a replica is.
+const READ_ONLY: u16 = 1290;
+
+/// Returns the statements that create the table in a user's server.
+pub(crate) fn url_schema() -> String {
+    format!("CREATE DATABASE IF NOT EXISTS rashomon; {TABLE}")
+}
+
+/// Runs `statement` at `url`, and returns the first value that it finds.
+pub(crate) async fn query(url: &str, statement: &str) -> Result<String, String> {
+    let first = async {
+        let mut connection =
+            Conn::new(OptsBuilder::from_opts(Opts::from_url(url)?).prefer_socket(false)).await?;
+        let mut result = connection.query_iter(statement).await?;
+        let first = result.next().await?.and_then(|mut row| row.take_opt::<String, _>(0)?.ok());
+        // This finds the error of a later statement.
+        result.drop_result().await?;
+        connection.disconnect().await.map(|()| first.unwrap_or_default())
+    };
+    first.await.map_err(|error: Error| error.to_string())
+}
 
 /// Performs one of [`ACTIONS`]. Galera runs it on every node.
 pub(super) async fn administer(action: &str, address: SocketAddr) -> Result<String, String> {
@@ -74,7 +95,7 @@ fn inlined(statement: &str, texts: &[&str]) -> String {
 
 /// A connection.
 #[derive(Debug)]
-pub(super) struct Session {
+pub(crate) struct Session {
     connection: Conn,
     is_closed: bool,
     style: Style,
@@ -148,16 +169,18 @@ impl sql::Session for Session {
         swap: "UPDATE rashomon.store SET v = ? WHERE k = ? AND v = ?",
     };
 
-    /// The servers have the settings.
-    async fn open(address: SocketAddr, _settings: &str) -> Result<Self, Error> {
-        let options = OptsBuilder::default()
-            .ip_or_hostname(address.ip().to_string())
-            .tcp_port(address.port())
-            .user(Some("root"))
-            // A row that has its new value already is found, too.
-            .client_found_rows(true)
-            .prefer_socket(false);
-        let connection = Conn::new(options).await?;
+    /// The settings are empty, because the servers have them, or those of [`sql::url_settings`].
+    async fn open(address: SocketAddr, settings: &str) -> Result<Self, Error> {
+        let options = match sql::level_and_url(settings) {
+            Some((level, url)) => OptsBuilder::from_opts(Opts::from_url(url)?)
+                .init(vec![format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")]),
+            None => OptsBuilder::default()
+                .ip_or_hostname(address.ip().to_string())
+                .tcp_port(address.port())
+                .user(Some("root")),
+        };
+        // A row that has its new value already is found, too.
+        let connection = Conn::new(options.client_found_rows(true).prefer_socket(false)).await?;
         let style = Style { dialect: &PLAIN, preparation: Preparation::Cached };
         let mut session = Session { connection, is_closed: false, style, component: None };
         session.component = session.primary_component().await?;
@@ -196,7 +219,7 @@ impl sql::Session for Session {
         Said {
             why: error.to_string(),
             is_refusal: code == Some(DEADLOCK),
-            is_elsewhere: code == Some(NOT_READY),
+            is_elsewhere: matches!(code, Some(NOT_READY | READ_ONLY)),
         }
     }
 

@@ -48,8 +48,8 @@ const TOGETHER: &str = "transactions";
 pub(super) struct Link {
     /// Whether any replica may answer reads.
     is_direct: bool,
-    /// Whether values are padded.
-    pads: bool,
+    /// The size to which values are padded.
+    value_size: usize,
     /// Where keys are logs: the last offset that was read in each.
     pub(super) offsets: Option<BTreeMap<String, u64>>,
     line: Option<(SocketAddr, Client)>,
@@ -99,10 +99,10 @@ impl Connection for Link {
 }
 
 impl Link {
-    pub(super) fn new(is_direct: bool, has_logs: bool, pads: bool) -> Self {
+    pub(super) fn new(is_direct: bool, has_logs: bool, value_size: usize) -> Self {
         Link {
             is_direct,
-            pads,
+            value_size,
             offsets: has_logs.then(BTreeMap::new),
             line: None,
             is_writing: false,
@@ -239,7 +239,7 @@ impl Link {
         json: &[u8],
     ) -> Result<Json, Failure> {
         self.is_writing = true;
-        let payload = if self.pads { stress::padded(json) } else { json.to_vec() };
+        let payload = stress::padded(json, self.value_size);
         let request = Request::new().headers(headers).payload(payload.into());
         answer(&self.ask(subject, request).await?)
     }

@@ -193,6 +193,10 @@ impl System for Nats {
         true
     }
 
+    fn pads_values(&self) -> bool {
+        true
+    }
+
     fn needs_hosts(&self) -> bool {
         true
     }
@@ -227,6 +231,7 @@ impl System for Nats {
                 upgrade: Upgrade::of(&program, &self.choice),
                 peers: Arc::new(Peers::new(stream_name(has_logs), replicas)),
                 compacting: Arc::default(),
+                value_size: crate::stress::value_size(&self.choice, plan),
                 program,
                 config,
                 http,
@@ -266,6 +271,8 @@ struct Servers {
     is_alone: bool,
     /// Whether the stream holds logs, and is no bucket.
     has_logs: bool,
+    /// The size to which values are padded.
+    value_size: usize,
     seen: Arc<Mutex<Seen>>,
     upgrade: Option<Upgrade>,
     peers: Arc<Peers>,
@@ -403,8 +410,7 @@ impl Api for Servers {
     }
 
     fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        let pads = self.settings.choice.has(Stress::Values);
-        Ok(Box::new(Link::new(!self.settings.leader_reads, self.has_logs, pads)))
+        Ok(Box::new(Link::new(!self.settings.leader_reads, self.has_logs, self.value_size)))
     }
 }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use rand_chacha::ChaCha8Rng;
+use rashomon_harness::run::live::with_causes;
 use tokio_postgres::config::TargetSessionAttrs;
-use tokio_postgres::error::Severity;
+use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Config, Error, NoTls, Statement};
+use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
 
 use crate::api::unknown_action;
 use crate::program::Choice;
@@ -70,6 +71,26 @@ pub(crate) async fn administer(action: &str, address: SocketAddr) -> Result<Stri
     Ok(format!("ran {statement}"))
 }
 
+/// Returns the statements that create the table in a user's database, in a schema of its own.
+pub(crate) fn url_schema() -> String {
+    format!(
+        "CREATE SCHEMA IF NOT EXISTS rashomon; {}",
+        TABLE.replace(" store ", " rashomon.store ")
+    )
+}
+
+/// Runs `statement` at `url`, and returns the first value that it finds.
+pub(crate) async fn query(url: &str, statement: &str) -> Result<String, String> {
+    let messages =
+        async { Session::with(&url.parse()?).await?.client.simple_query(statement).await };
+    let messages = messages.await.map_err(|error| with_causes(&error))?;
+    let first = messages.iter().find_map(|message| match message {
+        SimpleQueryMessage::Row(row) => row.try_get(0).ok().flatten(),
+        _ => None,
+    });
+    Ok(first.unwrap_or_default().to_owned())
+}
+
 /// A connection.
 #[derive(Debug)]
 pub(crate) struct Session {
@@ -94,6 +115,10 @@ impl Session {
             .dbname("postgres")
             .options(options)
             .target_session_attrs(target);
+        Session::with(&config).await
+    }
+
+    async fn with(config: &Config) -> Result<Self, Error> {
         let (client, connection) = config.connect(NoTls).await?;
         let version = connection.parameter("server_version").unwrap_or_default();
         let major = version.split(|it: char| !it.is_ascii_digit()).next();
@@ -137,6 +162,14 @@ impl sql::Session for Session {
 
     /// The setting is the isolation level. A server that copies another is none: what it says may be old.
     async fn open(address: SocketAddr, level: &str) -> Result<Self, Error> {
+        if let Some((level, url)) = sql::level_and_url(level) {
+            let session = Session::with(&url.parse()?).await?;
+            let settings = format!(
+                "SET search_path = rashomon; SET default_transaction_isolation = '{}'",
+                level.to_lowercase()
+            );
+            return session.client.batch_execute(&settings).await.map(|()| session);
+        }
         let options = format!("-c default_transaction_isolation={}", level.replace('-', "\\ "));
         Session::connect(address, &options, TargetSessionAttrs::ReadWrite).await
     }
@@ -183,7 +216,7 @@ impl sql::Session for Session {
             is_refusal: error
                 .as_db_error()
                 .is_some_and(|it| rejects_commit(it.parsed_severity(), it.code().code())),
-            is_elsewhere: false,
+            is_elsewhere: error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION),
         }
     }
 }

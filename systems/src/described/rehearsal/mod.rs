@@ -5,6 +5,7 @@
 //! have succeeded, and has, the run will show it.
 
 mod collections;
+pub(super) mod custom;
 
 use std::time::{Duration, Instant};
 

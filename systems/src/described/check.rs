@@ -1,0 +1,243 @@
+//! Finds the mistakes in a store file that its syntax allows. Each error says what to write instead.
+
+use std::path::Path;
+
+use rashomon_harness::run::run_dir::RunDir;
+
+use super::faults::Commands;
+use super::file::{Fault, File, Step, Whom, is_name};
+use super::roles::NODES_MAX;
+use super::template::Template;
+use crate::monitor::ExpectedExit;
+
+const NAMES: &str = "lower-case letters, digits and hyphens";
+
+fn can_be_private(path: &Path) -> bool {
+    path.file_name().is_some() && !path.starts_with("~") && !path.to_string_lossy().contains('{')
+}
+
+/// Counts the ways in which a step says what to do.
+fn ways(step: &Step) -> usize {
+    usize::from(step.request.is_some())
+        + usize::from(step.run.is_some())
+        + usize::from(step.sql.is_some())
+}
+
+/// Returns the error `why`, at the line of `text` that has the first key or placeholder that it quotes.
+fn located(why: String, text: &str) -> Fault {
+    let quoted = why.split('`').nth(1).unwrap_or_default();
+    let sets_it = |line: &str| {
+        line.trim_start()
+            .strip_prefix(quoted)
+            .is_some_and(|rest| rest.trim_start().starts_with('='))
+    };
+    let uses_it = |line: &str| match quoted.starts_with(['{', '[']) {
+        true => line.contains(quoted),
+        false => [format!("{{role:{quoted}"), format!("role = \"{quoted}\"")]
+            .iter()
+            .any(|it| line.contains(it)),
+    };
+    match text.lines().position(|line| !quoted.is_empty() && (sets_it(line) || uses_it(line))) {
+        Some(index) => {
+            Fault::at(text.split_inclusive('\n').take(index).map(str::len).sum(), text, why)
+        }
+        None => why.into(),
+    }
+}
+
+impl File {
+    /// Checks the file, which was read from `text`.
+    pub(super) fn check(&self, text: &str) -> Result<(), Fault> {
+        let why = match (self.starts_nodes(), self.nodes.is_empty()) {
+            (false, true) => {
+                "say how a node is started, as in `start = \"./store {address} {peers}\"`, or name nodes \
+                 that run already, as in `nodes = [\"127.0.0.1:7001\"]`"
+            }
+            (true, false) => "`start` and `nodes` exclude each other: leave one out",
+            (true, true) if self.faults != Commands::default() => {
+                "`[faults]` is for nodes that run already: those that are started need no commands"
+            }
+            _ if !self.is_confined() && !self.private_directories.is_empty() => {
+                "`private_directories` needs `confine = true`"
+            }
+            _ if self.private_directories.iter().any(|path| !can_be_private(path)) => {
+                "`private_directories` takes plain paths such as \"/var/lib/store\" or \"logs\", without `~` or \
+                 names in braces. It cannot hide `/` or the store file's directory, where nodes can already \
+                 create files"
+            }
+            (false, _) if self.confine => {
+                "`confine` is for nodes that are started by `start`: remove it for nodes that run already"
+            }
+            _ if let Some(why) = self.faults.missing() => why,
+            _ if self.steps().any(|step| ways(step) != 1) => {
+                "a step of `setup`, `[admin]` or `[members]` has either a `request` or a command to `run`, or an `sql` statement"
+            }
+            _ if self.admin.iter().any(|(name, steps)| !is_name(name) || steps.is_empty()) => {
+                "each action of `[admin]` needs a name of lower-case letters, digits and hyphens, and a step, as \
+                 in `compact = [{ request = \"POST /compact\" }]`"
+            }
+            _ if self.admin.values().flatten().any(|step| step.whom != Whom::First) => {
+                "a step of `[admin]` is for the node that the schedule names: remove `for`"
+            }
+            (false, _) if self.members.steps().next().is_some() => {
+                "`[members]` is for nodes that are started by `start`"
+            }
+            _ if self.members.add.is_empty() != self.members.remove.is_empty() => {
+                "`[members]` needs both `add` and `remove`, or neither"
+            }
+            _ if !self.expected_exits.iter().all(ExpectedExit::is_meaningful) => {
+                "each of `expected_exits` needs `status`, `signal`, `during` or `log`, and cannot have \
+                 both `status` and `signal`"
+            }
+            (false, _) if !self.log_patterns.is_empty() => {
+                "`log_patterns` is for nodes that are started by `start`"
+            }
+            (false, _) if self.expected_exits.iter().any(ExpectedExit::needs_process) => {
+                "for nodes that run already, `expected_exits` can only have `during`"
+            }
+            _ if self.lacks_version() => {
+                "`{version}` is what a read returns: say in `[read]` where it stands, as in \
+                 `version = \"/version\"`"
+            }
+            _ if self.repeats_blindly() => {
+                "with `retries_safe` a store must know a write again that is sent twice: put `{id}` into \
+                 every request that writes"
+            }
+            _ => {
+                return self
+                    .check_topology()
+                    .and_then(|()| self.check_clients())
+                    .map_err(|why| located(why, text));
+            }
+        };
+        Err(why.to_owned().into())
+    }
+
+    fn lacks_version(&self) -> bool {
+        let reads_it = self.reads().is_some_and(|read| read.version.is_some());
+        !reads_it && self.writes().any(|request| request.has("version"))
+    }
+
+    fn repeats_blindly(&self) -> bool {
+        self.retries_safe
+            && self.client.is_none()
+            && !self.writes().all(|request| request.has("id"))
+    }
+
+    /// Whether all nodes are confined. One that runs an image always is.
+    fn is_confined(&self) -> bool {
+        let has_images =
+            !self.roles.is_empty() && self.numbered_roles().all(|(role, _)| role.image.is_some());
+        self.confine || self.image.is_some() || has_images
+    }
+
+    fn check_topology(&self) -> Result<(), String> {
+        let has_role = |name: &str| self.numbered_roles().any(|(role, _)| role.name == name);
+        let leader_role = self.leader.as_ref().and_then(|leader| leader.role.as_deref());
+        let bodies = self.steps().flat_map(|it| {
+            it.body.iter().chain(&it.sql).chain(it.request.as_ref().map(|it| &it.target))
+        });
+        let listed = self
+            .commands()
+            .chain(bodies)
+            .flat_map(Template::roles)
+            .filter(|_| !self.roles.is_empty());
+        if let Some(name) = listed.chain(leader_role).find(|name| !has_role(name)) {
+            let known: Vec<&str> = self.numbered_roles().map(|(role, _)| &*role.name).collect();
+            return Err(format!(
+                "there is no role `{name}`; `[[roles]]` has: {}",
+                known.join(", ")
+            ));
+        }
+        let needs_start = self.init.is_some()
+            || self.image.is_some()
+            || self.run_as_root.is_some()
+            || self.host_names
+            || !self.after_restart.is_empty();
+        let after_restart =
+            self.numbered_roles().flat_map(|(role, _)| role.after_restart.iter().flatten());
+        let leader_command = self.leader.iter().flat_map(|it| &it.run);
+        let members =
+            self.numbered_roles().flat_map(|(role, _)| &role.member).chain([&self.member]);
+        let names_hosts = self.commands().any(|it| it.has("hostname"))
+            || members.chain(leader_command).chain(&self.sql).any(|it| it.has("hostname"));
+        Err(match () {
+            () if self.name.as_ref().is_some_and(|it| it.is_empty() || RunDir::file_name(it) != *it) => {
+                "`name` may have letters, digits, hyphens, underscores and dots".into()
+            }
+            () if needs_start && !self.starts_nodes() => {
+                "`init`, `image`, `run_as_root`, `host_names` and `after_restart` are for nodes that are started by `start`".into()
+            }
+            () if self.start.is_some() && !self.roles.is_empty() => "with `[[roles]]`, each role has its own `start`: remove the one at the top".into(),
+            () if !self.roles.is_empty() && self.members.steps().next().is_some() => "`[members]` cannot be used with `[[roles]]`".into(),
+            () if self.numbered_roles().map(|(role, _)| u32::from(role.count)).sum::<u32>() > NODES_MAX => {
+                format!("the roles may have {NODES_MAX} nodes together")
+            }
+            () if self.host_names && !self.is_confined() => "`host_names` needs `confine = true`".into(),
+            () if names_hosts && !self.host_names => "`{hostname}` needs `host_names = true`".into(),
+            () if after_restart.chain(&self.after_restart).any(|step| step.whom != Whom::First) => {
+                "a step of `after_restart` is for the node that was restarted: remove `for`".into()
+            }
+            () if !self.custom_faults.keys().all(|name| is_name(name)) => format!("the name of a custom fault has {NAMES}"),
+            () => return Ok(()),
+        })
+    }
+
+    fn check_clients(&self) -> Result<(), String> {
+        let leader = self.leader.as_ref();
+        let uses_sql = self.isolation.is_some()
+            || leader.is_some_and(|it| it.sql.is_some())
+            || self.steps().any(|it| it.sql.is_some());
+        let url = self.sql.as_ref().map(Template::text);
+        let schemes = ["postgres://", "postgresql://", "mysql://"];
+        Err(match &url {
+            None if uses_sql => "`isolation` and `sql` statements need a URL, as in `sql = \"postgres://postgres@{address}/postgres\"`",
+            Some(url) if !schemes.iter().any(|it| url.starts_with(it)) => "`sql` begins with postgres:// or mysql://",
+            Some(_) if self.client.is_none() && (self.reads().is_some() || self.writes().next().is_some() || !self.workloads.is_empty()) => {
+                "with `sql`, clients run the built-in workloads in SQL: remove the requests and `[workloads]`, or name a `client` program"
+            }
+            _ if leader.is_some_and(|it| !it.has_one_question()) => "`[leader]` needs one of `request`, `run`, `sql` and `operation`",
+            _ if leader.is_some_and(|it| it.operation.is_some()) && self.client.is_none() => "`operation` in `[leader]` needs a `client` program",
+            _ if self.operation_timeout_ms.is_some_and(|it| !(100..=600_000).contains(&it)) => "`operation_timeout_ms` must be from 100 to 600000",
+            _ => return Ok(()),
+        }
+        .to_owned())
+    }
+
+    /// Checks the roles, operations and workloads, whose lines in `text` are known.
+    pub(super) fn check_tables(&self, text: &str) -> Result<(), Fault> {
+        for (index, role) in self.roles.iter().enumerate() {
+            let (name, at) =
+                (&role.get_ref().name, |why| Err(Fault::at(role.span().start, text, why)));
+            if !is_name(name) || self.roles[..index].iter().any(|it| it.get_ref().name == *name) {
+                return at(format!("each role needs a `name` of its own, with {NAMES}"));
+            }
+            if role.get_ref().count == 0 {
+                return at(format!("the `count` of the role {name} must be at least 1"));
+            }
+        }
+        for (name, operation) in &self.operations {
+            let at = |why| {
+                Err(Fault::at(operation.span().start, text, format!("operation {name}: {why}")))
+            };
+            if name.is_empty()
+                || !name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it))
+            {
+                return at("its name may have letters, digits, hyphens and underscores".to_owned());
+            }
+            if self.table_for(name).is_some() {
+                return at(format!("`[{name}]` describes it already: keep one of the two"));
+            }
+        }
+        for (name, workload) in &self.workloads {
+            let checked = match is_name(name) && name != "all" {
+                true => workload.get_ref().check(self),
+                false => Err(format!("its name may have {NAMES}, and must not be `all`")),
+            };
+            checked.map_err(|why| {
+                Fault::at(workload.span().start, text, format!("workload {name}: {why}"))
+            })?;
+        }
+        Ok(())
+    }
+}

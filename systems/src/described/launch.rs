@@ -1,0 +1,121 @@
+//! Starts the nodes of a store file, each on a host of its own.
+
+use std::ffi::OsString;
+use std::io;
+
+use rashomon_checker::text::quote;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{BoxFuture, SystemError};
+use rashomon_nemesis::hosts::{self, Confinement};
+use rashomon_nemesis::{Launch, Node};
+
+use super::command::SHELL;
+use super::store::Store;
+use super::template::host_name;
+use super::{image, steps};
+use crate::api::{Place, Places};
+use crate::hosted::{self, Database, Order, Ordered};
+use crate::monitor::Rules;
+use crate::restarts::Progress;
+
+/// Runs a command as `nobody`, a user that nearly every system and image knows by name.
+const AS_USER: [&str; 4] = ["unshare", "--user", "--map-user=65534", "--map-group=65534"];
+
+impl Store {
+    fn image(&self, node: Node) -> io::Result<Option<image::Image>> {
+        let name = self.file.settings_of(node).image;
+        name.map(|name| image::unpacked(name, &self.directory).map_err(io::Error::other))
+            .transpose()
+    }
+}
+
+impl Database for Store {
+    fn port(&self) -> u16 {
+        self.file.port
+    }
+
+    fn port_of(&self, node: Node) -> u16 {
+        self.file.settings_of(node).port
+    }
+
+    fn rules(&self) -> Rules {
+        self.file.rules()
+    }
+
+    fn stages(&self, nodes: u16) -> Vec<Vec<Node>> {
+        self.file.stages(nodes)
+    }
+
+    fn finish_stage(
+        &self,
+        nodes: &[Node],
+        places: &Places,
+    ) -> BoxFuture<'static, Result<(), SystemError>> {
+        let (store, nodes, places) = (self.clone(), nodes.to_vec(), places.clone());
+        Box::pin(async move { steps::finish_stage(&store, &nodes, &places).await })
+    }
+
+    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
+        let place = places.iter().find(|place| place.node == node).copied().unwrap_or(places[0]);
+        let (settings, data) = (self.file.settings_of(node), hosted::data(directory, node));
+        self.places.get_or_init(|| places.clone());
+        std::fs::create_dir_all(&data)?;
+        if self.file.host_names {
+            hosts::publish_names(places.iter().map(|it| (it.address.ip(), host_name(it))))?;
+        }
+        let mut script = String::from("cd \"$0\" && ");
+        for variable in self.image(node)?.into_iter().flat_map(|image| image.environment) {
+            script += &format!("export {} && ", quote(&variable));
+        }
+        if let Some(init) = settings.init {
+            std::fs::create_dir_all(hosted::scratch(&data))?;
+            let mark = hosted::scratch(&data).join("initialized").display().to_string();
+            let init = self.fill(init, place, places);
+            script += &format!("{{ [ -e {mark} ] || {{ ( {init}\n) && : > {mark}; }}; }} && ");
+        }
+        let start = settings.start.expect("only started if the file says how");
+        script += &format!("exec {}", self.fill(start, place, places));
+        let shell = [SHELL.into(), "-c".into(), script.into(), self.directory.as_os_str().into()];
+        let user = AS_USER.iter().filter(|_| !settings.run_as_root).map(OsString::from);
+        let mut words = user.chain(shell);
+        let (program, args) = (words.next().unwrap_or_default().into(), words.collect());
+        Ok(Launch { program, args, data, log: directory.node(&node.to_string()).join("log") })
+    }
+
+    fn confinement(&self, place: Place, launch: &Launch) -> Option<Confinement> {
+        // `launch` has reported an image that is missing.
+        let image = self.image(place.node).ok().flatten();
+        (self.file.confine || image.is_some()).then(|| {
+            let mut confinement = hosted::confinement(launch, &self.directory);
+            for directory in &self.file.private_directories {
+                confinement.private_directory(&self.directory.join(directory));
+            }
+            image.into_iter().for_each(|image| confinement.root_file_system(&image.root));
+            if self.file.host_names {
+                confinement.host_name(&host_name(&place));
+            }
+            confinement
+        })
+    }
+
+    fn order(&self, order: Order, _: &RunDir) -> BoxFuture<'static, Ordered> {
+        let store = self.clone();
+        Box::pin(async move { Ordered::Reply(steps::carry_out(&store, order).await) })
+    }
+
+    fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
+        let (store, places) = (self.clone(), places.clone());
+        Box::pin(async move { store.set_up_and_warm_up(&places).await })
+    }
+
+    fn after_restart(
+        &self,
+        place: Place,
+        places: &Places,
+        progress: Progress,
+    ) -> Option<BoxFuture<'static, ()>> {
+        let (store, places) = (self.clone(), places.clone());
+        let steps = async move { steps::after_restart(&store, place, &places, &progress).await };
+        (!self.file.settings_of(place.node).after_restart.is_empty()).then(|| Box::pin(steps) as _)
+    }
+}

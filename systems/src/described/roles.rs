@@ -1,0 +1,118 @@
+//! The roles of a store file: groups of nodes with their own command, port and place in the order of starts.
+
+use std::ops::RangeInclusive;
+
+use rashomon_nemesis::Node;
+use serde::{Deserialize, Deserializer, de::Error as _};
+
+use super::file::{File, RequestLine, Step};
+use super::template::{OfMember, OfNode, Template};
+
+/// The most nodes of all roles together.
+pub(super) const NODES_MAX: u32 = 32;
+
+/// An entry of `[[roles]]`. What it leaves out is taken from the top of the file.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Role {
+    pub(super) name: String,
+    #[serde(default = "one", deserialize_with = "count")]
+    pub(super) count: u16,
+    pub(super) start: Template<OfNode>,
+    pub(super) init: Option<Template<OfNode>>,
+    pub(super) port: Option<u16>,
+    pub(super) ready: Option<RequestLine<OfMember>>,
+    pub(super) member: Option<Template<OfMember>>,
+    pub(super) image: Option<String>,
+    pub(super) run_as_root: Option<bool>,
+    /// Whether clients talk to its nodes. If no role says so, they talk to the last.
+    #[serde(default)]
+    pub(super) clients: bool,
+    /// Whether each node starts only when the one before it is ready.
+    #[serde(default)]
+    pub(super) one_at_a_time: bool,
+    /// The steps between its start and that of the next role.
+    #[serde(default)]
+    pub(super) setup: Vec<Step>,
+    pub(super) after_restart: Option<Vec<Step>>,
+}
+
+fn one() -> u16 {
+    1
+}
+
+/// Reads a number, or a text with one, which a setting can fill in.
+fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
+    let value = toml::Value::deserialize(deserializer)?;
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    text.parse().map_err(|_| D::Error::custom(format!("{value} is no number of nodes")))
+}
+
+/// How one node is started and asked, by its role or by the top of the file.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NodeSettings<'a> {
+    pub(super) start: Option<&'a Template<OfNode>>,
+    pub(super) init: Option<&'a Template<OfNode>>,
+    pub(super) port: u16,
+    pub(super) ready: Option<&'a RequestLine<OfMember>>,
+    pub(super) image: Option<&'a str>,
+    pub(super) run_as_root: bool,
+    pub(super) after_restart: &'a [Step],
+}
+
+impl File {
+    /// Returns each role with the numbers of its nodes.
+    pub(super) fn numbered_roles(&self) -> impl Iterator<Item = (&Role, RangeInclusive<u16>)> {
+        self.roles.iter().scan(0_u16, |last, role| {
+            let first = last.saturating_add(1);
+            *last = last.saturating_add(role.get_ref().count);
+            Some((role.get_ref(), first..=*last))
+        })
+    }
+
+    pub(super) fn role_of(&self, node: Node) -> Option<&Role> {
+        self.numbered_roles().find(|(_, nodes)| nodes.contains(&node.0)).map(|(role, _)| role)
+    }
+
+    pub(super) fn settings_of(&self, node: Node) -> NodeSettings<'_> {
+        let role = self.role_of(node);
+        NodeSettings {
+            start: role.map(|it| &it.start).or(self.start.as_ref()),
+            init: role.and_then(|it| it.init.as_ref()).or(self.init.as_ref()),
+            port: role.and_then(|it| it.port).unwrap_or(self.port),
+            ready: role.and_then(|it| it.ready.as_ref()).or(self.ready.as_ref()),
+            image: role.and_then(|it| it.image.as_deref()).or(self.image.as_deref()),
+            run_as_root: role.and_then(|it| it.run_as_root).or(self.run_as_root).unwrap_or(true),
+            after_restart: role
+                .and_then(|it| it.after_restart.as_deref())
+                .unwrap_or(&self.after_restart),
+        }
+    }
+
+    /// Whether clients talk to `node`.
+    pub(super) fn serves_clients(&self, node: Node) -> bool {
+        let roles = || self.roles.iter().map(toml::Spanned::get_ref);
+        self.role_of(node).is_none_or(|role| match roles().any(|it| it.clients) {
+            true => role.clients,
+            false => roles().next_back().is_some_and(|last| last.name == role.name),
+        })
+    }
+
+    /// Returns the groups of nodes that start together, in order.
+    pub(super) fn stages(&self, nodes: u16) -> Vec<Vec<Node>> {
+        if self.roles.is_empty() {
+            return vec![Node::first(nodes).collect()];
+        }
+        let stages = |(role, numbers): (&Role, RangeInclusive<u16>)| match role.one_at_a_time {
+            true => numbers.map(|number| vec![Node(number)]).collect(),
+            false => vec![numbers.map(Node).collect()],
+        };
+        self.numbered_roles().flat_map(stages).collect()
+    }
+
+    /// Returns the images that its nodes run.
+    pub(super) fn images(&self) -> impl Iterator<Item = &str> {
+        let of_roles = self.roles.iter().filter_map(|role| role.get_ref().image.as_deref());
+        self.image.as_deref().into_iter().chain(of_roles)
+    }
+}

@@ -1,0 +1,254 @@
+//! The nodes of a store file during one run, as clients and commands reach them.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{BoxFuture, SystemError};
+use rashomon_harness::workload::{Generator, WorkloadName};
+use rashomon_nemesis::Node;
+
+use super::command::{self, Shell};
+use super::file::File;
+use super::leader::Asker;
+use super::leftovers::WithoutLeftovers;
+use super::program::{Pool, Programs};
+use super::requests::{Http, Requests};
+use super::running::{self, Prefixed};
+use super::template::{Names, OfMember, OfNode, Scope, Template};
+use super::traffic::Traffic;
+use super::{custom_faults, generator, steps};
+use crate::api::{Api, Connection, Place, Places, Said, Target};
+
+/// Clones share their state.
+#[derive(Clone)]
+pub(super) struct Store {
+    pub(super) file: Arc<File>,
+    pub(super) http: Http,
+    /// Where commands are run.
+    pub(super) directory: Arc<Path>,
+    run: RunDir,
+    workload: WorkloadName,
+    /// The nodes at the start.
+    pub(super) places: Arc<OnceLock<Places>>,
+    /// Numbers for operations.
+    numbers: Arc<AtomicU64>,
+    /// How many clients will work.
+    clients: u16,
+    /// Client programs that have started already.
+    waiting: Pool,
+    /// What precedes every key, where nodes have those of earlier runs.
+    prefix: Option<Arc<str>>,
+    /// The requests to nodes that run already.
+    pub(super) traffic: Traffic,
+    pub(super) asker: Asker,
+    pub(super) active: custom_faults::Active,
+}
+
+impl Store {
+    pub(super) fn new(
+        file: &Arc<File>,
+        directory: &Arc<Path>,
+        plan: &Plan,
+        run: &RunDir,
+    ) -> Result<Self, SystemError> {
+        let http = Http::new(file.clone()).map_err(|error| SystemError::Other {
+            what: "cannot build an HTTP client".into(),
+            source: Box::new(error),
+        })?;
+        let first_id = if file.starts_nodes() { 0 } else { running::first_request_id() };
+        Ok(Store {
+            file: file.clone(),
+            http,
+            directory: directory.clone(),
+            run: run.clone(),
+            workload: plan.workload,
+            places: Arc::default(),
+            numbers: Arc::new(AtomicU64::new(first_id)),
+            clients: plan.concurrency,
+            waiting: Pool::default(),
+            prefix: (!file.starts_nodes()).then(running::prefix),
+            traffic: Traffic::default(),
+            asker: Asker::default(),
+            active: custom_faults::Active::default(),
+        })
+    }
+
+    /// Returns a command or a request with the names of a node filled in.
+    pub(super) fn fill(
+        &self,
+        template: &Template<OfNode>,
+        place: Place,
+        places: &Places,
+    ) -> String {
+        let lists = self.file.lists();
+        template.fill(|name| match name {
+            "data" => self.data(place.node).display().to_string(),
+            name => Names { place, places, lists: &lists }.get(name),
+        })
+    }
+
+    /// Returns the data directory of a node; empty for one that runs already.
+    fn data(&self, node: Node) -> PathBuf {
+        #[cfg(target_os = "linux")]
+        if self.file.starts_nodes() {
+            return crate::hosted::data(&self.run, node);
+        }
+        PathBuf::new()
+    }
+
+    /// Runs a command to its end, and returns what it printed. It gets `pid` as `NODE_PID`.
+    pub(super) async fn run(
+        &self,
+        command: &str,
+        pid: Option<u32>,
+        limit: Duration,
+    ) -> Result<String, String> {
+        command::run(command, &self.directory, pid, limit).await
+    }
+
+    /// Runs an SQL statement at a node, and returns the first value that it finds.
+    pub(super) async fn query(&self, place: Place, statement: &str) -> Result<String, String> {
+        #[cfg(target_os = "linux")]
+        if let Some(url) = &self.file.sql {
+            return super::sql::query(url, place, statement).await;
+        }
+        Err("SQL needs Linux, and a URL in `sql`".into())
+    }
+
+    pub(super) fn start_programs(
+        &self,
+        command: &Template<OfNode>,
+        home: Place,
+        places: &Places,
+    ) -> Result<Programs, SystemError> {
+        let (lists, directory) = (self.file.lists(), self.directory.clone());
+        let shell = Shell { command: command.clone(), lists, directory };
+        let errors = self.run.path().join("clients.log");
+        Programs::new(shell, (home, places), self.workload, errors, self.numbers.clone())
+    }
+
+    /// Takes the steps of `setup`, and starts the programs of all clients: those that work, one for the final reads
+    /// at each node, and the one of the smoke test.
+    pub(super) async fn set_up_and_warm_up(&self, places: &Places) -> Result<(), SystemError> {
+        self.places.get_or_init(|| places.clone());
+        steps::set_up(self, places).await?;
+        let Some(command) = &self.file.client else { return Ok(()) };
+        let serving = || places.iter().filter(|place| self.file.serves_clients(place.node));
+        let workers = serving().cycle().take(usize::from(self.clients));
+        let homes = workers.chain(serving()).chain(serving().take(1));
+        let start = |home: &Place| Ok((*home, self.start_programs(command, *home, places)?));
+        let started = homes.map(start).collect::<Result<_, SystemError>>()?;
+        self.waiting.fill(started).await;
+        Ok(())
+    }
+
+    fn open(&self, home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError> {
+        if let Some(command) = &self.file.client {
+            // `{role:NAME}` needs the nodes that serve no clients, too.
+            let all = self.places.get().filter(|_| !self.file.roles.is_empty()).unwrap_or(places);
+            return Ok(Box::new(match self.waiting.take(home.node) {
+                Some(programs) => programs,
+                None => self.start_programs(command, home, all)?,
+            }));
+        }
+        #[cfg(target_os = "linux")]
+        if let Some(url) = &self.file.sql {
+            return Ok(super::sql::connect(&self.file, url));
+        }
+        Ok(Box::new(Requests::new(
+            self.http.clone(),
+            places.clone(),
+            self.workload,
+            self.numbers.clone(),
+        )))
+    }
+}
+
+impl Api for Store {
+    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+        Box::pin(async move {
+            match self.file.leader.as_ref().filter(|_| self.is_replica(place.node)) {
+                Some(leader) => self.ask_for_leader(place, leader).await,
+                None => {
+                    let said = Said { leads: false, term: 0, index: 0 };
+                    self.is_ready(place).await.then_some(said)
+                }
+            }
+        })
+    }
+
+    fn admin<'a>(
+        &'a self,
+        action: &'a str,
+        at: Place,
+        places: &'a Places,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(steps::administer(self, action, at, places))
+    }
+
+    fn custom_fault<'a>(
+        &'a self,
+        name: &'a str,
+        target: Target,
+        is_active: bool,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(self.set_fault(name, target, is_active))
+    }
+
+    fn heal_custom_faults(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.heal_faults())
+    }
+
+    fn connect(&self, home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError> {
+        let connection = self.open(home, places)?;
+        let connection = match self.prefix.clone() {
+            Some(prefix) => self.traffic.observe(Box::new(Prefixed { connection, prefix })),
+            None => connection,
+        };
+        Ok(match self.workload.custom() {
+            Some(_) => connection,
+            None => Box::new(WithoutLeftovers::new(connection)),
+        })
+    }
+
+    fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
+        let workload = self.file.workloads.get(&plan.workload.custom()?.name)?.get_ref();
+        Some(generator::of(workload, plan, &self.directory, &self.run.path().join("workload.log")))
+    }
+
+    fn serves_clients(&self, node: Node) -> bool {
+        self.file.serves_clients(node)
+    }
+
+    fn is_replica(&self, node: Node) -> bool {
+        let role = self.file.leader.as_ref().and_then(|leader| leader.role.as_ref());
+        role.is_none_or(|role| self.file.role_of(node).is_some_and(|own| own.name == *role))
+    }
+
+    fn chooses_nodes(&self) -> bool {
+        let is_alone = self
+            .places
+            .get()
+            .is_some_and(|it| it.iter().filter(|it| self.serves_clients(it.node)).count() == 1);
+        self.file
+            .client
+            .as_ref()
+            .is_none_or(|command| is_alone || OfMember::NAMES.iter().any(|name| command.has(name)))
+    }
+
+    fn has_leader(&self) -> bool {
+        self.file.leader.is_some()
+    }
+
+    fn pins_final_reads(&self) -> bool {
+        true
+    }
+
+    fn retries_safe(&self) -> bool {
+        self.file.retries_safe
+    }
+}

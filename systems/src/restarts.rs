@@ -1,0 +1,57 @@
+//! The steps that a node needs after each restart, such as joining its group again. They run in the background.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use rashomon_harness::system::BoxFuture;
+use rashomon_nemesis::Node;
+use tokio::task::JoinHandle;
+
+/// Why the steps have not succeeded yet. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Progress(Arc<Mutex<String>>);
+
+impl Progress {
+    pub(crate) fn set(&self, obstacle: String) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = obstacle;
+    }
+}
+
+/// The steps of one start of a node. Dropping this ends them.
+#[derive(Debug)]
+struct Task(JoinHandle<()>, Progress);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Restarts(BTreeMap<Node, Task>);
+
+impl Restarts {
+    /// Compares the nodes' process ids before and after a fault. Ends the steps of processes that are gone, and
+    /// begins the `steps` of new ones.
+    pub(crate) fn note(
+        &mut self,
+        before: &[(Node, u32)],
+        after: &[(Node, u32)],
+        steps: impl Fn(Node, Progress) -> Option<BoxFuture<'static, ()>>,
+    ) {
+        self.0.retain(|node, _| after.iter().any(|it| it.0 == *node && before.contains(it)));
+        for (node, _) in after.iter().filter(|it| !before.contains(it)) {
+            let progress = Progress::default();
+            let task =
+                steps(*node, progress.clone()).map(|steps| Task(tokio::spawn(steps), progress));
+            self.0.extend(task.map(|task| (*node, task)));
+        }
+    }
+
+    /// Describes the first node whose steps are still running.
+    pub(crate) fn unfinished(&self) -> Option<String> {
+        let (node, Task(_, progress)) = self.0.iter().find(|(_, task)| !task.0.is_finished())?;
+        let obstacle = progress.0.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(format!("`after_restart` has not succeeded for {node}: {obstacle}"))
+    }
+}
