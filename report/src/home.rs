@@ -82,7 +82,7 @@ impl Entry {
             },
             store: match &plan.bug {
                 Some(bug) => format!("{} with {bug}", plan.store),
-                None => plan.store.clone(),
+                None => plan.store_title(),
             },
             workload: plan.workload.to_string(),
             faults: faults.join(" "),

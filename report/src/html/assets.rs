@@ -35,6 +35,7 @@ const MODULES: &[(&str, &str)] = &[
     ("controls.js", include_str!("assets/controls.js")),
     ("timeline.js", include_str!("assets/timeline.js")),
     ("steps.js", include_str!("assets/steps.js")),
+    ("logs.js", include_str!("assets/logs.js")),
     ("main.js", include_str!("assets/main.js")),
 ];
 
@@ -67,10 +68,11 @@ pub(super) fn home_style() -> String {
     [STYLE, include_str!("assets/home.css")].concat()
 }
 
+/// Joins modules without their indentation and comment lines, which every page would carry.
 fn join(modules: &[(&str, &str)]) -> String {
     let mut script = String::new();
-    for line in modules.iter().flat_map(|(_, source)| source.lines()) {
-        if !line.starts_with("import ") {
+    for line in modules.iter().flat_map(|(_, source)| source.lines().map(str::trim_start)) {
+        if !line.starts_with("import ") && !line.starts_with("//") {
             script.push_str(line.strip_prefix("export ").unwrap_or(line));
             script.push('\n');
         }

@@ -18,6 +18,7 @@ mod data;
 mod diagram;
 mod encode;
 pub mod home;
+mod logs;
 mod markup;
 mod memory;
 mod messages;
@@ -91,7 +92,11 @@ impl<'a> Page<'a> {
             name: name.unwrap_or_default(),
             about: format!(
                 "{}{bug} · {} · {} nodes · {} clients · seed {}",
-                plan.store, plan.workload, plan.nodes, plan.concurrency, plan.seed
+                plan.store_title(),
+                plan.workload,
+                plan.nodes,
+                plan.concurrency,
+                plan.seed
             ),
             verdict: results.verdict,
             why: &results.why,
@@ -124,6 +129,11 @@ pub fn render(results: &Results, operations: &Operations) -> String {
 
 /// A page with operations for the timeline.
 pub fn render_page(results: &Page<'_>, operations: &Operations) -> String {
+    // An anomaly that the store allows must not illustrate another violation.
+    let is_relevant = results.verdict != VerdictWord::Violation
+        || guarantees::broken(results.guarantees)
+            .map_or(results.is_to_be_linearizable(), |row| row.guarantee == LINEARIZABLE);
+    let results = &Page { finding: results.finding.filter(|_| is_relevant), ..results.clone() };
     let shown = match (results.finding, guarantees::broken(results.guarantees)) {
         (Some(finding), _) => shown::shown(finding),
         (None, Some(row)) => shown::proving(row),
@@ -134,13 +144,21 @@ pub fn render_page(results: &Page<'_>, operations: &Operations) -> String {
     page += &bands::definitions();
     verdict(&mut page, results);
     page += "<main>";
-    violation(&mut page, results, &shown);
+    let is_violation = results.verdict == VerdictWord::Violation;
+    let evidence = shown.iter().map(|it| it.line).filter(|_| is_violation).collect();
+    let logs = logs::Logs::read(results, evidence, operations);
+    violation(
+        &mut page,
+        results,
+        &shown,
+        &logs.as_ref().map_or(String::new(), logs::Logs::highlights),
+    );
     page += &tables::findings(results);
     // Of a violation the timeline tells more than figures.
-    let is_violation = results.verdict == VerdictWord::Violation;
     let facts = tables::facts(results);
     page += if is_violation { "" } else { &facts };
     timeline(&mut page, operations);
+    page += &logs.as_ref().map_or(String::new(), logs::Logs::section);
     page += &traffic::section(results, &shown, operations);
     page += if is_violation { &facts } else { "" };
     page += &tables::guarantees(results);
@@ -214,12 +232,13 @@ fn verdict(page: &mut String, results: &Page<'_>) {
 }
 
 /// The sentence, the picture, and how to see it again.
-fn violation(page: &mut String, results: &Page<'_>, shown: &[Shown<'_>]) {
+fn violation(page: &mut String, results: &Page<'_>, shown: &[Shown<'_>], log_lines: &str) {
     let _ = write!(page, "<p class=\"why\">{}</p>", text(results.why));
     if let Some(hint) = results.hint {
         let _ = write!(page, "<p>Hint: {}.</p>", text(hint));
     }
     *page += &because::told(results.cause);
+    *page += log_lines;
     transactions(page, results);
     if let Some(signal) = results.run.and_then(|run| run.stopped_by.as_ref()) {
         let _ = write!(page, "<p>The run was ended early, by {}.</p>", text(signal));
@@ -267,7 +286,8 @@ fn crash_points(page: &mut String, results: &Page<'_>, shown: &[Shown<'_>]) {
 fn transactions(page: &mut String, results: &Page<'_>) {
     let rows =
         || results.guarantees.iter().filter_map(|row| Some((row, row.transactions.as_ref()?)));
-    let row = rows().find(|(row, _)| row.given).or_else(|| rows().next());
+    let example = || rows().next().filter(|_| results.verdict != VerdictWord::Violation);
+    let row = rows().find(|(row, _)| row.given).or_else(example);
     if let Some((row, violation)) = row {
         if !row.given {
             let level = text(&row.guarantee);
@@ -305,7 +325,12 @@ fn caption(finding: &Finding, shown: &[Shown<'_>], results: &Page<'_>) -> String
     let mut words = String::new();
     let key = shown.iter().find(|shown| shown.culprit).and_then(|shown| shown.line.key.as_ref());
     if let Some(key) = key {
-        let _ = write!(words, "Key <code>{}</code>, as a {}. ", text(key), text(results.model));
+        let _ = write!(
+            words,
+            "Key <code>{}</code>, with the model <code>{}</code>. ",
+            text(key),
+            text(results.model)
+        );
     }
     if let Some(start) = &explanation.start {
         let _ = write!(words, "At first it is certainly <code>{}</code>. ", text(&start.state));

@@ -24,7 +24,7 @@ pub struct Operations {
     count: usize,
     clock: Clock,
     buckets: Option<Buckets>,
-    /// The run whose message record is shown with them.
+    /// The run whose logs and message record are shown with them.
     directory: Option<RunDir>,
 }
 
@@ -39,7 +39,7 @@ impl Operations {
         Self::new(lines, range.start, times)
     }
 
-    /// Adds the message record in `directory` to the page, if there is one.
+    /// Adds the nodes' logs and the message record in `directory` to the page, if there are any.
     #[must_use]
     pub fn with_messages(self, directory: &RunDir) -> Self {
         Operations { directory: Some(directory.clone()), ..self }

@@ -224,13 +224,17 @@ fn guarantees_are_listed_with_what_proves_them_broken() {
     for part in [
         "</span></td><td>yes</td><td>held</td><td>tested 12 times</td>",
         "</span></td><td>no</td><td>violated</td>",
-        "which it does not guarantee",
         "<span class=\"cause\"><span class=\"word\" tabindex=\"0\">monotonic reads<",
         "<li>process ",
     ] {
         assert!(page.contains(part), "{part}");
     }
     assert!(!page.contains("<img src=x"), "hostile text stays text");
+    // The stale read is allowed, so it is shown only if it cannot be taken for the violation.
+    assert!(!page.contains("which it does not guarantee"));
+    results.guarantees.pop();
+    results.verdict = VerdictWord::Valid;
+    assert!(render(&results, &operations).contains("which it does not guarantee"));
 }
 
 /// A read of an old leader, long after another value was acknowledged. `text` stands wherever a

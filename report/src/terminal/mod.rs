@@ -267,7 +267,7 @@ fn tested(results: &Results) -> String {
         None if undecided => "; some guarantees could not be decided (--verbose)".to_owned(),
         None => String::new(),
     };
-    format!("{}{bug}, seed {}; {}{early}", plan.store, plan.seed, operations(results))
+    format!("{}{bug}, seed {}; {}{early}", plan.store_title(), plan.seed, operations(results))
 }
 
 /// What it was tested under: nothing failed and nothing was tested must look different.

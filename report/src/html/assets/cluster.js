@@ -9,6 +9,8 @@ export function readNodes({ nodes, faults, leaders, clocks = {} }) {
   return nodes.map((name) => ({
     name,
     clock: clocks[name] ?? [],
+    // The times of its log lines, and whether each is alarming.
+    marks: [],
     spells: faults.filter((fault) => fault.bit).flatMap((fault) =>
       fault.nodes
         .filter(([node]) => node === name)
@@ -58,6 +60,10 @@ export function paintNodes(c, state) {
       if (words && words.length * CHARACTER < room) {
         writeText(c, words, x + width - words.length * CHARACTER - 4, y + height / 2 + 0.5, palette.ink, palette.paper);
       }
+    }
+    for (const [at, isAlarming] of node.marks.filter(([at]) => at >= view.from && at <= view.to)) {
+      c.fillStyle = isAlarming ? palette.culprit : palette.ink;
+      c.fillRect(view.x(at), y, isAlarming ? 2 : 1, isAlarming ? 7 : 3);
     }
     if (node.clock.length > 0) paintClock(c, state, node.clock, y, height);
     if (node.name !== lit) return;

@@ -2,6 +2,7 @@
 
 import { decode } from "./decode.js";
 import { element } from "./dom.js";
+import { LogView } from "./logs.js";
 import { stepThrough } from "./steps.js";
 import { Timeline } from "./timeline.js";
 
@@ -69,7 +70,7 @@ function connect(timeline, place) {
   }
 }
 
-async function start() {
+async function start(logs) {
   const place = document.getElementById("timeline");
   const note = place.querySelector(".needs-script");
   try {
@@ -82,6 +83,7 @@ async function start() {
       connect(timeline, place);
       light(timeline);
       listenEverywhere(timeline);
+      logs?.connect(timeline);
       // The charts of the timeline say the same, and more.
       if (report.timed) document.getElementById("plot")?.classList.add("on-paper");
     }
@@ -101,4 +103,5 @@ stepThrough();
 const command = document.getElementById("command");
 // A history that somebody else recorded has none.
 if (command && navigator.clipboard) offerCopy(command);
-start();
+const merged = document.querySelector(".log.merged");
+start(merged && new LogView(merged));

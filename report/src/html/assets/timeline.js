@@ -71,6 +71,7 @@ export class Timeline {
     state.selected = i;
     state.fault = null;
     if (i >= 0 && reveal) state.view.reveal(state.ops.from[i], state.lanes.end[i]);
+    if (i >= 0) this.onChosen?.(state.ops.from[i]);
     inspect(page.inspector, state, i, this);
     page.spoken.textContent = i < 0 ? "" : spoken(state, i);
     this.moved();
@@ -96,6 +97,7 @@ export class Timeline {
     const { state, page } = this;
     state.selected = -1;
     state.fault = fault;
+    this.onChosen?.(fault.from);
     inspectFault(page.inspector, state, fault, this);
     page.spoken.textContent = `${fault.words}, from ${instant(fault.from, true, 1e6)}`;
     this.moved();
