@@ -82,7 +82,12 @@ fn known(what: What) -> Vec<(String, String)> {
             };
             rashomon_systems::ALL.iter().map(told).collect()
         }
-        What::Workloads => workload::ALL.iter().map(|it| pair(it.name, it.summary)).collect(),
+        What::Workloads => workload::WorkloadName::all()
+            .map(|it| match it.option_names().join(", ") {
+                options if options.is_empty() => pair(it.name, it.summary),
+                options => pair(it.name, &format!("{} (options: {options})", it.summary)),
+            })
+            .collect(),
         What::Faults => {
             FaultKind::ALL.into_iter().map(|kind| pair(kind.name(), kind.summary())).collect()
         }

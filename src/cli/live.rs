@@ -116,8 +116,7 @@ pub(super) async fn run_and_save(
                 &error,
                 Some(&format!("the run's files are in {}", directory.path().display())),
             );
-            let is_bug = matches!(error, RunnerError::Check(_));
-            return (None, if is_bug { Exit::Bug } else { Exit::Infrastructure });
+            return (None, if error.is_bug(plan) { Exit::Bug } else { Exit::Infrastructure });
         }
     };
     let results = &mut finished.judged.results;

@@ -9,6 +9,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::live::{Tally, Watcher};
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_nemesis::FaultPlan;
 
 /// How often a plain log says how far the run is.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
@@ -39,14 +40,21 @@ impl Progress {
             nodes => format!("{nodes} nodes"),
         };
         let bug = plan.bug.as_ref().map_or(String::new(), |bug| format!(", bug {bug}"));
+        let has_no_kind = plan.faults.kinds().0.is_empty();
+        let faults = match &plan.faults {
+            FaultPlan::Given(schedule) if has_no_kind && schedule.directives().next().is_some() => {
+                "as scheduled".to_owned()
+            }
+            faults => faults.kinds().to_string(),
+        };
         talk!(
             "{} on {nodes}{bug}; {} clients, {}, {} operations/s for {} s; faults: {}; seed {}",
-            plan.store,
+            plan.store_title(),
             plan.concurrency,
             plan.workload,
             plan.rate,
             plan.time_limit_s,
-            plan.faults.kinds(),
+            faults,
             plan.seed,
         );
         if let Some(mixture) = plan.faults.mixture() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use rashomon_harness::plan;
-use rashomon_harness::system::{Profile, System};
+use rashomon_harness::system::{Profile, System, Unsuitable};
 use rashomon_harness::workload::{OF_MAELSTROM, WorkloadName};
 use rashomon_nemesis::{ParseError, Schedule};
 use rashomon_systems::UnknownSystem;
@@ -31,6 +31,10 @@ impl Chosen {
     pub(super) fn enter_sandbox(&self, needs_disks: bool) -> Option<Exit> {
         #[cfg(target_os = "linux")]
         if self.0.needs_hosts() {
+            if let Err(error) = self.0.prepare() {
+                super::complain(&error, None);
+                return Some(Exit::Infrastructure);
+            }
             return super::sandbox::enter(needs_disks);
         }
         None
@@ -43,6 +47,10 @@ impl Chosen {
         if !rashomon_harness::text_file::is_toml(file) {
             let how = "name a file with --store, such as store.toml";
             return Err(format!("--client: {name} has clients of its own; {how}").into());
+        }
+        if command.contains(['"', '\'', '\\']) {
+            let how = "put the command into a script, or into the store file as `client`";
+            return Err(format!("--client cannot have quotes or backslashes; {how}").into());
         }
         Ok(self.with(&format!("client='{command}'"))?)
     }
@@ -95,18 +103,54 @@ pub(super) fn count(text: &str) -> Result<u16, String> {
     count.ok_or_else(|| format!("it must be a number from 1 to {NODES_MAX}"))
 }
 
-/// Reads a schedule: its steps, or the name of a file that has them.
-pub(super) fn schedule(text: &str) -> Result<Schedule, String> {
-    if ["at ", "every ", "list ", "seed ", "space ", "when "]
-        .iter()
-        .any(|word| text.trim_start().starts_with(word))
-    {
-        return text.parse().map_err(|error: ParseError| error.to_string());
+/// The steps of `--schedule`.
+#[derive(Clone, Debug)]
+pub(super) enum Steps {
+    Read(Schedule),
+    /// Their text, which names roles, and so can be read only for a store.
+    WithRoles(String),
+}
+
+impl Steps {
+    /// Returns the schedule for `store`.
+    pub(super) fn of(&self, store: &Chosen) -> Result<Schedule, Unsuitable> {
+        match self {
+            Steps::Read(schedule) => Ok(schedule.clone()),
+            Steps::WithRoles(text) => plan::expand_roles(text, &*store.0)?
+                .parse()
+                .map_err(|error: ParseError| Unsuitable(format!("--schedule: {error}"))),
+        }
     }
-    let steps = rashomon_harness::text_file::read(text.as_ref()).map_err(|error| {
+}
+
+/// Reads the steps of a live run, or the name of a file that has them.
+pub(super) fn steps(text: &str) -> Result<Steps, String> {
+    let steps = steps_text(text)?;
+    match plan::names_roles(&steps) {
+        true => Ok(Steps::WithRoles(steps)),
+        false => parse_steps(&steps, text).map(Steps::Read),
+    }
+}
+
+/// Like [`steps`], for stores without roles.
+pub(super) fn schedule(text: &str) -> Result<Schedule, String> {
+    parse_steps(&steps_text(text)?, text)
+}
+
+/// Returns `text` if it is a schedule, and else the contents of the file that it names.
+fn steps_text(text: &str) -> Result<String, String> {
+    let words = ["at ", "every ", "list ", "seed ", "space ", "when "];
+    if words.iter().any(|word| text.trim_start().starts_with(word)) {
+        return Ok(text.to_owned());
+    }
+    rashomon_harness::text_file::read(text.as_ref()).map_err(|error| {
         format!("cannot read the file {text}: {error}; steps begin with `at`, as in `at 2s heal`")
-    })?;
-    steps.parse().map_err(|error: ParseError| format!("{text}: {error}"))
+    })
+}
+
+fn parse_steps(steps: &str, argument: &str) -> Result<Schedule, String> {
+    let file = if steps == argument { String::new() } else { format!("{argument}: ") };
+    steps.parse().map_err(|error: ParseError| format!("{file}{error}"))
 }
 
 #[cfg(test)]

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::plan::{Nemesis, Request};
-use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::Schedule;
+use rashomon_harness::plan::{self, Nemesis, Request};
+use rashomon_harness::system::Unsuitable;
 
 use super::live::{Output, carry_out};
-use super::system::{self, Chosen};
+use super::system::{self, Chosen, Steps};
 use super::{complain, duration};
 use crate::exit::Exit;
 
@@ -26,9 +25,10 @@ pub(super) struct TestArguments {
     /// A bug to plant in a built-in store, such as stale-read; see `rashomon list bugs`
     #[arg(long, value_name = "NAME", help_heading = "Store")]
     bug: Option<String>,
-    /// What the clients do; if not given, register, or the first workload that the store can have
-    #[arg(long, value_parser = system::workload(), help_heading = "Workload")]
-    workload: Option<WorkloadName>,
+    /// What the clients do, with options as in list-append:keys=8; see `rashomon list workloads`. If not given, the
+    /// first that the store file defines, or the first that the store supports
+    #[arg(long, help_heading = "Workload")]
+    workload: Option<String>,
     /// Number of clients that work at the same time
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
     concurrency: u16,
@@ -38,6 +38,9 @@ pub(super) struct TestArguments {
     /// How long the clients work, such as 30s or 2h
     #[arg(long, default_value = "20s", value_parser = duration::parse, help_heading = "Workload")]
     time_limit: Duration,
+    /// How long a client waits for one operation; 1s unless the store file says otherwise
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, help_heading = "Workload")]
+    operation_timeout: Option<Duration>,
     /// Let clients change their node with each operation
     #[arg(long, help_heading = "Workload")]
     roam: bool,
@@ -45,8 +48,8 @@ pub(super) struct TestArguments {
     #[arg(long, value_name = "KINDS", help_heading = "Faults")]
     nemesis: Option<Nemesis>,
     /// Faults at given times, as in 'at 2s cut leader | rest; at 4s heal', or a file with such steps
-    #[arg(long, value_name = "STEPS", value_parser = system::schedule, conflicts_with = "nemesis", help_heading = "Faults")]
-    schedule: Option<Schedule>,
+    #[arg(long, value_name = "STEPS", value_parser = system::steps, conflicts_with = "nemesis", help_heading = "Faults")]
+    schedule: Option<Steps>,
     /// Partition each client together with its home node
     #[arg(long, help_heading = "Faults")]
     client_links: bool,
@@ -106,22 +109,25 @@ impl StoreOptions {
 }
 
 impl TestArguments {
-    fn request(&self) -> Request {
+    fn request(&self, store: &Chosen) -> Result<Request, Unsuitable> {
         let mut request = Request::default();
         request.nodes = self.nodes;
         request.bug.clone_from(&self.bug);
-        request.workload = self.workload;
+        request.workload =
+            self.workload.as_ref().map(|it| plan::workload(&*store.0, it)).transpose()?;
+        request.operation_timeout = self.operation_timeout;
         request.concurrency = self.concurrency;
         request.rate = self.rate;
         request.time_limit = self.time_limit;
         request.roam = self.roam;
-        request.nemesis = self.schedule.clone().map(Nemesis::Schedule).or(self.nemesis.clone());
+        let schedule = self.schedule.as_ref().map(|steps| steps.of(store)).transpose()?;
+        request.nemesis = schedule.map(Nemesis::Schedule).or(self.nemesis.clone());
         request.client_links = self.client_links;
         request.trace_nodes = self.trace_nodes;
         request.memory_limit_mib = self.memory_limit;
         request.seed = self.seed;
         request.expect.clone_from(&self.expect);
-        request
+        Ok(request)
     }
 }
 
@@ -138,9 +144,11 @@ pub(super) fn seed(text: &str) -> Result<u64, String> {
 }
 
 pub(super) fn run(arguments: &TestArguments) -> Exit {
-    let request = arguments.request();
-    let planned = arguments.store.chosen().and_then(|store| Ok((request.plan(&*store.0)?, store)));
-    let (plan, store) = match planned {
+    let planned = arguments.store.chosen().and_then(|store| {
+        let request = arguments.request(&store)?;
+        Ok((request.plan(&*store.0)?, request, store))
+    });
+    let (plan, request, store) = match planned {
         Ok(planned) => planned,
         Err(error) => {
             complain(&*error, None);
@@ -163,7 +171,8 @@ mod tests {
     use proptest::sample::{select, subsequence};
     use rashomon_harness::plan::Plan;
     use rashomon_harness::system::Profile;
-    use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan};
+    use rashomon_harness::workload::WorkloadName;
+    use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
     use rashomon_stores::catalogue::Store;
 
     use super::*;
@@ -187,7 +196,11 @@ mod tests {
         });
         match parse(parts.skip(1).map(str::to_owned)) {
             Ok(Command::Test(arguments)) => {
-                arguments.request().plan(&*arguments.store.store.0).expect("it can be planned")
+                let store = &arguments.store.store;
+                arguments
+                    .request(store)
+                    .and_then(|it| it.plan(&*store.0))
+                    .expect("it can be planned")
             }
             other => panic!("{command}: {other:?}"),
         }
@@ -247,7 +260,7 @@ mod tests {
                         concurrency,
                         rate,
                         time_limit_s: time.as_secs_f64(),
-                        operation_timeout_ms: Plan::OPERATION_TIMEOUT_MS,
+                        operation_timeout_ms: if roam { 2_500 } else { Plan::OPERATION_TIMEOUT_MS },
                         roam,
                         client_links,
                         trace_nodes,

@@ -2,7 +2,7 @@
 //! `rashomon test` or `rashomon sim` as somebody would type it, with every seed.
 
 use rashomon_harness::campaign::{Cell, Part};
-use rashomon_harness::plan::{Nemesis, Plan, Request};
+use rashomon_harness::plan::{self, Nemesis, Plan, Request};
 use rashomon_harness::workload;
 use rashomon_simulator::Settings;
 
@@ -57,9 +57,19 @@ pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<Strin
         list => list.to_vec(),
     };
     let is_all = arguments.workload.iter().any(|name| name == "all");
-    let workloads = match is_all {
-        true => workload::ALL.iter().map(|it| it.name.to_owned()).collect(),
-        false => given(&arguments.workload, "register"),
+    let workloads = |store: &Chosen| {
+        let own = store.0.own_workloads();
+        let built_in = workload::ALL
+            .iter()
+            .map(|it| it.name)
+            .filter(|name| own.iter().all(|it| it.name != *name));
+        match is_all {
+            true => own.iter().map(|it| it.name).chain(built_in).map(str::to_owned).collect(),
+            false => given(
+                &with_options(&arguments.workload),
+                own.first().map_or("register", |it| it.name),
+            ),
+        }
     };
     let faults: Vec<Option<&str>> = match &*arguments.nemesis {
         [] => vec![None],
@@ -67,7 +77,7 @@ pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<Strin
     };
     let (mut jobs, mut refused): (Vec<Job>, Vec<(String, String, Failure)>) = Default::default();
     for (store, bug) in systems(&given(&arguments.store, "raft"), &arguments.bug)? {
-        for workload in &workloads {
+        for workload in &workloads(&store) {
             for faults in &faults {
                 match job(arguments, &store, bug.as_deref(), workload, *faults) {
                     Ok(job) => jobs.push(job),
@@ -109,8 +119,9 @@ fn job(
     } else {
         let (mut request, size) = (Request::default(), &arguments.size);
         request.bug = bug.map(str::to_owned);
-        request.workload = Some(workload.parse()?);
-        let schedule = size.schedule.clone().map(Nemesis::Schedule);
+        request.workload = Some(plan::workload(&*store.0, workload)?);
+        let schedule =
+            size.schedule.as_ref().map(|steps| steps.of(store)).transpose()?.map(Nemesis::Schedule);
         request.nemesis = faults.map(str::parse).transpose()?.or(schedule);
         request.nodes = size.nodes;
         request.concurrency = size.concurrency.unwrap_or(request.concurrency);
@@ -147,6 +158,18 @@ fn systems(stores: &[String], bugs: &[String]) -> Result<Vec<(Chosen, Option<Str
         store.check_bug(Some(bug))?;
     }
     Ok(systems)
+}
+
+/// Joins the options of workloads, which were split at their commas, to their workloads again.
+fn with_options(parts: &[String]) -> Vec<String> {
+    let mut workloads: Vec<String> = Vec::new();
+    for part in parts {
+        match workloads.last_mut() {
+            Some(last) if part.contains('=') && !part.contains(':') => *last += &format!(",{part}"),
+            _ => workloads.push(part.clone()),
+        }
+    }
+    workloads
 }
 
 /// Stores with commas between them, some of which may have settings with commas: what is no store belongs to

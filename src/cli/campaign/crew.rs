@@ -279,7 +279,7 @@ impl<'a> Crew<'a> {
         let Finished { judged, failure, .. } = match self.runtime.block_on(run) {
             Ok(finished) => finished,
             Err(RunnerError::Stopped) => return Ok(None),
-            Err(RunnerError::Check(error)) => return Err((Ending::Bug, error.into())),
+            Err(error) if error.is_bug(plan) => return Err((Ending::Bug, error.into())),
             Err(error) => return Err((Ending::Infrastructure, error.into())),
         };
         let saved = save(&judged, directory).map_err(Failure::from);

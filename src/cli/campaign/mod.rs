@@ -17,7 +17,6 @@ use rashomon_harness::campaign::{Loaded, Log, LogError, Plan, Record, Shard, Sum
 use rashomon_harness::comparison::plan::Manner;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::Schedule;
 use rashomon_report::campaign as report;
 
 use super::live::RecoveryTimeout;
@@ -46,7 +45,7 @@ pub(super) struct CampaignArguments {
     /// Bugs to plant, with commas, each in the stores that can have it
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "What is run")]
     bug: Vec<String>,
-    /// What the clients do, with commas, or all; register if not given
+    /// What the clients do, with commas, or all; if not given, a store file's first own workload, or register
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "What is run")]
     workload: Vec<String>,
     /// Kinds of fault as for `rashomon test` or `rashomon sim`; given again, there are runs of each
@@ -106,8 +105,8 @@ pub(super) struct Size {
     #[arg(long, value_parser = duration::parse, help_heading = "What is run")]
     pub(super) time_limit: Option<Duration>,
     /// Faults at given times for every run, as in 'at 2s kill leader for 1s', or a file with such steps
-    #[arg(long, value_name = "STEPS", value_parser = system::schedule, conflicts_with = "nemesis", help_heading = "What is run")]
-    pub(super) schedule: Option<Schedule>,
+    #[arg(long, value_name = "STEPS", value_parser = system::steps, conflicts_with = "nemesis", help_heading = "What is run")]
+    pub(super) schedule: Option<system::Steps>,
 }
 
 /// How a campaign is told.

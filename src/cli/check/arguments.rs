@@ -6,6 +6,7 @@ use clap::Args;
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::history::{Format, Mapping};
 use rashomon_checker::linearizability::{Engine, Limit, Options};
+use rashomon_checker::model::ModelProgram;
 use rashomon_checker::transactions::{ElleLevel, Isolation, Level, Order};
 use rashomon_checker::verdict::guarantees::Guarantees;
 use rashomon_checker::verdict::isolation::forbidding;
@@ -21,6 +22,9 @@ pub(in crate::cli) struct JudgeArguments {
     /// What the history is of, such as register, cas-register(0), kv, mutex or bank; recognised if not given
     #[arg(short, long)]
     pub(super) model: Option<ModelChoice>,
+    /// A program in any language that is the model, as in 'python3 model.py' (docs/own-workloads.md)
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["model", "guarantees", "consistency_models", "anomalies", "engine"])]
+    model_program: Option<String>,
     /// The format; recognised by the content if not given
     #[arg(short, long)]
     format: Option<Format>,
@@ -139,6 +143,7 @@ impl JudgeArguments {
         }
         Spec::new()
             .model(self.model.clone())
+            .model_program(self.model_program.as_ref().map(|it| ModelProgram::new(it, ".")))
             .format(self.format)
             .keyed(self.keyed)
             .map(self.map.clone())

@@ -3,10 +3,12 @@
 use std::io;
 
 use rashomon_checker::history::LoadError;
-use rashomon_checker::verdict::{self, Report, Spec};
+use rashomon_checker::model::ModelError;
+use rashomon_checker::verdict::{self, JudgeError, Report, Spec};
 use rashomon_harness::cause::{Case, Cause};
 use rashomon_harness::judge::coverage;
 use rashomon_harness::plan::{Claims, PlanFileError};
+use rashomon_harness::workload::Custom;
 use serde::{Deserialize, Serialize};
 
 use super::maelstrom;
@@ -32,6 +34,10 @@ pub(super) enum CheckError {
     Plan(#[from] PlanFileError),
     #[error("{file}: these are results; the history is {history} beside them")]
     Results { file: String, history: String },
+    #[error(
+        "{0}: the model of this run is a program, which is run only if you name it: --model-program COMMAND"
+    )]
+    NeedsProgram(String),
     #[error("{0}: this is the trace of a node; `rashomon trace` reads it")]
     Trace(String),
 }
@@ -53,6 +59,11 @@ impl CheckError {
     pub(super) fn exit(&self) -> Exit {
         match self {
             CheckError::Check(verdict::CheckError::Rejected { .. }) => Exit::Bug,
+            CheckError::Check(verdict::CheckError::Operations { error, .. })
+                if matches!(**error, JudgeError::Model(ModelError::Program(_))) =>
+            {
+                Exit::Infrastructure
+            }
             _ => Exit::Usage,
         }
     }
@@ -84,6 +95,9 @@ impl<'a> Task<'a> {
             };
             return Ok(Task { source, spec, system: String::new() });
         };
+        if claims.workload.custom().is_some_and(Custom::has_program) && !spec.is_explicit() {
+            return Err(CheckError::NeedsProgram(source.name()));
+        }
         if claims.guarantees.is_none() {
             let file = one_line(source.name());
             tell!(

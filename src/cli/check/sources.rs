@@ -153,14 +153,12 @@ impl Sources {
             self.taken.push(Source::File(history));
             return Ok(());
         }
-        let run = RunDir::open(directory);
         for entry in entries {
             let path = entry.path();
             let kind = entry.file_type().map_err(failed)?;
             if entry.file_name().as_encoded_bytes().starts_with(b".") {
                 self.skip(&path, Reason::Hidden);
-            } else if kind.is_dir() && path == run.messages() && run.plan().is_file() {
-                // A run's message record is JSON lines too, but no history.
+            } else if is_other_record(&path) {
                 self.skip(&path, Reason::Name);
             } else if kind.is_dir() {
                 self.walk(&path)?;
@@ -195,6 +193,15 @@ impl Sources {
     fn skip(&mut self, path: &Path, reason: Reason) {
         self.skipped.push(Skipped::new(path, reason));
     }
+}
+
+/// Whether `path` is a part of a run that may look like a history: its messages, its crash points, or a node's data.
+fn is_other_record(path: &Path) -> bool {
+    let run = |depth| path.ancestors().nth(depth).map(RunDir::open);
+    let node = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
+    let of_run = run(1).filter(|run| path == run.messages() || path == run.crash_points());
+    let of_node = || run(3).filter(|run| path == run.node(&node).join("data"));
+    of_run.or_else(of_node).is_some_and(|run| run.plan().is_file())
 }
 
 /// Returns the history of a Jepsen or Maelstrom run, if `directory` is the folder of one. The folder also holds the

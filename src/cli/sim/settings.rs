@@ -121,7 +121,7 @@ impl SettingsArguments {
             rate: size.rate,
             time_limit: size.time_limit.map_or_else(|| duration::parse(TIME_LIMIT), Ok)?,
             nemesis: faults.unwrap_or("all").parse()?,
-            schedule: size.schedule.clone(),
+            schedule: size.schedule.as_ref().map(|steps| steps.of(store)).transpose()?,
         };
         Ok(arguments.settings()?)
     }

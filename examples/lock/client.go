@@ -1,0 +1,76 @@
+//go:build ignore
+
+// A client of the lock service:
+//
+//	go build client.go && rashomon test --store store.toml --client './client {address}'
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"log"
+	"net/http"
+	"os"
+	"syscall"
+	"time"
+)
+
+type Operation struct {
+	F     string         `json:"f"`
+	Key   string         `json:"key"`
+	Value map[string]int `json:"value"`
+}
+
+// Answer has the type ok, fail, elsewhere or info. Fail means that the operation certainly did not happen. If in
+// doubt, answer info.
+type Answer struct {
+	Type  string          `json:"type"`
+	Value json.RawMessage `json:"value,omitempty"`
+	Error string          `json:"error,omitempty"`
+}
+
+// It uses no proxy, and never sends a request twice.
+var client = http.Client{Timeout: 900 * time.Millisecond, Transport: &http.Transport{DisableKeepAlives: true}}
+
+func perform(address string, operation Operation) Answer {
+	if operation.F != "acquire" && operation.F != "write" && operation.F != "release" {
+		return Answer{Type: "fail", Error: "there is no operation " + operation.F}
+	}
+	var body []byte
+	if operation.Value != nil {
+		body, _ = json.Marshal(operation.Value)
+	}
+	url := "http://" + address + "/" + operation.F + "/" + operation.Key
+	response, err := client.Post(url, "application/json", bytes.NewReader(body))
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return Answer{Type: "elsewhere", Error: "no connection"}
+	} else if err != nil {
+		return Answer{Type: "info", Error: err.Error()}
+	}
+	defer response.Body.Close()
+	value, err := io.ReadAll(response.Body)
+	switch {
+	case err != nil:
+		return Answer{Type: "info", Error: err.Error()}
+	case response.StatusCode == http.StatusOK:
+		return Answer{Type: "ok", Value: value}
+	case response.StatusCode == http.StatusConflict:
+		return Answer{Type: "fail", Error: response.Status}
+	}
+	return Answer{Type: "info", Error: response.Status}
+}
+
+func main() {
+	input, output := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	for input.More() {
+		var operation Operation
+		if err := input.Decode(&operation); err != nil {
+			log.Fatal(err)
+		}
+		if err := output.Encode(perform(os.Args[1], operation)); err != nil {
+			log.Fatal(err)
+		}
+	}
+}
