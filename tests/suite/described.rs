@@ -15,6 +15,16 @@ pub(crate) fn not_tested(why: &str) {
     let _ = writeln!(std::io::stderr(), "NOT TESTED: stores by a file: {why}");
 }
 
+/// Whether a run failed because this machine cannot make hosts. If so, says that it was not tested.
+pub(crate) fn lacks_hosts(run: &Finished) -> bool {
+    let missing = ["not installed", "no sandbox", "not permitted", "unshare"];
+    let lacks = run.code() == Some(4) && missing.iter().any(|word| run.stderr.contains(word));
+    if lacks {
+        not_tested(run.stderr.trim());
+    }
+    lacks
+}
+
 /// The Python interpreter itself: what is found under its name may be a script that takes a second to start.
 pub(crate) fn python() -> Option<String> {
     let mut command = Command::new("python3");
@@ -88,9 +98,8 @@ fn a_file_is_enough_to_test_a_store_under_faults() {
     {
         let arguments = ["test", "--store", store, "--time-limit", "2s", "--schedule", schedule];
         let run = bench.rashomon(&arguments);
-        let missing = ["not installed", "no sandbox", "not permitted", "unshare"];
-        if run.code() == Some(4) && missing.iter().any(|word| run.stderr.contains(word)) {
-            return not_tested(run.stderr.trim());
+        if lacks_hosts(&run) {
+            return;
         }
         assert_eq!(run.code(), Some(code), "{}", run.everything());
         assert!(run.stdout.contains(words), "{}", run.everything());

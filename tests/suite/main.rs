@@ -39,6 +39,7 @@ mod newcomers;
 mod node_failures;
 mod outputs;
 mod overlaps;
+mod own_workloads;
 mod paths;
 mod patroni;
 mod postgres;
@@ -58,6 +59,8 @@ mod ssh;
 mod supervisor;
 mod support;
 mod tokens;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod topologies;
 mod trace;
 mod usage;
 mod verdict;

@@ -5,6 +5,8 @@
 
 use std::process::{Command, Output, Stdio};
 
+use rashomon_harness::workload::WorkloadName;
+
 use super::{Workspace, assert_no_failures, data, read};
 
 /// Aliases that the release accepted but does not list as flags of their own.
@@ -120,13 +122,17 @@ fn every_subcommand_flag_and_value_is_accepted() {
             .then(|| format!("rashomon {words}\n{}", String::from_utf8_lossy(&output.stderr)))
     };
     assert_no_failures(&probes.iter().filter_map(failure).collect::<Vec<_>>());
+    // The parser accepts any workload, because a store file may define it.
+    for workload in probes.iter().filter_map(|it| it.strip_prefix("test --workload ")) {
+        assert!(workload.parse::<WorkloadName>().is_ok(), "{workload}");
+    }
 }
 
 #[test]
 fn a_probe_fails_for_an_unknown_subcommand_flag_or_value() {
     let workspace = Workspace::new();
     for words in
-        ["absent", "cluster absent", "test --absent", "test --workload absent", "list absent"]
+        ["absent", "cluster absent", "test --absent", "test --nemesis absent", "list absent"]
     {
         assert_eq!(probe(&workspace, words).status.code(), Some(2), "rashomon {words}");
     }

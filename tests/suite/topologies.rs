@@ -1,0 +1,236 @@
+//! Roles, custom faults, SQL by URL and container images, as docs/topologies.md describes them.
+
+use std::fs;
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use crate::described::{lacks_hosts, not_tested, python};
+use crate::support::{Bench, Finished};
+
+const IDS: &str = r#"
+confine = true
+host_names = true
+init = "echo init >> {data}/initialized"
+after_restart = [{ run = "sh -c 'echo restarted {node} >> events'" }]
+leader = { run = "echo {node}", is = "= n3" }
+
+[[roles]]
+name = "server"
+port = 7000
+member = "{hostname}:{port}"
+run_as_root = false
+start = "PYTHON ids.py {host} {port} {data}"
+setup = [{ run = "sh -c 'echo set up {nodes} >> events'" }]
+
+[[roles]]
+name = "gateway"
+count = 2
+start = "PYTHON ids.py {host} {port} {data} {role:server}"
+
+[operations.generate]
+request = "POST /"
+headers = { X-From = "client" }
+value = "header X-Id"
+
+[workloads.ids]
+model = "unique-ids"
+keys = 0
+operations = [{ f = "generate" }]
+
+[custom_faults.mark]
+inject = "sh -c 'test -e /proc/$NODE_PID && echo inject {node} >> events'"
+heal = "sh -c 'echo heal {node} >> events'"
+"#;
+
+fn ids() -> Option<Bench> {
+    let (bench, python) = (Bench::new(), python()?);
+    bench.write("ids.py", include_str!("nodes/ids.py"));
+    bench.write("store.toml", IDS.replace("PYTHON", &python));
+    Some(bench)
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap()
+}
+
+#[test]
+fn roles_start_in_order_and_clients_use_only_theirs() {
+    let Some(bench) = ids() else { return };
+    let schedule = "at 0.5s kill n2 for 0.2s; at 1s inject mark on leader for 0.2s; at 2s inject mark on role:server";
+    let arguments =
+        ["--time-limit", "3s", "--rate", "60", "--schedule", schedule, "--operation-timeout", "2s"];
+    let Some(run) = bench.test_installed("store.toml", &arguments) else { return };
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let events = read(&bench.path().join("events"));
+    let (restarts, others): (Vec<&str>, Vec<&str>) =
+        events.lines().partition(|it| it.starts_with("restarted"));
+    assert_eq!(restarts, ["restarted n2"]);
+    let mut sorted = others.clone();
+    sorted.sort_unstable();
+    assert_eq!(sorted, ["heal n1", "heal n3", "inject n1", "inject n3", "set up n1:7000"]);
+    assert_eq!(others[..2], ["set up n1:7000", "inject n3"]);
+    let log = |node: &str| read(&bench.latest().join("nodes").join(node).join("log"));
+    assert!(log("n1").starts_with("uid 65534 on n1 after ['init']\n"), "{}", log("n1"));
+    assert_eq!(log("n2").matches("uid 0 on n2 after ['init']\n").count(), 2, "{}", log("n2"));
+    let history = read(&bench.latest().join("history.jsonl"));
+    let mut operations = history.lines().filter(|line| line.contains(r#""f":"generate""#));
+    assert!(operations.all(|line| !line.contains(r#""node":"n1""#)));
+    assert!(read(&bench.latest().join("plan.toml")).contains("operation_timeout_ms = 2000"));
+}
+
+#[test]
+fn a_fault_of_a_role_breaks_a_built_in_model() {
+    let Some(bench) = ids() else { return };
+    let arguments = [
+        "--time-limit",
+        "20s",
+        "--until-violation",
+        "--rate",
+        "60",
+        "--schedule",
+        "at 1s kill role:server for 0.1s",
+    ];
+    let Some(run) = bench.test_installed("store.toml", &arguments) else { return };
+    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    let checked = bench.rashomon(&["check", "runs/latest/history.jsonl"]);
+    assert_eq!(checked.code(), Some(1), "{}", checked.everything());
+    assert!(checked.stdout.contains("unique-ids"), "{}", checked.everything());
+}
+
+#[test]
+fn mistakes_are_refused_before_anything_starts() {
+    let bench = Bench::new();
+    for (right, wrong, schedule, words) in [
+        ("", "", "at 1s kill role:master", "no role `master`; it has server, gateway"),
+        ("", "", "at 1s inject other on n1", "mark"),
+        ("{role:server}", "{role:master}", "at 1s heal", "line 19: there is no role `master`"),
+        ("count = 2", "count = 0", "at 1s heal", "store.toml, line 16"),
+        ("host_names = true", "", "at 1s heal", "needs `host_names = true`"),
+        ("f = \"generate\"", "f = \"next\"", "at 1s heal", "[operations.next]"),
+        ("unique-ids", "mutex", "at 1s heal", "has no operation `generate`"),
+        (
+            "confine = true",
+            "confine = true\nsql = \"http://x\"",
+            "at 1s heal",
+            "line 3: `sql` begins with postgres:// or mysql://",
+        ),
+    ] {
+        bench.write("store.toml", IDS.replacen(right, wrong, 1));
+        let run = bench.rashomon(&["test", "--store", "store.toml", "--schedule", schedule]);
+        assert_eq!(run.code(), Some(2), "{wrong}: {}", run.everything());
+        assert!(run.stderr.contains(words), "{wrong}: {}", run.everything());
+    }
+}
+
+const POSTGRES: &str = r#"
+settings = { level = "serializable" }
+sql = "postgres://test@{address}/postgres"
+isolation = "{level}"
+guarantees = "serializable"
+port = 5432
+confine = true
+run_as_root = false
+init = "BIN/initdb --no-sync -U test {data}/db && echo 'host all all all trust' >> {data}/db/pg_hba.conf"
+start = "BIN/postgres -D {data}/db -h {host} -k '' -F"
+"#;
+
+#[test]
+fn a_url_gives_a_database_the_transaction_workloads() {
+    let Some(installed) =
+        fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten().next()
+    else {
+        return not_tested("PostgreSQL is not installed");
+    };
+    let bench = Bench::new();
+    bench.write(
+        "store.toml",
+        POSTGRES.replace("BIN", &installed.path().join("bin").to_string_lossy()),
+    );
+    let common = ["--nodes", "1", "--nemesis", "none", "--rate", "2000", "--until-violation"];
+    for (level, workload, limit, code) in [
+        ("serializable", "list-append:keys=3,txn-length=6", "2s", 0),
+        ("repeatable-read", "write-skew", "30s", 1),
+    ] {
+        let arguments = [&common[..], &["--workload", workload, "--time-limit", limit]].concat();
+        let Some(run) = bench.test_installed(&format!("store.toml:level={level}"), &arguments)
+        else {
+            return;
+        };
+        assert_eq!(run.code(), Some(code), "{}", run.everything());
+    }
+}
+
+/// Runs `rashomon test` with a cache of images in the bench.
+fn test_image(bench: &Bench, image: &str, arguments: &[&str]) -> Finished {
+    let store = include_str!("../../examples/image/store.toml");
+    bench.write("store.toml", store.replace("\"etcd.tar\"", &format!("{image:?}")));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
+    command.args(["test", "--store", "store.toml"]).args(arguments);
+    bench.spawn(command.env("XDG_CACHE_HOME", bench.path().join("cache"))).finish()
+}
+
+#[test]
+fn a_node_runs_from_an_archive_or_a_registry() {
+    let needed = ["skopeo", "umoci", "docker-registry", "etcd", "dpkg"];
+    if let Some(missing) = needed.iter().find(|it| !Path::new("/usr/bin").join(it).exists()) {
+        return not_tested(&format!("{missing} is not installed"));
+    }
+    let bench = Bench::new();
+    let shell = |script: &str| {
+        let done = bench.spawn(Command::new("sh").args(["-c", script])).finish();
+        assert_eq!(done.code(), Some(0), "{}", done.everything());
+    };
+    shell(include_str!("../../examples/image/build.sh"));
+    let schedule = "at 1s when n1 calls fdatasync on wal/* then kill n1 for 0.2s";
+    let arguments = ["--nodes", "1", "--time-limit", "4s", "--schedule", schedule];
+    let run = test_image(&bench, "etcd.tar", &arguments);
+    if lacks_hosts(&run) {
+        return;
+    }
+    assert_eq!(run.code(), Some(0), "{}", run.everything());
+    assert!(run.stdout.contains("all took effect"), "{}", run.everything());
+    let log = read(&bench.latest().join("nodes/n1/log"));
+    assert!(log.contains("ETCD_ELECTION_TIMEOUT"), "the image's environment is used: {log}");
+
+    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let storage = "storage: {filesystem: {rootdirectory: registry}}";
+    bench.write("registry.yml", format!("version: 0.1\n{storage}\nhttp: {{addr: '{address}'}}\n"));
+    let registry = bench.spawn(Command::new("docker-registry").args(["serve", "registry.yml"]));
+    let began = Instant::now();
+    while TcpStream::connect(address).is_err() {
+        assert!(began.elapsed() < Duration::from_secs(60), "the registry does not start");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    shell(&format!(
+        "skopeo copy --quiet --dest-tls-verify=false oci-archive:etcd.tar docker://{address}/etcd:1"
+    ));
+    for (image, words) in [
+        ("missing.tar".to_owned(), "cannot read"),
+        (format!("{address}/etcd:2"), "manifest unknown"),
+    ] {
+        let run = test_image(&bench, &image, &[]);
+        assert_eq!(run.code(), Some(4), "{}", run.everything());
+        assert!(
+            run.stderr.contains(&format!("image {image}: ")) && run.stderr.contains(words),
+            "{}",
+            run.stderr
+        );
+    }
+    // This machine has `ls`, and the image has not.
+    let script = format!(
+        "image = \"{address}/etcd:1\"\nstart = \"sh -c 'echo /bin/l[s] /usr/bin/etc[d]'\"\nread = {{ request = \"GET /\" }}\nclient = \"true\""
+    );
+    bench.write("other.toml", script);
+    let list = || {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
+        command.args(["test", "--store", "other.toml", "--nodes", "1", "--nemesis", "none"]);
+        let run = bench.spawn(command.env("XDG_CACHE_HOME", bench.path().join("cache"))).finish();
+        assert!(run.stderr.contains("/bin/l[s] /usr/bin/etcd"), "{}", run.everything());
+    };
+    list();
+    // The second run finds it in the cache.
+    drop(registry);
+    list();
+}
