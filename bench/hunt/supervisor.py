@@ -131,8 +131,8 @@ def crashes(options: argparse.Namespace) -> None:
         log(f"{it.crashes} times {verb}, {verdict}: {it.results['why']}")
         if verdict == "violation":
             print(f"violation: {it.results['why']}\n  {shlex.join(['rashomon', *arguments])}")
-    minutes = (time.monotonic() - began) / 60
-    print(f"{checked} checked crashes at {len(points)} points, {checked / minutes:.0f} a minute; runs: {dict(verdicts)}")
+    rate = checked * 60 / (time.monotonic() - began)
+    print(f"{checked} checked crashes at {len(points)} points, {rate:.0f} a minute; runs: {dict(verdicts)}")
 
 
 def time_of(text: str) -> float:
