@@ -17,6 +17,10 @@ pub fn publish_names(names: impl IntoIterator<Item = (IpAddr, String)>) -> io::R
     static IS_COVERED: Mutex<bool> = Mutex::new(false);
     let mut is_covered = IS_COVERED.lock().unwrap_or_else(PoisonError::into_inner);
     if !*is_covered {
+        // Elsewhere root would cover the machine's own file.
+        if !super::sandbox::is_inside() {
+            return Err(io::Error::other("host names work only inside a sandbox"));
+        }
         fs::write(COPY, fs::read_to_string(HOSTS)? + "\n")?;
         rustix::mount::mount_bind(COPY, HOSTS)?;
         *is_covered = true;

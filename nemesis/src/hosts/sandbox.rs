@@ -44,6 +44,11 @@ pub fn sandbox_of_root(program: &Path) -> Result<Command, HostsError> {
     enter(&[], program)
 }
 
+/// Whether this process runs in a sandbox.
+pub(super) fn is_inside() -> bool {
+    std::fs::read_to_string("/proc/1/cmdline").is_ok_and(|words| words.contains(FURNISH))
+}
+
 fn enter(user: &[&str], program: &Path) -> Result<Command, HostsError> {
     let mut command = Command::new(UNSHARE.find()?);
     command
