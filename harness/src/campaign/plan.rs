@@ -24,9 +24,10 @@ pub struct Cell {
 impl Cell {
     /// The store, with the bug that is planted in it.
     pub fn system(&self) -> String {
+        let store = crate::plan::as_given(&self.store);
         match &self.bug {
-            Some(bug) => format!("{} with {bug}", self.store),
-            None => self.store.clone(),
+            Some(bug) => format!("{store} with {bug}"),
+            None => store.to_owned(),
         }
     }
 }

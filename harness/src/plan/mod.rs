@@ -86,7 +86,7 @@ fn split_name(store: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns a store as the user gave it, for commands and messages.
-pub(crate) fn as_given(store: &str) -> &str {
+pub fn as_given(store: &str) -> &str {
     split_name(store).map_or(store, |(store, _)| store)
 }
 

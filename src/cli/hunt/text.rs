@@ -7,6 +7,7 @@ use std::time::Duration;
 use rashomon_harness::campaign::{Ending, Signature};
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::hunt::{Covered, Finding, PointCounts, Reproduction, Summary, WeaknessSeen};
+use rashomon_harness::plan::as_given;
 use rashomon_report::campaign::short;
 
 use crate::cli::shards::not_complete;
@@ -106,7 +107,7 @@ fn weakness(seen: &WeaknessSeen) -> String {
 
 fn coverage(covered: &Covered) -> String {
     let list = |names: &BTreeSet<String>, separator: &str| {
-        Vec::from_iter(names.iter().map(String::as_str)).join(separator)
+        Vec::from_iter(names.iter().map(|it| as_given(it))).join(separator)
     };
     let mut text = "\nCoverage\n".to_owned();
     for ((title, tested), (_, untested)) in
