@@ -34,7 +34,7 @@ pub(crate) struct Machine<'a> {
     reads: Option<Vec<bool>>,
     states: Mutex<Box<dyn States + 'a>>,
     /// Whether explanations show operations as the history has them, and not as the model's types print them.
-    keeps_records: bool,
+    shows_recorded_operations: bool,
 }
 
 impl<'a> Machine<'a> {
@@ -61,13 +61,13 @@ impl<'a> Machine<'a> {
             several: Arc::clone(several),
         };
         let states = Mutex::new(Box::new(table) as Box<dyn States>);
-        Machine { reads: one_state.then_some(reads), states, keeps_records: false }
+        Machine { reads: one_state.then_some(reads), states, shows_recorded_operations: false }
     }
 
     /// Makes explanations show operations as the history has them.
     #[cfg(feature = "program")]
-    pub(crate) fn keeping_records(self) -> Self {
-        Machine { keeps_records: true, ..self }
+    pub(crate) fn with_recorded_operations(self) -> Self {
+        Machine { shows_recorded_operations: true, ..self }
     }
 
     fn states(&self) -> MutexGuard<'_, Box<dyn States + 'a>> {
@@ -125,7 +125,7 @@ impl Specification for Machine<'_> {
     }
 
     fn tell(&self, &operation: &u32, record: &mut OperationRecord) {
-        if self.keeps_records {
+        if self.shows_recorded_operations {
             return;
         }
         let (op, ret) = self.states().tell(operation);

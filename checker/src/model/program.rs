@@ -332,9 +332,9 @@ impl<'a> ProgramCheck<'a> {
             let near = place.saturating_sub(BATCH.0)..steps.len().min(place + BATCH.1 + 1);
             (Batched(*step, near.map(|it| steps[it].number).collect()), None)
         };
-        let deeds = steps.iter().enumerate().map(batched).collect();
+        let operations = steps.iter().enumerate().map(batched).collect();
         let start = State { number: 0, transitions: &self.transitions };
-        (Machine::new(&start, deeds, one_state, several).keeping_records(), calls)
+        (Machine::new(&start, operations, one_state, several).with_recorded_operations(), calls)
     }
 
     /// Replays `witness` without the search that found it.
