@@ -32,6 +32,14 @@ pub(super) fn read<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, DecodeEr
     T::deserialize(&mut decoder)
 }
 
+/// Converts a `T` from JSON, the encoding of the first release, to MessagePack.
+pub(super) fn from_json<T: DeserializeOwned + Encode>(json: &[u8]) -> Result<Vec<u8>, String> {
+    let value: T = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+    let mut bytes = Vec::new();
+    value.write(&mut bytes).map_err(|error| error.to_string())?;
+    Ok(bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::collection::vec;

@@ -196,7 +196,7 @@ fn start<R: Replica>(
 ) -> BoxFuture<Result<Node, NodeError>> {
     Box::pin(async move {
         let link_timeout = config.timing.link_timeout();
-        let (parts, server) = prepare(config, listener).await?;
+        let (parts, server) = prepare(config, listener, encoding::from_json::<R::Record>).await?;
         let Parts { setup, found, clock, storage, reports, links, trace } = parts;
         let (id, incarnation) = (setup.id, found.incarnation);
         let mut effects = Effects::default();
@@ -244,7 +244,11 @@ struct Server {
 }
 
 /// Opens what a node needs, whatever its core.
-fn prepare(config: Config, listener: TcpListener) -> BoxFuture<Result<(Parts, Server), NodeError>> {
+fn prepare(
+    config: Config,
+    listener: TcpListener,
+    convert: storage::Convert,
+) -> BoxFuture<Result<(Parts, Server), NodeError>> {
     Box::pin(async move {
         let Config { id, ref cluster, ref store, .. } = config;
         let listening = |source| NodeError::Listen { address: config.listen, source };
@@ -257,7 +261,8 @@ fn prepare(config: Config, listener: TcpListener) -> BoxFuture<Result<(Parts, Se
         let faults = NodeFaults::default();
         let disk = faults.disk.clone();
         let opened =
-            tokio::task::spawn_blocking(move || storage::open(&data_dir, &owner, disk)).await;
+            tokio::task::spawn_blocking(move || storage::open(&data_dir, &owner, disk, convert))
+                .await;
         let (storage, reports, found) = opened.map_err(NodeError::Panic)??;
         let incarnation = found.incarnation;
         let timeout = config.timing.link_timeout();

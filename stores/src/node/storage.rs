@@ -11,6 +11,9 @@
 //! Storage", FAST 2018). For the same reason every commit has two phases: with one phase, redb
 //! treats a damaged transaction like one that a crash has interrupted, and returns to the one
 //! before.
+//!
+//! A database of format 1, whose records are JSON, is converted when it is opened. The records and the format number
+//! change in one transaction, so a crash leaves either the old format or the new one.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
@@ -34,6 +37,7 @@ use crate::replica::{NodeId, Slot, Ticket, Write};
 const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records");
 const ABOUT: TableDefinition<'_, &str, &str> = TableDefinition::new("about");
 const FORMAT: &str = "2";
+const JSON_FORMAT: &str = "1";
 const FILE: &str = "node.redb";
 
 /// The owner of the data.
@@ -140,17 +144,21 @@ type Batch = (Ticket, Vec<Write<Box<dyn Encode>>>);
 /// The reports of the thread: the last durable ticket, or a failure, after which there are no more.
 pub(super) type Reports = channel::UnboundedReceiver<Result<Ticket, StorageError>>;
 
+/// Converts a record from JSON to the current encoding; see [`encoding::from_json`].
+pub(super) type Convert = fn(&[u8]) -> Result<Vec<u8>, String>;
+
 /// Opens the database in the directory, creating both if need be.
 pub(super) fn open(
     directory: &Path,
     owner: &Owner,
     disk: Arc<Disk>,
+    convert: Convert,
 ) -> Result<(Storage, Reports, Found), StorageError> {
     std::fs::create_dir_all(directory)
         .map_err(|source| StorageError::Directory { path: directory.to_owned(), source })?;
     let file = File { path: directory.join(FILE) };
     let database = file.open(&disk)?;
-    let incarnation = file.claim(&database, owner)?;
+    let incarnation = file.claim(&database, owner, convert)?;
     let found = Found { records: file.read(&database)?, incarnation, file: file.clone() };
     let (batches, waiting) = mpsc::channel();
     let commits = Arc::new(AtomicU64::new(0));
@@ -257,8 +265,13 @@ impl File {
         Ok(transaction)
     }
 
-    /// Checks the owner of the data, or sets it if the database is new, and counts the start.
-    fn claim(&self, database: &Database, owner: &Owner) -> Result<u64, StorageError> {
+    /// Checks the owner of the data, or sets it if the database is new, converts an old format, and counts the start.
+    fn claim(
+        &self,
+        database: &Database,
+        owner: &Owner,
+        convert: Convert,
+    ) -> Result<u64, StorageError> {
         let doing = "write the description in";
         let transaction = self.begin(database, doing)?;
         let mut about = transaction.open_table(ABOUT).map_err(|e| self.error(doing, e))?;
@@ -268,9 +281,12 @@ impl File {
             ("store", owner.store.to_string()),
             ("node", owner.id.to_string()),
         ];
+        let mut has_json = false;
         for (what, expected) in described {
             let found = self.swap(&mut about, what, &expected)?;
-            if let Some(found) = found.filter(|found| *found != expected) {
+            if what == "format" && found.as_deref() == Some(JSON_FORMAT) {
+                has_json = true;
+            } else if let Some(found) = found.filter(|found| *found != expected) {
                 return Err(StorageError::Foreign {
                     path: self.path.clone(),
                     what,
@@ -288,10 +304,35 @@ impl File {
         };
         let incarnation = before + 1;
         self.swap(&mut about, "incarnation", &incarnation.to_string())?;
+        self.swap(&mut about, "version", env!("CARGO_PKG_VERSION"))?;
         drop(about);
-        transaction.open_table(RECORDS).map_err(|e| self.error(doing, e))?;
+        let mut records = transaction.open_table(RECORDS).map_err(|e| self.error(doing, e))?;
+        if has_json {
+            self.convert(&mut records, convert)?;
+        }
+        drop(records);
         transaction.commit().map_err(|e| self.error(doing, e))?;
         Ok(incarnation)
+    }
+
+    fn convert(
+        &self,
+        records: &mut Table<'_, &[u8], &[u8]>,
+        convert: Convert,
+    ) -> Result<(), StorageError> {
+        let doing = "convert the records in";
+        let mut converted = Vec::new();
+        for row in records.iter().map_err(|e| self.error(doing, e))? {
+            let (key, json) = row.map_err(|e| self.error(doing, e))?;
+            let record = convert(json.value()).map_err(|error| {
+                self.corrupt(format!("the record in {:?}: {error}", decode_slot(key.value())))
+            })?;
+            converted.push((key.value().to_owned(), record));
+        }
+        for (key, record) in converted {
+            records.insert(&key[..], &record[..]).map_err(|e| self.error(doing, e))?;
+        }
+        Ok(())
     }
 
     fn swap(
@@ -429,11 +470,12 @@ mod tests {
     type Opened<Record> = (Storage, Reports, u64, Vec<(Slot, Record)>);
 
     /// Opens a database whose records are of this type.
-    fn open<Record: DeserializeOwned>(
+    fn open<Record: DeserializeOwned + Encode>(
         directory: &Path,
         disk: Arc<Disk>,
     ) -> Result<Opened<Record>, StorageError> {
-        let (storage, reports, found) = super::open(directory, &owner(), disk)?;
+        let (storage, reports, found) =
+            super::open(directory, &owner(), disk, encoding::from_json::<Record>)?;
         let incarnation = found.incarnation;
         Ok((storage, reports, incarnation, found.records()?))
     }
@@ -580,6 +622,62 @@ mod tests {
             }
             assert!(noticed > 5, "{kind}: {noticed} of {} were noticed", used.len());
         }
+    }
+
+    /// Writes a database as the first release did, with one JSON record in each numbered slot.
+    fn write_format_1(directory: &Path, records: &[String]) {
+        let database = Database::create(directory.join(FILE)).unwrap();
+        let transaction = database.begin_write().unwrap();
+        let mut about = transaction.open_table(ABOUT).unwrap();
+        for (key, value) in
+            [("format", "1"), ("cluster", "test"), ("store", "raft"), ("node", "n1")]
+        {
+            about.insert(key, value).unwrap();
+        }
+        let mut table = transaction.open_table(RECORDS).unwrap();
+        for (number, json) in (0..).zip(records) {
+            table.insert(&encode_slot(&Slot::Numbered(0, number))[..], json.as_bytes()).unwrap();
+        }
+        drop((about, table));
+        transaction.commit().unwrap();
+    }
+
+    /// JSON has only strings as keys, so this type converts correctly only through its own `Deserialize`.
+    type Counts = BTreeMap<u16, u64>;
+
+    fn open_counts(directory: &Path, disk: Arc<Disk>) -> Result<Vec<Counts>, StorageError> {
+        let (.., records) = open::<Counts>(directory, disk)?;
+        Ok(records.into_iter().map(|(_, record)| record).collect())
+    }
+
+    #[test]
+    fn a_power_loss_during_the_conversion_of_format_1_loses_nothing() {
+        let expected: Vec<Counts> = (0..300).map(|it| [(7, it)].into()).collect();
+        let json: Vec<String> = (0..300).map(|it| format!(r#"{{"7":{it}}}"#)).collect();
+        for seed in 0..12 {
+            let directory = tempfile::tempdir().unwrap();
+            write_format_1(directory.path(), &json);
+            let faults = NodeFaults::default();
+            faults.inject(NodeFault::Stall(Duration::from_millis(3)));
+            std::thread::scope(|scope| {
+                scope.spawn(|| drop(open_counts(directory.path(), faults.disk.clone())));
+                std::thread::sleep(Duration::from_millis(seed * seed));
+                faults.inject(NodeFault::Unplug(seed));
+            });
+            for _ in 0..2 {
+                assert_eq!(open_counts(directory.path(), Arc::default()).unwrap(), expected);
+            }
+        }
+    }
+
+    #[test]
+    fn a_failed_conversion_leaves_format_1_unchanged() {
+        let directory = tempfile::tempdir().unwrap();
+        write_format_1(directory.path(), &[r#"{"7":1}"#.into(), r#""text""#.into()]);
+        let error = open_counts(directory.path(), Arc::default()).unwrap_err();
+        assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
+        let (.., records) = open::<serde_json::Value>(directory.path(), Arc::default()).unwrap();
+        assert_eq!(records[0].1, serde_json::json!({ "7": 1 }));
     }
 
     #[test]
