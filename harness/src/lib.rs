@@ -19,11 +19,13 @@
 //! | [`comparison`] | systems side by side |
 //! | [`campaign`] | many runs, and one answer |
 //! | [`hunt`] | campaigns that choose their own runs |
+//! | [`version`], [`format1`] | the version in stored files, and the format of the first release |
 
 pub mod campaign;
 pub mod cause;
 pub mod comparison;
 pub mod figures;
+pub mod format1;
 pub mod hunt;
 pub mod judge;
 pub mod operation;
@@ -36,6 +38,7 @@ pub mod shell;
 pub mod streams;
 pub mod system;
 pub mod text_file;
+pub mod version;
 pub mod workload;
 
 pub use rashomon_checker::verdict::{guarantees, isolation, subject};

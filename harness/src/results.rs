@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cause::Cause;
 use crate::figures::count;
+use crate::format1;
 use crate::guarantees::{self, Kept, LINEARIZABLE, Row};
 use crate::plan::Plan;
 use crate::run::Recovery;
@@ -69,6 +70,20 @@ pub struct Results {
 impl Results {
     /// The current version of the schema.
     pub const SCHEMA: u32 = 2;
+
+    /// Parses a `results.json` of any release. Unknown fields are ignored.
+    ///
+    /// # Errors
+    /// If `json` does not hold results.
+    pub fn from_json(json: &[u8]) -> serde_json::Result<Self> {
+        serde_json::from_slice(json).or_else(|error| {
+            let mut fields = serde_json::from_slice(json)?;
+            match format1::upgrade_results(&mut fields) {
+                true => serde_json::from_slice(&serde_json::to_vec(&fields)?),
+                false => Err(error),
+            }
+        })
+    }
 
     /// Returns every reason why the run is not valid.
     pub fn findings(&self) -> Findings {

@@ -88,6 +88,8 @@ impl FaultKind {
     }
 
     pub(crate) fn from_name(name: &str) -> Option<Self> {
+        // The first release's simulator called faults of links `network`.
+        let name = if name == "network" { FaultKind::Link.name() } else { name };
         FaultKind::ALL.into_iter().find(|kind| kind.name() == name)
     }
 

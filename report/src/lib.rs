@@ -25,10 +25,12 @@ pub mod topics;
 use std::fs;
 use std::io;
 
+use rashomon_harness::format1::with_old_names;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::results::OperationLine;
 use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::version::Versioned;
 
 /// A file of a report could not be written.
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +42,7 @@ pub struct SaveError(String, #[source] io::Error);
 /// # Errors
 /// When a file cannot be written.
 pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
-    let json = serde_json::to_vec_pretty(&judged.results).expect("results have string keys only");
+    let json = format!("{:#}", with_old_names(&Versioned::new(&judged.results))).into_bytes();
     let operations = html::Operations::of(&judged.history, judged.results.finding.as_ref());
     let page = html::render(&judged.results, &operations.with_messages(directory));
     for (path, contents) in [(directory.results(), json), (directory.report(), page.into())] {

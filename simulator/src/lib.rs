@@ -15,6 +15,7 @@
 //! | [`choices`], `values` | all else that it draws: nodes, workload, clients, values |
 //! | `cuts` | consistent snapshots during a run |
 //! | [`verdict`], [`explore`] | one run with its verdict, and many on all processors |
+//! | [`replay`] | stored runs, which another version may run differently |
 //! | [`pool`] | the threads that run seeds in parallel |
 //! | [`shrink`], [`checkpoints`] | smaller scenarios with the same violation, and runs that begin in the middle |
 //! | `labs` | the lab tests of MIT's course on distributed systems; needs the feature `labs` |
@@ -39,6 +40,7 @@ mod network;
 pub mod pool;
 mod queue;
 pub mod random_faults;
+pub mod replay;
 mod run;
 pub mod scenario;
 pub mod shrink;

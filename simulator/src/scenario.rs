@@ -4,6 +4,8 @@
 //! then on the scenario decides everything. What it still leaves to chance, such as how long each
 //! message takes, is drawn from its own seed.
 
+mod file;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,6 +24,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::environment::{Environment, draw_kinds, scheduled};
 use super::random_faults::RandomFault;
 use super::{Recorded, Settings, Values, churn, strikes};
+
+pub use file::ScenarioFile;
 
 /// A simulated run before it is run. Its text form is TOML; see `docs/sim.md`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -242,13 +246,7 @@ impl Scenario {
     /// # Errors
     /// When it cannot be read or makes no sense.
     pub fn read(path: &Path) -> Result<Self, ScenarioError> {
-        let at = || path.to_owned();
-        let text = rashomon_harness::text_file::read(path)
-            .map_err(|error| ScenarioError::Read(at(), error))?;
-        let scenario: Scenario =
-            toml::from_str(&text).map_err(|error| ScenarioError::Form(at(), Box::new(error)))?;
-        scenario.check().map_err(|wrong| ScenarioError::Sense(at(), wrong))?;
-        Ok(scenario)
+        ScenarioFile::read(path).map(|file| file.scenario)
     }
 
     /// Whether it makes sense.
@@ -312,7 +310,7 @@ impl Scenario {
         let guarantees =
             asked.map(|asked| Guarantees { clocks: profile.guarantees.clocks, ..asked });
         Plan {
-            version: env!("CARGO_PKG_VERSION").into(),
+            version: rashomon_harness::version::current().into(),
             store: self.store.clone(),
             bug: self.bug.clone(),
             expected: guarantees.is_some(),

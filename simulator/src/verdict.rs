@@ -15,6 +15,7 @@ use rashomon_harness::results::{MessageLine, VerdictWord};
 use rashomon_harness::run::chronicle;
 use rashomon_harness::run::run_dir::RunDir;
 
+use super::scenario::ScenarioFile;
 use super::suspects::suspected;
 use super::system::{SimError, Simulated, Stores};
 use super::{RecordOptions, Recorded, Scenario, Settings, Stretch};
@@ -200,7 +201,7 @@ impl Seed {
         let written = PlanFile::new(self.judged.results.plan.clone(), None).write(directory);
         written.map_err(failed(&directory.plan()))?;
         let scenario = directory.path().join("scenario.toml");
-        fs::write(&scenario, self.scenario.to_toml()).map_err(failed(&scenario))?;
+        fs::write(&scenario, ScenarioFile::text(&self.scenario)).map_err(failed(&scenario))?;
         let mut history = Vec::new();
         let written = write_history(&self.recorded.events, &mut history)
             .and_then(|()| write_history(&self.finding_events(), &mut history))

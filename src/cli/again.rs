@@ -9,10 +9,11 @@ use rashomon_harness::comparison::standing::Round;
 use rashomon_harness::plan::PlanFile;
 use rashomon_harness::run::inputs;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_simulator::replay::Stored;
 
 use super::live::{Output, carry_out};
 use super::system::Chosen;
-use super::{complain, one_line, printable};
+use super::{complain, one_line, printable, sim};
 use crate::exit::Exit;
 
 /// The file from which a simulated run is repeated.
@@ -43,7 +44,14 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     let is_compared = directory.path().join("..").join(COMPARISON).is_file();
     let scenario = run.join(SCENARIO);
     if scenario.is_file() {
-        return super::sim::again(&scenario, arguments.output.json, is_compared);
+        let Output { out, json, .. } = arguments.output.clone();
+        return match Stored::of_run(&directory) {
+            Ok(stored) => sim::again(&scenario, json, sim::Again { stored, is_compared, out }),
+            Err(error) => {
+                complain(&error, Some("`rashomon sim --scenario` runs the scenario alone"));
+                Exit::Usage
+            }
+        };
     }
     let mut output = arguments.output.clone();
     let saved = (run.is_dir() || directory.history().exists()).then_some(&directory);

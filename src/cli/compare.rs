@@ -8,11 +8,13 @@ use clap::Args;
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::plan::{Common, Manner};
 use rashomon_harness::comparison::standing::{Candidate, Round, Standing};
+use rashomon_harness::format1::with_old_names;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::{Plan, check_directives, check_schedule, random_seed};
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
+use rashomon_harness::version::Versioned;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
 use rashomon_report::comparison::print;
@@ -23,7 +25,7 @@ use super::live::{RecoveryTimeout, run_and_save};
 use super::signals::Signals;
 use super::system::{self, Chosen};
 use super::test::{rate, seed};
-use super::{complain, duration, print_json, print_text, printable, tell_text};
+use super::{complain, duration, print_results, print_text, printable, tell_text};
 use crate::compare::simulate_all;
 use crate::exit::Exit;
 
@@ -207,7 +209,7 @@ fn compare(
     let comparison = Comparison::new(manner, common, reproduce, standings);
     let (data, page) = (place.join("comparison.json"), place.join("comparison.html"));
     let mut text = format!("{}\n", print(&comparison));
-    let saved = fs::write(data, serde_json::to_vec_pretty(&comparison)?)
+    let saved = fs::write(data, format!("{:#}", with_old_names(&Versioned::new(&comparison))))
         .and_then(|()| fs::write(&page, render(&comparison, place)));
     match saved {
         Ok(()) => text += &format!("{:11}{}\n", "report", page.display()),
@@ -218,7 +220,7 @@ fn compare(
     }
     if arguments.json {
         tell_text(&printable(&text));
-        print_json(&comparison);
+        print_results(&comparison);
     } else {
         print_text(&text);
     }

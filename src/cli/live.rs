@@ -16,7 +16,7 @@ use rashomon_report::terminal::{self, Look};
 
 use super::progress::Progress;
 use super::signals::Signals;
-use super::{complain, duration, heal, look, print, print_json, tell_text};
+use super::{complain, duration, heal, look, print, print_results, tell_text};
 use crate::exit::Exit;
 
 /// Where a run goes, and when it ends.
@@ -81,7 +81,7 @@ pub(super) fn carry_out(
             if output.json {
                 let plain = Look { detail: look().detail, ..Look::default() };
                 tell_text(&terminal::render(&judged.results, &plain));
-                print_json(&judged.results);
+                print_results(&judged.results);
             } else {
                 print(&terminal::render(&judged.results, &look()));
             }

@@ -57,6 +57,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use rashomon_harness::campaign::{Shard, ShardError};
+use rashomon_harness::format1;
+use rashomon_harness::version::{self, Versioned};
 use rashomon_report::terminal::{Detail, Look, one_line, printable};
 use serde::Serialize;
 
@@ -65,9 +67,12 @@ use crate::output::Output;
 
 pub use sim::seeds;
 
+/// The version and the commit, from `build.rs`.
+const VERSION: &str = env!("RASHOMON_VERSION");
+
 /// Test replicated stores: run a cluster, break it, and decide whether what its clients saw is consistent
 #[derive(Debug, Parser)]
-#[command(name = "rashomon", version, propagate_version = true, after_help = EXIT_CODES)]
+#[command(name = "rashomon", version = VERSION, propagate_version = true, after_help = EXIT_CODES)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -145,6 +150,7 @@ enum Command {
 
 /// Runs the command that the process was started with.
 pub fn run() -> Exit {
+    version::set_build(VERSION);
     let arguments = match arguments(std::env::args_os()) {
         Ok(arguments) => arguments,
         Err(error) => {
@@ -267,6 +273,14 @@ fn arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::E
         false => argument,
     };
     let command = Arguments::command().mut_subcommands(|command| command.mut_args(lenient));
+    let mut words: Vec<OsString> = words.collect();
+    // With a value, `test --version` is an alias of `--binary`.
+    if let [_, test, .., last] = &mut words[..]
+        && test == "test"
+        && last == "--version"
+    {
+        *last = "-V".into();
+    }
     Arguments::from_arg_matches(&command.try_get_matches_from(words)?)
 }
 
@@ -301,6 +315,11 @@ fn print(text: &str) {
 fn print_json(data: &impl Serialize) {
     let text = serde_json::to_string(data).expect("results have string keys only");
     print(&(text + "\n"));
+}
+
+/// Like [`print_json`], for the output of runs and checks, some of whose fields have a second, older name.
+fn print_results(results: &impl Serialize) {
+    print_json(&format1::with_old_names(&Versioned::new(results)));
 }
 
 /// Prints an error the way every command does: what failed, why, and what to do about it.

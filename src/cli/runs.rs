@@ -35,7 +35,7 @@ pub(super) fn run(arguments: &RunsArguments) -> Exit {
     if !arguments.out.is_dir() {
         return no_runs(&arguments.out);
     }
-    let runs = Index::open(&arguments.out).runs();
+    let runs = readable_runs(&arguments.out);
     let chosen: Vec<&Entry> = runs.iter().filter(|entry| entry.has(&arguments.words)).collect();
     if arguments.json {
         print_json(&chosen);
@@ -47,6 +47,18 @@ pub(super) fn run(arguments: &RunsArguments) -> Exit {
         tell!("{} in all; --most {} lists them", many(chosen.len(), "run"), chosen.len());
     }
     Exit::Valid
+}
+
+/// Returns the runs in `place`, and warns of those that cannot be read.
+fn readable_runs(place: &Path) -> Vec<Entry> {
+    let index = Index::open(place);
+    for run in index.unreadable() {
+        let path = super::one_line(place.join(run).display());
+        tell!(
+            "warning: {path} is skipped: its results.json or plan.toml is damaged, or from a later release"
+        );
+    }
+    index.runs()
 }
 
 fn no_runs(place: &Path) -> Exit {
@@ -91,7 +103,7 @@ pub(super) fn prune(arguments: &PruneArguments) -> Exit {
         let is_clean = !RunDir::open(arguments.out.join(&entry.run)).leases().exists();
         is_over && is_clean && entry.at <= latest && entry.has(&arguments.words)
     };
-    let runs = Index::open(&arguments.out).runs();
+    let runs = readable_runs(&arguments.out);
     let (mut bytes, mut removed) = (0, 0);
     for entry in runs.iter().filter(|entry| is_old(entry)) {
         let path = arguments.out.join(&entry.run);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign::Shard;
 use rashomon_harness::text_file;
+use rashomon_harness::version::Versioned;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +42,7 @@ pub(super) fn complete<W: Serialize, S: Serialize>(
 ) -> Fallible<()> {
     let Shard { index, count } = shard;
     let path = directory.join(format!("{stem}-{index}-of-{count}.json"));
-    let text = serde_json::to_vec(&Complete { work, shard, summary })?;
+    let text = serde_json::to_vec(&Versioned::new(Complete { work, shard, summary }))?;
     fs::create_dir_all(directory)
         .and_then(|()| Output::Shard.check(&path))
         .and_then(|()| text_file::replace(&path, &std::process::id().to_string(), &text))

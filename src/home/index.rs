@@ -19,9 +19,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use flate2::read::MultiGzDecoder;
 use rashomon_checker::history::Rotated;
 use rashomon_harness::campaign::{Loaded, Summary};
-use rashomon_harness::plan::Plan;
+use rashomon_harness::plan::PlanFile;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::version::Versioned;
 use rashomon_report::campaign::link;
 use rashomon_report::home::{Campaign, Entry, Home, State};
 use rayon::prelude::*;
@@ -70,7 +71,7 @@ impl Stamp {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Known {
     stamp: Stamp,
-    /// `None` if its results cannot be read: they are older than this version.
+    /// `None` if its results or its plan cannot be read.
     entry: Option<Entry>,
 }
 
@@ -120,7 +121,8 @@ impl Index {
             saved.filter(|it| it.schema == SCHEMA).map(|it| it.runs).unwrap_or_default();
         // The index may have come with someone else's directory. `refresh` keeps only keys that it finds in the
         // listing, so an entry that has its key's name cannot lead elsewhere.
-        runs.retain(|name, known| known.entry.as_ref().is_none_or(|entry| entry.run == *name));
+        // A run that another release could not read is read again.
+        runs.retain(|name, known| known.entry.as_ref().is_some_and(|entry| entry.run == *name));
         let (place, campaigns) = (place.to_owned(), BTreeMap::new());
         let mut index = Index { place, runs, campaigns, parents: Vec::new(), unsaved: 0 };
         index.refresh();
@@ -198,7 +200,7 @@ impl Index {
         }
         let runs = self.runs.iter().filter(|(_, known)| !known.is_running());
         let runs = runs.collect::<BTreeMap<_, _>>();
-        let text = serde_json::to_vec(&Saved { schema: SCHEMA, runs });
+        let text = serde_json::to_vec(&Versioned::new(Saved { schema: SCHEMA, runs }));
         let fresh = self.place.join(format!("{FILE}.{}.tmp", std::process::id()));
         let write = |text: Vec<u8>| fs::File::create_new(&fresh)?.write_all(&text);
         let written = text.is_ok_and(|text| write(text).is_ok());
@@ -213,6 +215,11 @@ impl Index {
             self.runs.values().filter_map(|known| known.entry.clone()).collect();
         runs.sort_by(|one, other| (other.at, &other.run).cmp(&(one.at, &one.run)));
         runs
+    }
+
+    /// Returns the names of the runs that are not listed, because their results or plan cannot be read.
+    pub fn unreadable(&self) -> impl Iterator<Item = &str> {
+        self.runs.iter().filter(|(_, known)| known.entry.is_none()).map(|(name, _)| name.as_str())
     }
 
     /// The campaigns, the latest first.
@@ -311,7 +318,7 @@ fn read(run: &str, path: &Path) -> Known {
     let Ok(text) = fs::read(directory.results()) else {
         return Known { stamp, entry: unfinished(run, &directory, stamp) };
     };
-    let results = serde_json::from_slice::<Results>(&text).ok();
+    let results = Results::from_json(&text).ok();
     let entry = results.map(|results| Entry::of(run.to_owned(), stamp.seconds(), &results));
     Known { stamp, entry }
 }
@@ -320,8 +327,7 @@ fn read(run: &str, path: &Path) -> Known {
 fn unfinished(run: &str, directory: &RunDir, at: Stamp) -> Option<Entry> {
     let written = UNIX_EPOCH + Duration::from_nanos(at.ns);
     let is_still = SystemTime::now().duration_since(written).is_ok_and(|since| since > STILL);
-    let text = fs::read_to_string(directory.plan()).unwrap_or_default();
-    toml::from_str::<Plan>(&text).ok().map(|plan| Entry {
+    PlanFile::read(&directory.plan()).ok().map(|PlanFile { plan, .. }| Entry {
         run: run.to_owned(),
         at: at.seconds(),
         state: if is_still { State::Aborted } else { State::Running },

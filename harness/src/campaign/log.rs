@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::plan::{Cell, Plan, Shard};
 use super::record::Record;
 use crate::text_file;
+use crate::version::Versioned;
 
 /// The name of the plan's file.
 const PLAN: &str = "campaign.json";
@@ -165,7 +166,8 @@ pub(super) fn complete(
 /// Writes a file by a rename: it is there as a whole, or not at all. Several shards may write the same file, and
 /// in containers all of them have the same process number.
 fn write_whole(path: &Path, shard: Shard, contents: &impl Serialize) -> Result<(), LogError> {
-    let text = serde_json::to_vec_pretty(contents).expect("there are string keys only");
+    let text = serde_json::to_vec_pretty(&Versioned::new(contents));
+    let text = text.expect("there are string keys only");
     let written =
         text_file::replace(path, &format!("{}{}", std::process::id(), shard.suffix()), &text);
     written.map_err(|error| LogError::File(path.to_owned(), error))

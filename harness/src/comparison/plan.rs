@@ -126,7 +126,7 @@ impl Common {
         let schedule =
             schedule.filter_map(|step| can_strike(step).then(|| step.clone())).sound(nodes);
         Plan {
-            version: env!("CARGO_PKG_VERSION").into(),
+            version: crate::version::current().into(),
             store: candidate.profile.name.clone(),
             bug: None,
             guarantees: candidate.guarantees(),

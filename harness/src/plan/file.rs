@@ -11,11 +11,16 @@ use std::{fs, io};
 use rashomon_checker::Spec;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{Plan, models};
+use crate::format1;
 use crate::guarantees::Guarantees;
 use crate::run::run_dir::RunDir;
 use crate::workload::WorkloadName;
+
+/// The keys of the table `faults.drawn`.
+const RANDOM_FAULT_KEYS: [&str; 5] = ["kinds", "swarm", "seed", "time", "nodes"];
 
 /// The contents of a `plan.toml`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -56,7 +61,13 @@ impl PlanFile {
     pub fn read(path: &Path) -> Result<Self, PlanFileError> {
         // Errors in flattened fields have no line, so the plan is first read alone.
         read::<Plan>(path)?;
-        read(path)
+        let mut file: PlanFile = read(path)?;
+        let fields: Value = read(path)?;
+        let random_faults = fields["faults"]["drawn"].as_object().into_iter().flatten();
+        for (key, _) in random_faults.filter(|(key, _)| !RANDOM_FAULT_KEYS.contains(&&***key)) {
+            file.unknown.insert(format!("faults.drawn.{key}"), IgnoredAny);
+        }
+        Ok(file)
     }
 
     /// Writes the file into a run's directory.
@@ -78,7 +89,7 @@ impl PlanFile {
     }
 }
 
-/// The part of a plan that says how its history is checked. Plans of every release have enough for this.
+/// The part of a plan that says how its history is checked.
 #[derive(Clone, Debug, Deserialize)]
 #[non_exhaustive]
 pub struct Claims {
@@ -86,7 +97,7 @@ pub struct Claims {
     pub store: String,
     /// The workload.
     pub workload: WorkloadName,
-    /// The guarantees that the system gives. The first release did not record them.
+    /// The guarantees that the system gives, unless the plan omits them.
     pub guarantees: Option<Guarantees>,
 }
 
@@ -119,5 +130,11 @@ impl Claims {
 fn read<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> {
     let text =
         crate::text_file::read(path).map_err(|error| PlanFileError::Io(path.into(), error))?;
-    toml::from_str(&text).map_err(|error| PlanFileError::Syntax(path.into(), error.to_string()))
+    let syntax = |message: String| PlanFileError::Syntax(path.into(), message);
+    let mut fields: Value = toml::from_str(&text).map_err(|error| syntax(error.to_string()))?;
+    match format1::upgrade_plan(&mut fields) {
+        true => serde_json::from_value(fields).map_err(|error| syntax(error.to_string())),
+        // Errors name their line only if the text itself is parsed.
+        false => toml::from_str(&text).map_err(|error| syntax(error.to_string())),
+    }
 }

@@ -30,7 +30,7 @@ pub use roles::{expand_roles, names_roles};
 /// What a run does, fully resolved; written to `plan.toml` in the run's directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
-    /// The version of Rashomon that made the plan.
+    /// The [version](crate::version::current) of Rashomon that made the plan.
     pub version: String,
     /// The system under test with its settings, as in `eventual:r=2,w=2`.
     pub store: String,
@@ -106,7 +106,7 @@ impl Plan {
     pub fn new(profile: Profile, nodes: u16, seed: u64, time: Duration) -> Self {
         let Profile { name, guarantees, faults: kinds, .. } = profile;
         Plan {
-            version: env!("CARGO_PKG_VERSION").into(),
+            version: crate::version::current().into(),
             store: name,
             bug: None,
             guarantees,

@@ -114,7 +114,10 @@ pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
         project,
         files,
     };
-    fs::write(folder.join(MANIFEST), serde_json::to_vec_pretty(&manifest)?)
+    fs::write(
+        folder.join(MANIFEST),
+        serde_json::to_vec_pretty(&crate::version::Versioned::new(manifest))?,
+    )
 }
 
 /// Returns how to repeat the run in `directory`, whose plan names the system `store`.

@@ -16,7 +16,7 @@ use super::judge::{CheckError, Checked, Task};
 use super::show;
 use super::sources::Source;
 use crate::cli::signals::Signals;
-use crate::cli::{complain, complain_about, look, print, print_json};
+use crate::cli::{complain, complain_about, look, print, print_results};
 use crate::exit::Exit;
 
 /// How often progress is printed.
@@ -48,7 +48,7 @@ pub(super) fn run(paths: &[PathBuf], arguments: &JudgeArguments, json: bool) -> 
         }
     };
     if json {
-        print_json(&checked);
+        print_results(&checked);
     } else {
         print(&show::picture(&checked, &look()));
     }

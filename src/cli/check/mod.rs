@@ -23,7 +23,7 @@ use rashomon_harness::results::VerdictWord;
 use rashomon_harness::subject::{Subject, Transactions};
 use rashomon_report::cases::{self, Case, Suite};
 
-use super::{complain, complain_about, look, print, print_json, print_text};
+use super::{complain, complain_about, look, print, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::Output;
 use arguments::JudgeArguments;
@@ -181,7 +181,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     }
     let document = Document::new(entries, skipped, began.elapsed().as_secs_f64() * 1e3);
     if arguments.json {
-        print_json(&document);
+        print_results(&document);
     } else if arguments.markdown {
         print(&format!("{}\n{}", cases::markdown(&told), document.summary()));
     } else if !is_one {

@@ -17,7 +17,7 @@ use super::judge::{CheckError, Checked, Task};
 use super::show::{self, Document, Entry};
 use super::sources::{Source, Sources};
 use crate::cli::shards::{self, Merged};
-use crate::cli::{complain, look, print, print_json};
+use crate::cli::{complain, look, print, print_results};
 use crate::exit::Exit;
 
 /// How the names of these files begin.
@@ -116,7 +116,7 @@ fn tell(checked: Checked, json: bool) {
     if json {
         let milliseconds = checked.report.milliseconds.total();
         let entries = vec![Entry::Checked(Box::new(checked))];
-        print_json(&Document::new(entries, Vec::new(), milliseconds));
+        print_results(&Document::new(entries, Vec::new(), milliseconds));
     } else {
         print(&show::picture(&checked, &look()));
     }

@@ -23,13 +23,15 @@ use rashomon_stores::replica::NodeId;
 
 use super::signals::Signals;
 use super::test::seed;
-use super::{complain, look, print, print_json, print_text};
+use super::{complain, look, print, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::Output;
 use progress::Progress;
 use rashomon_report::terminal::{self, Detail};
 use rashomon_simulator::explore::{self, explore};
-use rashomon_simulator::verdict::{Seed, run_scenario};
+use rashomon_simulator::replay::{Search, Stored};
+use rashomon_simulator::scenario::ScenarioFile;
+use rashomon_simulator::verdict::{Seed, SeedError, run_scenario};
 use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Stores};
 pub(super) use settings::SettingsArguments;
 use shards::Seeds;
@@ -70,9 +72,19 @@ pub(super) struct SimArguments {
     /// Print the results as JSON on standard output
     #[arg(long, help_heading = "Output")]
     json: bool,
-    /// Whether the scenario is that of a comparison, whose waiver applies.
+    /// Set if the command is `rashomon again`.
     #[arg(skip)]
-    is_compared: bool,
+    again: Option<Again>,
+}
+
+/// The stored run that `rashomon again` repeats.
+#[derive(Clone, Debug)]
+pub(super) struct Again {
+    pub(super) stored: Stored,
+    /// Whether it was part of a comparison, whose waiver applies.
+    pub(super) is_compared: bool,
+    /// The directory for a run with another seed.
+    pub(super) out: PathBuf,
 }
 
 /// Reads `A..B`, both included: nobody who writes 1..100 wants 99.
@@ -90,8 +102,8 @@ pub fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
 
 /// What is to be run.
 enum Task {
-    /// A scenario, and the command that runs it again.
-    One(Box<Scenario>, String),
+    /// A scenario, the command that runs it again, and what an earlier run of it showed.
+    One(Box<Scenario>, String, Stored),
     /// All seeds that were asked for.
     Many(Box<Settings>),
 }
@@ -105,7 +117,7 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
         }
     };
     let outcome = match task {
-        Task::One(scenario, command) => run_one(*scenario, command, arguments),
+        Task::One(scenario, command, stored) => run_one(*scenario, command, &stored, arguments),
         Task::Many(settings) => run_many(&settings, arguments),
     };
     outcome.unwrap_or_else(|error| {
@@ -114,28 +126,32 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
     })
 }
 
-/// Repeats the run of a scenario from its file. `is_compared` says that it was part of a comparison.
-pub(super) fn again(scenario: &Path, json: bool, is_compared: bool) -> Exit {
+/// Repeats the run of a scenario from its file.
+pub(super) fn again(scenario: &Path, json: bool, again: Again) -> Exit {
     let scenario = format!("--scenario={}", scenario.display());
     let mut words = vec!["sim", &scenario];
     words.extend(json.then_some("--json"));
     match super::parse(words.into_iter().map(str::to_owned)) {
-        Ok(super::Command::Sim(arguments)) => run(&SimArguments { is_compared, ..*arguments }),
+        Ok(super::Command::Sim(arguments)) => {
+            run(&SimArguments { again: Some(again), ..*arguments })
+        }
         _ => Exit::Bug,
     }
 }
 
 fn task(arguments: &SimArguments) -> Result<Task, Box<dyn std::error::Error>> {
     if let Some(file) = &arguments.scenario {
-        let scenario = read_scenario(file)?;
-        let command = format!("rashomon sim --scenario {}", quote(file.display()));
-        return Ok(Task::One(Box::new(scenario), command));
+        let command = scenario_command(file);
+        let file = read_scenario(file)?;
+        let again = arguments.again.as_ref();
+        let stored = again.map_or_else(|| Stored::of_file(&file), |again| again.stored.clone());
+        return Ok(Task::One(Box::new(file.scenario), command, stored));
     }
     let settings = arguments.settings.settings()?;
     match arguments.seed {
         Some(seed) => {
             let scenario = Box::new(Scenario::generate(seed, &settings));
-            Ok(Task::One(scenario, settings.command(seed)))
+            Ok(Task::One(scenario, settings.command(seed), Stored::default()))
         }
         None if arguments.trace => {
             Err("--trace tells the story of one run: give it with --seed or --scenario".into())
@@ -148,12 +164,19 @@ fn task(arguments: &SimArguments) -> Result<Task, Box<dyn std::error::Error>> {
     }
 }
 
-/// Reads a scenario of one of the project's stores.
-fn read_scenario(file: &Path) -> Result<Scenario, Box<dyn std::error::Error>> {
-    let scenario = Scenario::read(file)?;
-    let profile = Stores.profile(&scenario.store, scenario.nodes)?;
-    profile.check_workload(scenario.workload)?;
-    Ok(scenario)
+fn scenario_command(file: &Path) -> String {
+    format!("rashomon sim --scenario {}", quote(file.display()))
+}
+
+/// Reads a scenario of a built-in store, and warns of keys that have no effect.
+fn read_scenario(path: &Path) -> Result<ScenarioFile, Box<dyn std::error::Error>> {
+    let file = ScenarioFile::read(path)?;
+    let profile = Stores.profile(&file.scenario.store, file.scenario.nodes)?;
+    profile.check_workload(file.scenario.workload)?;
+    for key in &file.ignored {
+        tell!("warning: {}: the key `{key}` of another release is ignored", path.display());
+    }
+    Ok(file)
 }
 
 /// How many threads run seeds if nobody says how many.
@@ -163,13 +186,20 @@ fn processors() -> usize {
 
 type Outcome = Result<Exit, Box<dyn std::error::Error>>;
 
-fn run_one(scenario: Scenario, command: String, arguments: &SimArguments) -> Outcome {
+fn run_one(
+    scenario: Scenario,
+    command: String,
+    stored: &Stored,
+    arguments: &SimArguments,
+) -> Outcome {
     let began = Instant::now();
     let node_traces = arguments.trace_nodes.is_some();
     let told = RecordOptions { story: arguments.trace, node_traces, ..RecordOptions::NOTHING };
     let mut run = run_scenario(&Stores, scenario, told)?;
     let took = began.elapsed();
-    if arguments.is_compared {
+    let seed = run.seed;
+    compare_with_stored(stored, &mut run)?;
+    if arguments.again.as_ref().is_some_and(|again| again.is_compared) {
         let profile = Stores.profile(&run.scenario.store, run.scenario.nodes)?;
         let results = &mut run.judged.results;
         Round::waiver(&results.plan, &profile).into_iter().for_each(|kind| results.waive(kind));
@@ -185,10 +215,17 @@ fn run_one(scenario: Scenario, command: String, arguments: &SimArguments) -> Out
     if let Some(story) = run.recorded.story.take() {
         print_text(&story);
     }
-    exit = exit.worst(save(&mut run, arguments));
+    // No existing file repeats a run with another seed, so that run is always saved.
+    let is_new = run.seed != seed;
+    let default_out = arguments.again.as_ref().map_or(Path::new("runs"), |again| &again.out);
+    exit = exit.worst(save(
+        &mut run,
+        arguments.out.as_deref().or(is_new.then_some(default_out)),
+        is_new,
+    ));
     let results = &run.judged.results;
     if arguments.json {
-        print_json(results);
+        print_results(results);
     } else {
         if look().detail == Detail::Verbose {
             print_text(&format!("\n{}", summary::of_scenario(&run.scenario)));
@@ -197,6 +234,27 @@ fn run_one(scenario: Scenario, command: String, arguments: &SimArguments) -> Out
     }
     say_speed(run.recorded.virtual_ns, run.recorded.simulated, took);
     Ok(exit)
+}
+
+/// Reports how `run` differs from the stored run, and searches for a stored violation that it lacks.
+fn compare_with_stored(stored: &Stored, run: &mut Seed) -> Result<(), SeedError> {
+    let by = stored.version().map_or(String::new(), |it| format!(", stored by rashomon {it},"));
+    if let Some(line) = stored.first_difference(run) {
+        tell!(
+            "note: this simulation{by} no longer replays identically: its history differs from line {line} on"
+        );
+    }
+    match stored.search(&Stores, run)? {
+        None => {}
+        Some(Search { violation, found: true, .. }) => tell!(
+            "note: the stored violation ({violation}) no longer occurs with its own seed; the same scenario shows it with seed {}",
+            run.seed
+        ),
+        Some(Search { violation, seeds, .. }) => tell!(
+            "note: the stored violation ({violation}) no longer occurs with its own seed, nor with {seeds} others"
+        ),
+    }
+    Ok(())
 }
 
 fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
@@ -223,7 +281,8 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
     progress.end();
     let mut exploration = explored?;
     let took = began.elapsed();
-    let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save(first, arguments));
+    let out = arguments.out.as_deref();
+    let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save(first, out, false));
     let summary = Summary::of(exploration);
     summary::tell(&summary, arguments.json);
     say_speed(summary.coverage.virtual_ns, summary.coverage.events, took);
@@ -250,16 +309,20 @@ fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
     traces.iter().try_for_each(|(node, trace)| write(&path.join(format!("{node}.jsonl")), trace))
 }
 
-/// Saves a run if that was asked for. A failure is reported and returned as an exit code, so that the verdict is
-/// still printed.
-fn save(run: &mut Seed, arguments: &SimArguments) -> Exit {
-    let Some(out) = &arguments.out else { return Exit::Valid };
+/// Saves a run below `out`, if given. If it `is_new`, the saved scenario becomes the way to repeat it. A failure is
+/// reported and returned as an exit code, so that the verdict is still printed.
+fn save(run: &mut Seed, out: Option<&Path>, is_new: bool) -> Exit {
+    let Some(out) = out else { return Exit::Valid };
     if let Err(error) = run.add_messages(&Stores) {
         complain(&error, None);
         return Exit::Bug;
     }
     let saved = run.write(out).map_err(Box::<dyn std::error::Error>::from).and_then(|directory| {
         tell!("run in {}", directory.path().display());
+        if is_new {
+            run.judged.results.reproduce =
+                scenario_command(&directory.path().join("scenario.toml"));
+        }
         Ok(rashomon_report::save(&run.judged, &directory)?)
     });
     saved.map_or_else(

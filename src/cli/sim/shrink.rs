@@ -16,13 +16,14 @@ use super::summary::SCHEMA;
 use super::{processors, read_scenario, seeds};
 use crate::cli::signals::Signals;
 use crate::cli::test::seed;
-use crate::cli::{complain, duration, hunt, print_json, print_text};
+use crate::cli::{complain, duration, hunt, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::{Output, SHRUNK};
 use rashomon_harness::results::Results;
 use rashomon_harness::shell::quote;
 use rashomon_report::terminal;
 use rashomon_simulator::explore::{Manner, explore};
+use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::shrink::{Shrunk, Size, shrink_until};
 use rashomon_simulator::{Scenario, Settings, Stores};
 
@@ -119,7 +120,7 @@ fn nothing_to_shrink() -> Exit {
 /// What is to be shrunk, if any seed has a violation.
 fn scenario(arguments: &ShrinkArguments, stop: &AtomicBool) -> Fallible<Option<Scenario>> {
     if let Some(file) = &arguments.scenario {
-        return read_scenario(file).map(Some);
+        return read_scenario(file).map(|file| Some(file.scenario));
     }
     let settings = arguments.settings.settings()?;
     match arguments.seed {
@@ -168,9 +169,9 @@ struct Summary<'a> {
 
 fn show(mut shrunk: Shrunk, file: &Path, json: bool, signal: Option<&str>) -> Fallible<Exit> {
     let text = format!(
-        "{SHRUNK}# {}\n\n{}",
+        "{SHRUNK}# {}\n{}",
         shrunk.run.judged.results.why.replace('\n', " "),
-        shrunk.run.scenario.to_toml()
+        ScenarioFile::text(&shrunk.run.scenario)
     );
     let written = fs::write(file, text);
     written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
@@ -181,7 +182,7 @@ fn show(mut shrunk: Shrunk, file: &Path, json: bool, signal: Option<&str>) -> Fa
     if json {
         let Shrunk { tries, is_minimal, .. } = shrunk;
         let (schema, scenario, replay) = (SCHEMA, file, &*replay);
-        print_json(&Summary { schema, from, to, tries, is_minimal, scenario, replay, results });
+        print_results(&Summary { schema, from, to, tries, is_minimal, scenario, replay, results });
         return Ok(Exit::Violation);
     }
     let mut out = String::new();

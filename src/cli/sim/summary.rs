@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::{look, print, print_json};
+use crate::cli::{look, print, print_results};
 use rashomon_harness::figures::many;
 use rashomon_harness::results::{Results, VerdictWord};
 use rashomon_report::terminal::{self, Detail, Ink, Look, printable};
@@ -93,7 +93,7 @@ pub(super) fn of_scenario(scenario: &Scenario) -> String {
 
 /// Prints it.
 pub(super) fn tell(summary: &Summary, json: bool) {
-    if json { print_json(summary) } else { print(&text(summary, &look())) }
+    if json { print_results(summary) } else { print(&text(summary, &look())) }
 }
 
 /// The summary of many seeds, and the first violation.

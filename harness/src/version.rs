@@ -1,0 +1,58 @@
+//! The version that is recorded in stored files.
+
+use std::sync::OnceLock;
+
+use serde::Serialize;
+
+static BUILD: OnceLock<&str> = OnceLock::new();
+
+/// Returns the version of Rashomon, such as `0.2.0`, or `0.2.0+41b64f6` if the commit is known.
+pub fn current() -> &'static str {
+    BUILD.get().copied().unwrap_or(env!("CARGO_PKG_VERSION"))
+}
+
+/// Sets the version with its commit. Only the first call has an effect.
+///
+/// The binary supplies the commit, because compiling it into this crate would rebuild every dependent crate after
+/// each commit.
+pub fn set_build(version: &'static str) {
+    let _ = BUILD.set(version);
+}
+
+/// Returns `true` if `version` is that of a later release. The commit is not compared.
+pub fn is_newer(version: &str) -> bool {
+    let numbers = |text: &str| -> Option<Vec<u64>> {
+        text.split(['+', '-']).next()?.split('.').map(|number| number.parse().ok()).collect()
+    };
+    numbers(version) > numbers(current())
+}
+
+/// Serialises as the fields of `T`, followed by a field `version`.
+#[derive(Debug, Serialize)]
+pub struct Versioned<T> {
+    #[serde(flatten)]
+    contents: T,
+    version: &'static str,
+}
+
+impl<T> Versioned<T> {
+    /// Adds the current version to `contents`, which must serialise as a map.
+    pub fn new(contents: T) -> Self {
+        Versioned { contents, version: current() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn releases_are_compared_by_number() {
+        for newer in ["0.100.0", "10.0.0+41b64f6", "10.0.0-rc.1"] {
+            assert!(is_newer(newer), "{newer}");
+        }
+        for other in ["0.1.0", current(), &format!("{}+fffffff", current()), "", "latest"] {
+            assert!(!is_newer(other), "{other}");
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Replaying a stored simulation, which another version may run differently.
+//!
+//! A seed fixes a run only as long as the stores and the simulator do not change. If a stored violation does not
+//! recur, its absence proves nothing: the same scenario is searched for that kind of violation, and the verdict is
+//! never valid.
+
+use std::fs;
+use std::io;
+
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_harness::campaign::Signature;
+use rashomon_harness::results::{Results, VerdictWord};
+use rashomon_harness::run::run_dir::RunDir;
+
+use crate::scenario::ScenarioFile;
+use crate::shrink::Symptom;
+use crate::verdict::{Seed, SeedError, run_scenario, write_history};
+use crate::{RecordOptions, Scenario, Simulated};
+
+/// The search ends after this many seeds, or this many simulated events, which take a few seconds.
+const SEEDS_MAX: u64 = 5_000;
+const EVENTS_MAX: u64 = 30_000_000;
+
+/// What is known about the outcome of a stored simulation.
+#[derive(Clone, Debug, Default)]
+pub struct Stored {
+    /// The version that ran it, if that was recorded.
+    version: Option<String>,
+    history: Option<Vec<u8>>,
+    /// The kind of violation that it showed, as a [`Symptom`] is displayed.
+    violation: Option<String>,
+}
+
+/// The result of searching for a stored violation that did not recur.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Search {
+    /// The kind of violation, such as `stale-read` or `election safety`.
+    pub violation: String,
+    /// The number of other seeds that were run.
+    pub seeds: u64,
+    /// Whether the last of them shows that kind of violation.
+    pub found: bool,
+}
+
+impl Stored {
+    /// Reads the history and the results of a run. Either may be missing.
+    ///
+    /// # Errors
+    /// If one of them exists and cannot be read.
+    pub fn of_run(run: &RunDir) -> io::Result<Self> {
+        let named = |path: &std::path::Path, error: &dyn std::fmt::Display| {
+            io::Error::other(format!("cannot read {}: {error}", path.display()))
+        };
+        let read = |path: std::path::PathBuf| match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(|error| named(&path, &error)),
+        };
+        let results = read(run.results())?.map(|json| Results::from_json(&json)).transpose();
+        let results = results.map_err(|error| named(&run.results(), &error))?;
+        Ok(Stored {
+            history: read(run.history())?,
+            violation: results.as_ref().and_then(violation),
+            version: results.map(|results| results.plan.version),
+        })
+    }
+
+    /// Takes the violation from the key `expect`, if another version wrote the file and its planted bug is still
+    /// there. Any other scenario may have been edited or fixed in order to pass.
+    pub fn of_file(file: &ScenarioFile) -> Self {
+        let is_current = file.version.as_deref() == Some(rashomon_harness::version::current());
+        let applies = !is_current && file.scenario.bug.is_some();
+        let violation = file.scenario.expect.clone().filter(|it| applies && it != "valid");
+        Stored { version: file.version.clone(), history: None, violation }
+    }
+
+    /// Returns the version that ran the stored simulation, if that was recorded.
+    pub fn version(&self) -> Option<&str> {
+        self.version.as_deref()
+    }
+
+    /// Returns the first line of the stored history that differs from the history of `run`, counted from 1.
+    pub fn first_difference(&self, run: &Seed) -> Option<usize> {
+        let stored = String::from_utf8_lossy(self.history.as_ref()?);
+        let mut replayed = Vec::new();
+        write_history(&run.recorded.events, &mut replayed).ok()?;
+        let replayed = String::from_utf8_lossy(&replayed);
+        // Findings are appended to a stored history, and are compared through the results.
+        let finding = format!("\"process\":\"{}\"", Finding::PROCESS);
+        let is_event = |line: &&str| !line.contains(&finding);
+        let (mut stored, mut replayed) =
+            (stored.lines().filter(is_event), replayed.lines().filter(is_event));
+        let pairs = std::iter::repeat_with(|| (stored.next(), replayed.next()));
+        let mut pairs = pairs.take_while(|pair| *pair != (None, None));
+        pairs.position(|(stored, replayed)| stored != replayed).map(|index| index + 1)
+    }
+
+    /// If `run` lacks the stored violation, runs its scenario with other seeds, and replaces `run` by the first that
+    /// shows it. Failing that, `run` becomes any other violation that was seen, or its verdict becomes unknown.
+    ///
+    /// Returns `None` if no search was needed.
+    ///
+    /// # Errors
+    /// If a seed cannot be simulated or checked.
+    pub fn search(
+        &self,
+        system: &dyn Simulated,
+        run: &mut Seed,
+    ) -> Result<Option<Search>, SeedError> {
+        let Some(violation) = self.violation.clone().filter(|it| !shows(run, it)) else {
+            return Ok(None);
+        };
+        let mut search = Search { violation, seeds: 0, found: false };
+        let (scenario, mut events) = (run.scenario.clone(), 0);
+        while !search.found && search.seeds < SEEDS_MAX && events < EVENTS_MAX {
+            search.seeds += 1;
+            let seed = scenario.seed.wrapping_add(search.seeds);
+            let other = run_scenario(
+                system,
+                Scenario { seed, ..scenario.clone() },
+                RecordOptions::NOTHING,
+            )?;
+            events += other.recorded.simulated;
+            search.found = shows(&other, &search.violation);
+            if search.found || is_violation(&other) && !is_violation(run) {
+                *run = other;
+            }
+        }
+        if !is_violation(run) {
+            let message = format!(
+                "the stored violation ({}) did not recur, with its own seed or {} others",
+                search.violation, search.seeds
+            );
+            let finding = Finding::new(FindingKind::Undecided, message).named("stored-violation");
+            run.judged.results.add_finding(finding);
+        }
+        Ok(Some(search))
+    }
+}
+
+fn is_violation(run: &Seed) -> bool {
+    run.judged.results.verdict == VerdictWord::Violation
+}
+
+/// Returns `true` if `run` has this kind of violation. A broken invariant counts even if clients saw an anomaly too.
+fn shows(run: &Seed, violation: &str) -> bool {
+    Symptom::of(run).is_some_and(|symptom| symptom.to_string() == violation)
+        || run.recorded.breach.as_ref().is_some_and(|breach| breach.invariant == violation)
+}
+
+/// Returns the kind of violation in stored results, as a [`Symptom`] is displayed.
+fn violation(results: &Results) -> Option<String> {
+    let signature = Signature::of(results)?;
+    Some(match results.broken() {
+        Some(row) if row.transactions.is_some() => row.guarantee.to_string(),
+        Some(row) => results.cause_of(row),
+        None if results.recovery.missing.is_some() => Symptom::Stuck.to_string(),
+        // Earlier releases stored only a sentence, which begins with the name of the invariant.
+        None if results.findings().is_empty() => results.why.split(':').next()?.to_owned(),
+        None => signature.cause,
+    })
+}

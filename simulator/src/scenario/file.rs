@@ -1,0 +1,146 @@
+//! Reading and writing scenario files of any release.
+//!
+//! An unknown key is an error, because users edit these files. The exception is a file whose header says that a later
+//! release wrote it.
+
+use std::path::Path;
+
+use rashomon_harness::{format1, text_file, version};
+use serde::de::Error as _;
+use serde_json::{Map, Value};
+
+use super::{Scenario, ScenarioError};
+
+/// The start of the comment that names the version. A key would make the file unreadable for earlier releases.
+const HEADER: &str = "# rashomon ";
+
+/// The keys of a scenario, and of its table `climate`.
+const KEYS: &str = "store bug guarantees expect workload nodes seed time_limit operation_timeout mixture \
+    schedule operations roam client_links values sessionless small_limits climate";
+const CLIMATE_KEYS: &str =
+    "latency fsync loss duplication holding held_max uneven power_loss drift_ppm every";
+
+/// The contents of a scenario file.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ScenarioFile {
+    /// The scenario.
+    pub scenario: Scenario,
+    /// The version of Rashomon that wrote the file, if its header names one.
+    pub version: Option<String>,
+    /// Keys that only another release knows, and that have no effect.
+    pub ignored: Vec<String>,
+}
+
+impl ScenarioFile {
+    /// Reads and validates a file.
+    ///
+    /// # Errors
+    /// If it cannot be read, or is not a valid scenario.
+    pub fn read(path: &Path) -> Result<Self, ScenarioError> {
+        let text =
+            text_file::read(path).map_err(|error| ScenarioError::Read(path.into(), error))?;
+        let file = Self::parse(&text);
+        let file = file.map_err(|error| ScenarioError::Form(path.into(), Box::new(error)))?;
+        file.scenario.check().map_err(|error| ScenarioError::Sense(path.into(), error))?;
+        Ok(file)
+    }
+
+    fn parse(text: &str) -> Result<Self, toml::de::Error> {
+        let mut comments = text.lines().take_while(|line| line.starts_with('#'));
+        let version = comments.find_map(|line| line.strip_prefix(HEADER)).map(str::to_owned);
+        let version = version.filter(|it| it.starts_with(|first: char| first.is_ascii_digit()));
+        let error = match toml::from_str(text) {
+            Ok(scenario) => return Ok(ScenarioFile { scenario, version, ignored: Vec::new() }),
+            Err(error) => error,
+        };
+        let mut fields: Map<String, Value> = toml::from_str(text)?;
+        let is_newer = version.as_deref().is_some_and(version::is_newer);
+        if !is_newer && !fields.contains_key("reads") && !fields.contains_key("luck") {
+            return Err(error);
+        }
+        format1::upgrade_scenario(&mut fields);
+        let mut ignored = Vec::from_iter(fields.remove("luck").map(|_| "luck".to_owned()));
+        if is_newer {
+            remove_unknown(&mut fields, KEYS, "", &mut ignored);
+            if let Some(Value::Object(climate)) = fields.get_mut("climate") {
+                remove_unknown(climate, CLIMATE_KEYS, "climate.", &mut ignored);
+            }
+        }
+        let scenario = serde_json::from_value(fields.into()).map_err(toml::de::Error::custom)?;
+        Ok(ScenarioFile { scenario, version, ignored })
+    }
+
+    /// Returns the text of a file for `scenario`, with a header that names the current version.
+    pub fn text(scenario: &Scenario) -> String {
+        format!("{HEADER}{}\n{}", version::current(), scenario.to_toml())
+    }
+}
+
+/// Removes the fields that are not among the `known` words, and adds their names to `removed`.
+fn remove_unknown(
+    fields: &mut Map<String, Value>,
+    known: &str,
+    prefix: &str,
+    removed: &mut Vec<String>,
+) {
+    fields.retain(|key, _| {
+        let is_known = known.split(' ').any(|it| it == key);
+        removed.extend((!is_known).then(|| format!("{prefix}{key}")));
+        is_known
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SCENARIO: &str = "store = 'raft'\nworkload = 'register'\nnodes = 3\nseed = 1\n\
+        time_limit = '1s'\noperation_timeout = '1s'\noperations = ''\n";
+
+    #[test]
+    fn unknown_keys_are_errors_unless_a_later_release_wrote_the_file() {
+        let body = format!("colour = 1\n{SCENARIO}[climate]\nwind = 2\n");
+        let file = ScenarioFile::parse(&format!("{HEADER}99.0.0+abcdef0\n{body}")).unwrap();
+        assert_eq!(file.ignored, ["colour", "climate.wind"]);
+        assert_eq!(file.scenario, ScenarioFile::parse(SCENARIO).unwrap().scenario);
+        for header in ["", "# rashomon 0.1.0\n", &format!("{HEADER}{}\n", version::current())] {
+            let error = ScenarioFile::parse(&format!("{header}{body}")).unwrap_err();
+            assert!(error.to_string().contains("colour"), "{error}");
+        }
+    }
+
+    /// Serde lists the expected keys when it meets an unknown one.
+    #[test]
+    fn the_lists_of_keys_are_complete() {
+        for (text, known) in [("x = 1", KEYS), ("[climate]\nx = 1", CLIMATE_KEYS)] {
+            let error = toml::from_str::<Scenario>(text).unwrap_err();
+            let expected = error.message().split('`').skip(3).step_by(2);
+            let mut expected: Vec<&str> = expected.filter(|key| *key != "contract").collect();
+            let mut known: Vec<&str> = known.split(' ').collect();
+            expected.sort_unstable();
+            known.sort_unstable();
+            assert_eq!(known, expected);
+        }
+    }
+
+    #[test]
+    fn keys_of_the_first_release_are_converted() {
+        let parse = |more: &str| ScenarioFile::parse(&format!("{more}\n{SCENARIO}"));
+        let lease = parse("reads = 'lease'\nluck = '1s 7'").unwrap();
+        assert_eq!(
+            (&*lease.scenario.store, lease.ignored),
+            ("raft:reads=lease", vec!["luck".into()])
+        );
+        let local = parse("reads = 'local'").unwrap().scenario;
+        assert_eq!(local.guarantees.unwrap().to_string(), "linearizable");
+        assert!(parse("reads = 'lease'\nsede = 1").is_err(), "a typo is still an error");
+    }
+
+    #[test]
+    fn a_written_file_names_its_version() {
+        let scenario = ScenarioFile::parse(SCENARIO).unwrap().scenario;
+        let file = ScenarioFile::parse(&ScenarioFile::text(&scenario)).unwrap();
+        assert_eq!((file.scenario, file.version.as_deref()), (scenario, Some(version::current())));
+    }
+}
