@@ -9,6 +9,7 @@ use rashomon_harness::plan;
 use rashomon_harness::system::{Profile, System, Unsuitable};
 use rashomon_harness::workload::{OF_MAELSTROM, WorkloadName};
 use rashomon_nemesis::{ParseError, Schedule};
+use rashomon_stores::raft::{Election, ReadMode};
 use rashomon_systems::UnknownSystem;
 
 use crate::exit::Exit;
@@ -60,6 +61,21 @@ impl Chosen {
         let name = self.0.name();
         let mark = if name.contains(':') { ',' } else { ':' };
         format!("{name}{mark}{setting}").parse()
+    }
+
+    /// Returns the system with the settings that the deprecated flags `--reads` and `--election` stand for.
+    pub(super) fn with_raft_options(
+        &self,
+        reads: Option<ReadMode>,
+        election: Option<Election>,
+    ) -> Result<Self, String> {
+        // The default was accepted for every store.
+        let reads = reads.filter(|mode| *mode != ReadMode::default());
+        let reads = reads.map(|mode| ("reads", mode.to_string()));
+        let election = election.map(|range| ("election", range.to_string()));
+        reads.into_iter().chain(election).try_fold(self.clone(), |store, (name, value)| {
+            store.with(&format!("{name}={value}")).map_err(|error| format!("--{name}: {error}"))
+        })
     }
 
     /// Checks that a bug can be planted, if one is asked for.

@@ -3,10 +3,11 @@
 use std::error::Error;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgAction, Args};
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::{self, Nemesis, Request};
 use rashomon_harness::system::Unsuitable;
+use rashomon_stores::raft::{Election, ReadMode};
 
 use super::live::{Output, carry_out};
 use super::system::{self, Chosen, Steps};
@@ -67,6 +68,8 @@ pub(super) struct TestArguments {
     expect: Option<Guarantees>,
     #[command(flatten)]
     output: Output,
+    #[arg(short = 'V', action = ArgAction::Version, hide = true)]
+    version: (),
 }
 
 /// The store, and the options that stand for its settings.
@@ -85,12 +88,18 @@ pub(super) struct StoreOptions {
     /// Path to the database binary; the same as its setting program=PATH
     #[arg(long = "binary", visible_alias = "version", value_name = "PATH", help_heading = "Store")]
     program: Option<String>,
+    /// Deprecated: use --store raft:reads=MODE
+    #[arg(long, hide = true)]
+    reads: Option<ReadMode>,
+    /// Deprecated: use --store raft:election=MIN..MAX
+    #[arg(long, hide = true)]
+    election: Option<Election>,
 }
 
 impl StoreOptions {
     /// Returns the store with those settings.
     pub(super) fn chosen(&self) -> Result<Chosen, Box<dyn Error>> {
-        let mut store = self.store.clone();
+        let mut store = self.store.with_raft_options(self.reads, self.election)?;
         for (option, name, path) in [
             ("--config takes the file of a database", "config", &self.config),
             ("--binary takes the path of a database's program", "program", &self.program),
@@ -126,7 +135,9 @@ impl TestArguments {
         request.trace_nodes = self.trace_nodes;
         request.memory_limit_mib = self.memory_limit;
         request.seed = self.seed;
-        request.expect.clone_from(&self.expect);
+        // Unlike the setting of the store, `--reads local` has always been checked for linearizability.
+        let has_local_reads = self.store.reads == Some(ReadMode::Local);
+        request.expect = self.expect.clone().or(has_local_reads.then(Guarantees::linearizable));
         Ok(request)
     }
 }
@@ -250,7 +261,7 @@ mod tests {
                         FaultPlan::Given(_) => 77,
                     };
                     Plan {
-                        version: env!("CARGO_PKG_VERSION").into(),
+                        version: rashomon_harness::version::current().into(),
                         store: profile.name.clone(),
                         bug: bug.clone(),
                         guarantees: profile.guarantees.clone(),

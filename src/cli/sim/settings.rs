@@ -1,5 +1,6 @@
 //! What a simulated run is made of, on the command line of every command that simulates.
 
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -8,12 +9,13 @@ use rashomon_harness::plan::check_schedule;
 use rashomon_harness::workload::{UnknownWorkload, WorkloadName};
 use rashomon_nemesis::Schedule;
 use rashomon_stores::catalogue::{Store, UnknownName};
+use rashomon_stores::raft::ReadMode;
 
 use crate::cli::campaign::Size;
 use crate::cli::duration;
 use crate::cli::system;
 use crate::cli::test::rate;
-use rashomon_nemesis::{FaultKinds, ParseError};
+use rashomon_nemesis::{FaultKind, FaultKinds, ParseError};
 use rashomon_simulator::Settings;
 use rashomon_simulator::choices::{ANY, Choices};
 use rashomon_simulator::environment::suiting;
@@ -50,6 +52,15 @@ pub(in crate::cli) struct SettingsArguments {
     /// Faults at given times, as in 'at 2s cut leader | rest; at 4s heal', or a file with such steps; if not given, every seed draws its own
     #[arg(long, value_name = "STEPS", value_parser = system::schedule, help_heading = "Faults")]
     schedule: Option<Schedule>,
+    /// Deprecated: use --store raft:reads=MODE
+    #[arg(long, hide = true)]
+    reads: Option<ReadMode>,
+    /// Deprecated: ignored, and implies --nemesis swarm
+    #[arg(long, hide = true)]
+    luck: Option<String>,
+    /// Deprecated: ignored, and implies --nemesis swarm
+    #[arg(long, hide = true)]
+    corpus: Option<PathBuf>,
 }
 
 /// Reads a store that can be simulated.
@@ -83,14 +94,20 @@ pub(super) struct Nemesis {
     kinds: FaultKinds,
     /// Whether they are drawn from mixtures, as live runs draw them.
     swarm: bool,
+    /// Whether the deprecated `guided` or `guided:KINDS` was given.
+    guided: bool,
 }
 
 impl FromStr for Nemesis {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let swarm = text == "swarm";
-        Ok(Nemesis { kinds: if swarm { "all" } else { text }.parse()?, swarm })
+        let (kinds, swarm, guided) = match text {
+            "swarm" => ("all", true, false),
+            "guided" => ("all", false, true),
+            _ => text.strip_prefix("guided:").map_or((text, false, false), |it| (it, false, true)),
+        };
+        Ok(Nemesis { kinds: kinds.parse()?, swarm, guided })
     }
 }
 
@@ -122,13 +139,43 @@ impl SettingsArguments {
             time_limit: size.time_limit.map_or_else(|| duration::parse(TIME_LIMIT), Ok)?,
             nemesis: faults.unwrap_or("all").parse()?,
             schedule: size.schedule.as_ref().map(|steps| steps.of(store)).transpose()?,
+            reads: None,
+            luck: None,
+            corpus: None,
         };
         Ok(arguments.settings()?)
+    }
+
+    /// Returns `true` if schedules come from the swarm search, which also replaces the guided search. Prints a note
+    /// about each option of that search.
+    fn uses_swarm(&self) -> bool {
+        let options = [
+            ("--nemesis guided", self.nemesis.guided),
+            ("--corpus", self.corpus.is_some()),
+            ("--luck", self.luck.is_some()),
+        ];
+        let given: Vec<&str> = options.iter().filter(|it| it.1).map(|it| it.0).collect();
+        if given.is_empty() {
+            return self.nemesis.swarm;
+        }
+        // The swarm search has every kind of fault, so it cannot honour a list of kinds or a schedule.
+        let swarm = self.schedule.is_none() && self.nemesis.kinds.0.len() == FaultKind::ALL.len();
+        let instead = if swarm { "--nemesis swarm" } else { "the given faults" };
+        tell!(
+            "note: {}: the guided search has been removed; this runs {instead}, and uses no corpus or luck",
+            given.join(", ")
+        );
+        swarm
     }
 
     /// The settings asked for.
     pub(super) fn settings(&self) -> Result<Settings, String> {
         let chosen: system::Chosen = self.store.parse().map_err(|error| format!("{error}"))?;
+        let chosen = chosen.with_raft_options(self.reads, None)?;
+        let store = if self.reads.is_some() { chosen.to_string() } else { self.store.clone() };
+        if self.reads == Some(ReadMode::Local) {
+            tell!("note: {store} is not checked for linearizability; --bug stale-read is");
+        }
         chosen.check_bug(self.bug.as_deref())?;
         let (nodes, profile) = chosen.on(self.nodes)?;
         let workload = profile.workload(self.workload.0).map_err(|error| error.to_string())?;
@@ -149,7 +196,7 @@ impl SettingsArguments {
         }
         // A schedule names nodes.
         let given = self.nodes.or(self.schedule.as_ref().map(|_| nodes));
-        let choices = Choices::new(&self.store, given, self.concurrency, self.rate);
+        let choices = Choices::new(&store, given, self.concurrency, self.rate);
         Ok(Settings {
             choices: choices.filter(|_| self.workload.0.is_none()),
             bug: self.bug.clone(),
@@ -158,7 +205,7 @@ impl SettingsArguments {
                 .map_err(|error| format!("--nemesis: {error}"))?,
             profile,
             schedule: self.schedule.clone(),
-            swarm: self.nemesis.swarm,
+            swarm: self.uses_swarm(),
             nodes,
             concurrency: self.concurrency.unwrap_or(10),
             rate: self.rate.unwrap_or(100.0),
