@@ -8,6 +8,7 @@ use rashomon_harness::guarantees::LINEARIZABLE;
 use rashomon_harness::workload;
 use rashomon_nemesis::FaultKind;
 use rashomon_stores::catalogue::Store;
+use rashomon_stores::raft::ReadMode;
 
 use super::{print_json, print_text};
 use crate::exit::Exit;
@@ -42,6 +43,9 @@ enum What {
     Models,
     /// Bugs that can be planted in built-in stores with --bug, and controls
     Bugs,
+    /// Values of the setting `reads` of Raft
+    #[value(hide = true)]
+    Reads,
 }
 
 pub(super) fn run(arguments: &ListArguments) -> Exit {
@@ -52,6 +56,11 @@ pub(super) fn run(arguments: &ListArguments) -> Exit {
         }
         Some(What::Bugs) => bugs(arguments),
         Some(what) => names(&known(what), arguments.json),
+    }
+    let omitted: Vec<&str> = rashomon_systems::omitted().collect();
+    if arguments.what == Some(What::Stores) && !omitted.is_empty() {
+        let names = omitted.join(", ");
+        talk!("not part of this build: {names}; each needs Linux and its Cargo feature");
     }
     Exit::Valid
 }
@@ -72,6 +81,7 @@ fn known(what: What) -> Vec<(String, String)> {
     let pair = |name: &str, summary: &str| (name.to_owned(), summary.to_owned());
     match what {
         What::Bugs => Vec::new(),
+        What::Reads => ReadMode::ALL.map(|mode| pair(mode.name(), "")).into(),
         What::Stores => {
             let told = |system: &rashomon_systems::Listed| {
                 let settings = match system.settings {

@@ -7,6 +7,12 @@
 //! ```
 //!
 //! A new system is a file with an implementation of [`System`], and a line in [`ALL`].
+//!
+//! Each database has a Cargo feature of its name, and all are enabled by default. The built-in stores, store files,
+//! Maelstrom's nodes and [`embedded`] stores need none.
+
+// The code that databases share is complete only when all of them use it.
+#![cfg_attr(not(feature = "databases"), allow(dead_code, unused_imports))]
 
 mod api;
 pub mod builtin;
@@ -17,32 +23,32 @@ mod configuration;
 mod connecting;
 mod described;
 pub mod embedded;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "etcd"))]
 mod etcd;
 mod faults;
 #[cfg(target_os = "linux")]
 mod first_start;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "galera"))]
 mod galera;
 #[cfg(target_os = "linux")]
 mod hosted;
 mod limit;
 pub mod maelstrom;
 mod monitor;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "nats"))]
 mod nats;
 #[cfg(target_os = "linux")]
 mod optimistic;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "patroni"))]
 mod patroni;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "postgres"))]
 mod postgres;
 mod process_group;
 #[cfg(target_os = "linux")]
 mod program;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "rabbitmq"))]
 mod rabbitmq;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "redis"))]
 mod redis;
 #[cfg(target_os = "linux")]
 mod restarts;
@@ -54,7 +60,7 @@ mod stress;
 mod supervision;
 #[cfg(target_os = "linux")]
 mod upgrade;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "zookeeper"))]
 mod zookeeper;
 
 use std::sync::Arc;
@@ -80,26 +86,56 @@ pub static ALL: &[Listed] = &[
     builtin::PAXOS,
     builtin::SINGLE,
     builtin::EVENTUAL,
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "etcd"))]
     etcd::ETCD,
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "nats"))]
     nats::NATS,
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "postgres"))]
     postgres::POSTGRES,
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "patroni"))]
     patroni::PATRONI,
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "galera"))]
     galera::GALERA,
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "rabbitmq"))]
     rabbitmq::RABBITMQ,
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "redis"))]
     redis::REDIS,
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "redis"))]
     redis::REDIS_CLUSTER,
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "zookeeper"))]
     zookeeper::ZOOKEEPER,
     maelstrom::MAELSTROM,
 ];
+
+/// The name of each database, and the Cargo feature that it needs.
+const FEATURES: [(&str, &str); 9] = [
+    ("etcd", "etcd"),
+    ("nats", "nats"),
+    ("postgres", "postgres"),
+    ("patroni", "patroni"),
+    ("galera", "galera"),
+    ("rabbitmq", "rabbitmq"),
+    ("redis", "redis"),
+    ("redis-cluster", "redis"),
+    ("zookeeper", "zookeeper"),
+];
+
+/// Returns the names of the databases that this build lacks. [`find`] explains how to get one.
+pub fn omitted() -> impl Iterator<Item = &'static str> {
+    let names = FEATURES.into_iter().map(|(name, _)| name);
+    names.filter(|name| ALL.iter().all(|listed| listed.name != *name))
+}
+
+/// Returns the error for `what`, which needs a Cargo feature that is not enabled.
+fn needs_feature(what: &str, feature: &str) -> String {
+    if !cfg!(target_os = "linux") {
+        return format!("{what} needs Linux");
+    }
+    format!(
+        "{what} is not part of this build; build with `--features {feature}`, or without \
+         `--no-default-features` to get every database"
+    )
+}
 
 /// There is no such system, or it has no such setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -120,11 +156,37 @@ pub fn find(text: &str) -> Result<Arc<dyn System>, UnknownSystem> {
     match ALL.iter().find(|listed| listed.name == name) {
         Some(listed) => (listed.make)(text).map_err(UnknownSystem),
         None => {
+            if let Some((_, feature)) = FEATURES.iter().find(|(database, _)| *database == name) {
+                return Err(UnknownSystem(needs_feature(&format!("the store {name}"), feature)));
+            }
             let known: Vec<&str> = ALL.iter().map(|listed| listed.name).collect();
             let known = known.join(", ");
             Err(UnknownSystem(format!(
                 "there is no store called {name:?}; there are {known}, and files such as store.toml"
             )))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_database_is_found_or_names_its_feature() {
+        for (name, feature) in FEATURES {
+            assert!(
+                include_str!("../Cargo.toml").contains(&format!("\n{feature} = [")),
+                "{feature}"
+            );
+            match find(name) {
+                Ok(system) => assert_eq!(system.name(), name),
+                Err(error) => {
+                    assert_eq!(error.0, needs_feature(&format!("the store {name}"), feature))
+                }
+            }
+        }
+        let always = ["raft", "paxos", "single", "eventual", "maelstrom"];
+        assert_eq!(ALL.len() + omitted().count(), FEATURES.len() + always.len());
     }
 }

@@ -179,6 +179,7 @@ fn split(list: &str) -> Vec<String> {
     for part in list.split(',') {
         let name = part.split(':').next().unwrap_or_default();
         let is_store = rashomon_systems::ALL.iter().any(|it| it.name == name)
+            || rashomon_systems::omitted().any(|it| it == name)
             || rashomon_harness::text_file::is_toml(name);
         match stores.last_mut() {
             Some(last) if !is_store && last.contains(':') => *last += &format!(",{part}"),

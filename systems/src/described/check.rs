@@ -199,6 +199,9 @@ impl File {
             _ if leader.is_some_and(|it| !it.has_one_question()) => "`[leader]` needs one of `request`, `run`, `sql` and `operation`",
             _ if leader.is_some_and(|it| it.operation.is_some()) && self.client.is_none() => "`operation` in `[leader]` needs a `client` program",
             _ if self.operation_timeout_ms.is_some_and(|it| !(100..=600_000).contains(&it)) => "`operation_timeout_ms` must be from 100 to 600000",
+            #[cfg(target_os = "linux")]
+            _ => return self.sql.as_ref().map_or(Ok(()), super::sql::check),
+            #[cfg(not(target_os = "linux"))]
             _ => return Ok(()),
         }
         .to_owned())

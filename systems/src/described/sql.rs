@@ -13,10 +13,39 @@ use super::template::{OfMember, Template, of_member};
 use crate::api::{Connection, Place};
 use crate::program::Choice;
 use crate::sql::{Link, Session, url_settings};
-use crate::{galera, postgres};
 
-fn is_mysql(url: &str) -> bool {
-    url.starts_with("mysql:")
+/// The functions of one wire protocol.
+struct Protocol {
+    query: for<'a> fn(&'a str, &'a str) -> BoxFuture<'a, Result<String, String>>,
+    schema: fn() -> String,
+    connect: fn(Template<OfMember>, &'static str) -> Box<dyn Connection>,
+}
+
+/// Returns the protocol of `url`, or an error if this build has no client for it.
+fn protocol(url: &Template<OfMember>) -> Result<Protocol, String> {
+    match url.text().starts_with("mysql:") {
+        #[cfg(feature = "galera")]
+        true => Ok(Protocol {
+            query: |url, statement| Box::pin(crate::galera::session::query(url, statement)),
+            schema: crate::galera::session::url_schema,
+            connect: Client::<crate::galera::session::Session>::boxed,
+        }),
+        #[cfg(not(feature = "galera"))]
+        true => Err(crate::needs_feature("the client for mysql:// URLs", "galera")),
+        #[cfg(feature = "postgres")]
+        false => Ok(Protocol {
+            query: |url, statement| Box::pin(crate::postgres::session::query(url, statement)),
+            schema: crate::postgres::session::url_schema,
+            connect: Client::<crate::postgres::session::Session>::boxed,
+        }),
+        #[cfg(not(feature = "postgres"))]
+        false => Err(crate::needs_feature("the client for postgres:// URLs", "postgres")),
+    }
+}
+
+/// Checks that this build has a client for `url`.
+pub(super) fn check(url: &Template<OfMember>) -> Result<(), String> {
+    protocol(url).map(drop)
 }
 
 fn url_of(url: &Template<OfMember>, place: Place) -> String {
@@ -29,36 +58,32 @@ pub(super) async fn query(
     place: Place,
     statement: &str,
 ) -> Result<String, String> {
-    match url_of(url, place) {
-        url if is_mysql(&url) => galera::session::query(&url, statement).await,
-        url => postgres::session::query(&url, statement).await,
-    }
+    (protocol(url)?.query)(&url_of(url, place), statement).await
 }
 
 /// Returns the statements that create the table of the workloads. They can be repeated.
-pub(super) fn schema(url: &Template<OfMember>) -> String {
-    if is_mysql(&url.text()) {
-        galera::session::url_schema()
-    } else {
-        postgres::session::url_schema()
-    }
+pub(super) fn schema(url: &Template<OfMember>) -> Result<String, String> {
+    Ok((protocol(url)?.schema)())
 }
 
 /// Returns the connection of one client.
-pub(super) fn connect(file: &File, url: &Template<OfMember>) -> Box<dyn Connection> {
-    let (url, level) = (url.clone(), file.isolation.unwrap_or_default().sql());
-    match is_mysql(&url.text()) {
-        true => Box::new(Client::<galera::session::Session> { url, level, links: BTreeMap::new() }),
-        false => {
-            Box::new(Client::<postgres::session::Session> { url, level, links: BTreeMap::new() })
-        }
-    }
+pub(super) fn connect(
+    file: &File,
+    url: &Template<OfMember>,
+) -> Result<Box<dyn Connection>, String> {
+    Ok((protocol(url)?.connect)(url.clone(), file.isolation.unwrap_or_default().sql()))
 }
 
 struct Client<S> {
     url: Template<OfMember>,
     level: &'static str,
     links: BTreeMap<Node, Link<S>>,
+}
+
+impl<S: Session> Client<S> {
+    fn boxed(url: Template<OfMember>, level: &'static str) -> Box<dyn Connection> {
+        Box::new(Self { url, level, links: BTreeMap::new() })
+    }
 }
 
 impl<S: Session> Connection for Client<S> {

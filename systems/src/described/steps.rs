@@ -32,7 +32,7 @@ pub(super) async fn set_up(store: &Store, places: &Places) -> Result<(), SystemE
         let create = || async {
             let mut errors = Vec::new();
             for place in &serving {
-                match store.query(*place, &super::sql::schema(url)).await {
+                match store.query(*place, &super::sql::schema(url)?).await {
                     Ok(_) => return Ok(()),
                     Err(error) => errors.push(format!("{}: {error}", place.node)),
                 }

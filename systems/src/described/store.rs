@@ -157,7 +157,7 @@ impl Store {
         }
         #[cfg(target_os = "linux")]
         if let Some(url) = &self.file.sql {
-            return Ok(super::sql::connect(&self.file, url));
+            return super::sql::connect(&self.file, url).map_err(SystemError::Missing);
         }
         Ok(Box::new(Requests::new(
             self.http.clone(),
