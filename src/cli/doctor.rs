@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use super::signals::Signals;
 use super::system::Chosen;
 use super::{complain, heal, print_json, print_text, tell_text};
-use crate::doctor::{Diagnosis, concerns, examine, find_program, prevents_runs};
+use crate::doctor::{Diagnosis, apparmor_profile, concerns, examine, find_program, prevents_runs};
 use crate::exit::Exit;
 
 /// Try every fault on this machine: which work, and what the others need
@@ -21,6 +21,9 @@ pub(super) struct DoctorArguments {
     /// Print the findings as JSON on standard output
     #[arg(long)]
     json: bool,
+    /// Print an AppArmor profile that allows this binary to create user namespaces, as Ubuntu 24.04 requires
+    #[arg(long, conflicts_with_all = ["store", "json"])]
+    apparmor_profile: bool,
     /// Where the command runs itself again, to try faults of hosts
     #[arg(long, hide = true, value_enum)]
     inside: Option<Inside>,
@@ -35,7 +38,23 @@ enum Inside {
     HostsAsRoot,
 }
 
+fn print_apparmor_profile() -> Exit {
+    match std::env::current_exe() {
+        Ok(binary) => {
+            print_text(&apparmor_profile(&binary));
+            Exit::Valid
+        }
+        Err(error) => {
+            complain(&error, Some("the path of this binary is unknown; is /proc mounted?"));
+            Exit::Infrastructure
+        }
+    }
+}
+
 pub(super) fn run(arguments: &DoctorArguments) -> Exit {
+    if arguments.apparmor_profile {
+        return print_apparmor_profile();
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,

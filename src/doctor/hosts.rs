@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::hosts::{Hosts, HostsError, sandbox, sandbox_of_root};
 use rashomon_nemesis::{Action, CleanupJournal, Identity, Node};
 
-use super::{Area, Failure, Finding, Trial, wrong};
+use super::{Area, Failure, Finding, Trial, sandbox_obstacle, wrong};
 
 const N1: Node = Node(1);
 const N2: Node = Node(2);
@@ -89,22 +89,6 @@ async fn in_sandbox(program: &Path) -> Result<Command, Failure> {
         return Ok(sandbox(program)?);
     }
     wrong(format!("no sandbox: {}; {}", said(&tried), sandbox_obstacle()))
-}
-
-/// The setting that keeps users from making namespaces, if the system has one.
-pub(crate) fn sandbox_obstacle() -> &'static str {
-    let is = |file: &str, value: &str| {
-        std::fs::read_to_string(file).is_ok_and(|content| content.trim() == value)
-    };
-    if is("/proc/sys/user/max_user_namespaces", "0") {
-        "needs `sysctl user.max_user_namespaces` above 0"
-    } else if is("/proc/sys/kernel/apparmor_restrict_unprivileged_userns", "1") {
-        "needs `sysctl kernel.apparmor_restrict_unprivileged_userns=0`"
-    } else if is("/proc/sys/kernel/unprivileged_userns_clone", "0") {
-        "needs `sysctl kernel.unprivileged_userns_clone=1`"
-    } else {
-        "needs permission to make namespaces; a container must allow `unshare` and `mount`"
-    }
 }
 
 fn said(output: &Output) -> String {

@@ -9,6 +9,7 @@ mod disks;
 mod folder;
 #[cfg(target_os = "linux")]
 mod hosts;
+mod namespaces;
 mod nodes;
 #[cfg(target_os = "linux")]
 mod programs;
@@ -22,8 +23,7 @@ use rashomon_harness::system::System;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use folder::heal_left;
-#[cfg(target_os = "linux")]
-pub(crate) use hosts::sandbox_obstacle;
+pub(crate) use namespaces::{apparmor_profile, sandbox_obstacle};
 
 /// Why a fault does not work.
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
