@@ -11,8 +11,8 @@ jobs:
     strategy:
       matrix:
         include:
-          - { runner: ubuntu-24.04, target: x86_64-unknown-linux-musl }
-          - { runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-musl }
+          - { runner: ubuntu-24.04, target: x86_64-unknown-linux-gnu }
+          - { runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-gnu }
           - { runner: macos-15, target: aarch64-apple-darwin }
           - { runner: macos-15, target: x86_64-apple-darwin }
     runs-on: ${{ matrix.runner }}
@@ -22,12 +22,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup target add "$TARGET"
-      - run: cargo build --release --locked --target "$TARGET"
-      - name: Pack
-        run: |
-          mkdir pack
-          cp "target/$TARGET/release/rashomon" README.md LICENSE-APACHE LICENSE-MIT pack
-          tar -czf "rashomon-$TARGET.tar.gz" -C pack .
+      - run: deploy/package.sh "$TARGET"
       # The first job makes the release, the others find it.
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes || true
-      - run: gh release upload "$GITHUB_REF_NAME" "rashomon-$TARGET.tar.gz" --clobber
+      - run: gh release upload "$GITHUB_REF_NAME" target/dist/* --clobber

@@ -247,7 +247,7 @@ fn the_github_action_downloads_or_builds_the_binary() {
         let done = bench.spawn(&mut bash).finish();
         (done.code(), done.stderr.trim().to_owned())
     };
-    let url = "server/a/b/releases/download/v1/rashomon-aarch64-unknown-linux-musl.tar.gz";
+    let url = "server/a/b/releases/download/v1/rashomon-aarch64-unknown-linux-gnu.tar.gz";
     assert_eq!(run("Download", "Linux"), (Some(0), url.to_owned()));
     assert_eq!(read(&bench, &format!("{}/rashomon", read(&bench, "path").trim())), "the binary");
     assert_eq!(run("Download", "Windows").0, Some(4));

@@ -18,8 +18,8 @@ runs:
         REPOSITORY: ${{ github.action_repository || github.repository }}
       run: |
         case "$RUNNER_OS-$RUNNER_ARCH" in
-          Linux-X64) target=x86_64-unknown-linux-musl ;;
-          Linux-ARM64) target=aarch64-unknown-linux-musl ;;
+          Linux-X64) target=x86_64-unknown-linux-gnu ;;
+          Linux-ARM64) target=aarch64-unknown-linux-gnu ;;
           macOS-ARM64) target=aarch64-apple-darwin ;;
           macOS-X64) target=x86_64-apple-darwin ;;
           *) echo "there is no binary for $RUNNER_OS on $RUNNER_ARCH" >&2; exit 4 ;;
