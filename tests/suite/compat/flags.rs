@@ -1,4 +1,4 @@
-//! Every subcommand, flag and listed value in the release's `help.txt` is still accepted.
+//! Every subcommand, flag and listed value in each release's `help.txt` is still accepted.
 //!
 //! Each probe ends with `--help`. The parser rejects an unknown flag or an invalid value before it
 //! reaches `--help`, so exit code 0 means accepted. Hidden aliases pass, and no command runs.
@@ -10,7 +10,10 @@ use rashomon_harness::workload::WorkloadName;
 use super::{Workspace, assert_no_failures, data, read};
 
 /// Aliases that the release accepted but does not list as flags of their own.
-const ALIASES: [&str; 4] = [
+const ALIASES: [&str; 7] = [
+    "sim --nemesis network",
+    "sim --nemesis guided",
+    "shrink --nemesis guided:partition,network",
     "check --promises all",
     "report --promises all",
     "check --consistency serializable",
@@ -30,8 +33,9 @@ fn sample(flag: &str, placeholder: &str) -> &'static str {
         (_, "<TIME_LIMIT>" | "<TIME_BUDGET>") => "3s",
         ("--store", _) => "raft",
         ("--bug", _) => "stale-read",
-        ("--expect", "<STORE=GUARANTEES>") => "raft=linearizable",
-        ("--expect" | "--guarantees", _) => "linearizable",
+        ("--expect", "<STORE=GUARANTEES>" | "<STORE=PROMISES>") => "raft=linearizable",
+        ("--expect" | "--guarantees" | "--promises", _) => "linearizable",
+        ("--election", _) => "2s..2.2s",
         ("--workload" | "--model", _) => "register",
         ("--nemesis", _) => "partition",
         ("--schedule", _) => "41b64f6/schedule.txt",
@@ -99,7 +103,8 @@ fn uses(entry: &str) -> Vec<String> {
 
 fn probes() -> Vec<String> {
     let mut probes = Vec::from(ALIASES.map(str::to_owned));
-    for section in read(&data("help.txt")).split("===== rashomon ").skip(1) {
+    let help = ["92e839f", "41b64f6"].map(|it| read(&data(&format!("stored/{it}/help.txt"))));
+    for section in help.concat().split("===== rashomon ").skip(1) {
         let (command, help) = section.split_once("--help").expect("a heading");
         probes.push(command.to_owned());
         // Arguments that follow `--` would swallow `--help`, and start a real run.
@@ -107,6 +112,10 @@ fn probes() -> Vec<String> {
             probes.extend(uses(entry).iter().map(|words| format!("{command}{words}")));
         }
     }
+    // It needs to be the last word, and has a test of its own.
+    probes.retain(|words| words != "test --version ");
+    probes.sort();
+    probes.dedup();
     probes
 }
 
@@ -135,5 +144,42 @@ fn a_probe_fails_for_an_unknown_subcommand_flag_or_value() {
         ["absent", "cluster absent", "test --absent", "test --nemesis absent", "list absent"]
     {
         assert_eq!(probe(&workspace, words).status.code(), Some(2), "rashomon {words}");
+    }
+}
+
+#[test]
+fn flags_of_the_first_release_have_their_effect() {
+    let workspace = Workspace::new();
+    let sim =
+        "rashomon sim --workload register --nodes 3 --rate 20 --time-limit 1s --seed 1 --json";
+    let test = "rashomon test --nodes 3 --rate 20 --time-limit 1s --nemesis none --json";
+    for (command, stdout, stderr) in [
+        ("rashomon test -V", env!("CARGO_PKG_VERSION"), ""),
+        ("rashomon test --version", env!("CARGO_PKG_VERSION"), ""),
+        ("rashomon list reads", "read-index\nlease\nlocal\n", ""),
+        (&format!("{sim} --reads lease"), "--store raft:reads=lease", ""),
+        (
+            &format!("{sim} --store single --nodes 1 --reads read-index").replace("--nodes 3 ", ""),
+            "--store single ",
+            "",
+        ),
+        (&format!("{sim} --store paxos --reads lease"), "", "error: --reads: "),
+        (&format!("{sim} --nemesis network"), "--nemesis link ", ""),
+        (
+            &format!("{sim} --nemesis guided"),
+            "--nemesis swarm ",
+            "the guided search has been removed",
+        ),
+        (&format!("{sim} --nemesis guided:kill"), "--nemesis kill ", "note: --nemesis guided"),
+        (&format!("{sim} --luck '0.5s 7'"), "--nemesis swarm ", "note: --luck"),
+        (
+            &format!("{test} --reads local --election 200ms..400ms"),
+            r#""store":"raft:reads=local,election=200ms..400ms","guarantees":"linearizable""#,
+            "",
+        ),
+    ] {
+        let run = workspace.shell(command);
+        let has_output = run.stdout.contains(stdout) && run.stderr.contains(stderr);
+        assert!(has_output, "{command}: {}", run.everything());
     }
 }

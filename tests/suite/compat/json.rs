@@ -168,6 +168,38 @@ fn listings_keep_their_fields() {
     assert_no_failures(&failures("listings"));
 }
 
+/// The stored results of the first release show which fields it had.
+#[test]
+fn fields_of_the_first_release_are_beside_their_successors() {
+    let workspace = Workspace::new();
+    let fields = |json: &str| {
+        let mut fields = Fields::new();
+        collect(&serde_json::from_str(json).expect(json), "", &mut fields);
+        fields
+    };
+    let compare =
+        "compare raft eventual --sim --nodes 3 --concurrency 2 --rate 15 --time-limit 3s --seed 1";
+    for (command, file) in [
+        ("again 92e839f/sim-stale-read", "sim-stale-read/results.json"),
+        ("again 92e839f/sim-raft-lease", "sim-raft-lease/results.json"),
+        ("again 92e839f/sim-eventual", "sim-eventual/results.json"),
+        ("again 92e839f/test-single-set", "test-single-set/results.json"),
+        (compare, "compare-sim/comparison.json"),
+    ] {
+        let old = fields(&read(&data(&format!("stored/92e839f/{file}"))));
+        let new = fields(&workspace.shell(&format!("rashomon {command} --json")).stdout);
+        assert_eq!(Vec::from_iter(old.difference(&new)), [""; 0], "{command}");
+    }
+    for (command, field) in [
+        ("check --promises all 92e839f/history.edn", ".histories[].promises[].promised boolean"),
+        ("sim --store eventual --seeds 1..2 --time-limit 1s", ".coverage.unpromised object"),
+        ("shrink --scenario 92e839f/shrunk.toml --tries 1", ".results.promises[].promise string"),
+    ] {
+        let run = workspace.shell(&format!("rashomon {command} --json"));
+        assert!(fields(&run.stdout).contains(field), "{command}: {}", run.everything());
+    }
+}
+
 #[test]
 fn removed_and_retyped_fields_are_noticed_and_new_ones_are_not() {
     let fields = |value: Value| {

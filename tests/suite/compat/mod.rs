@@ -1,6 +1,6 @@
-//! Compatibility with release 41b64f6: its stored files, flags, JSON fields and simulated histories.
+//! Compatibility with the releases 92e839f and 41b64f6: their stored files, flags, JSON fields and simulated histories.
 //!
-//! The expectations in `tests/data/compat` come from that release. A failure here means that a
+//! The expectations in `tests/data/compat` come from those releases. A failure here means that a
 //! change breaks existing users. `CONTRIBUTING.md` explains how to record new expectations.
 
 mod digests;
@@ -8,9 +8,10 @@ mod flags;
 mod json;
 mod moved;
 mod stored;
+mod versions;
 
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -35,11 +36,6 @@ fn recording_binary() -> Option<PathBuf> {
     Some(fs::canonicalize(path).expect("RASHOMON_COMPAT_RECORD is the path of a binary"))
 }
 
-/// Reports a skipped check on the real standard error, which the test harness does not capture.
-fn not_tested(command: &str, reason: &str) {
-    let _ = writeln!(io::stderr(), "NOT TESTED: {command}: {reason}");
-}
-
 /// The Python interpreter itself. `python3` on the path may be a wrapper that starts slowly.
 static PYTHON: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
     let script = "import sys; print(sys.executable)";
@@ -54,7 +50,7 @@ fn lacks_python(command: &str) -> bool {
         && needs_python.iter().any(|name| command.contains(name))
         && PYTHON.is_none();
     if lacks {
-        not_tested(command, "python3 is not installed");
+        rashomon_prerequisite::missing("python3 is not installed");
     }
     lacks
 }

@@ -11,7 +11,7 @@ use flate2::read::GzDecoder;
 use reqwest::StatusCode;
 use serde_json::Value;
 
-use super::{Workspace, assert_no_failures, data, lacks_python, not_tested, read};
+use super::{Workspace, assert_no_failures, data, lacks_python, read};
 
 /// The prefix of rows that start a node on a stored data directory and read its keys.
 const READ_NODE: &str = "read-node ";
@@ -59,7 +59,7 @@ impl Row {
         let lacks_namespaces =
             ["no sandbox", "not permitted", "unshare"].iter().any(|it| run.stderr.contains(it));
         if self.group() == Group::Python && run.code() == Some(4) && lacks_namespaces {
-            not_tested(command, run.stderr.trim());
+            rashomon_prerequisite::missing(run.stderr.trim());
             return None;
         }
         let has_text = run.stdout.contains(text) || run.stderr.contains(text);
