@@ -16,9 +16,6 @@ jobs:
       # Ubuntu 24.04 restricts the user namespaces in which databases are tested.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
-        env:
-          # Tests of these databases fail instead of printing NOT TESTED.
-          RASHOMON_REQUIRED_STORES: nats postgres redis
 
   # No crate's public API may break programs written for the last release.
   api:

@@ -29,15 +29,32 @@ jobs:
           name: campaign
           path: campaign
 
-  # Random cases and seeds that a plain `cargo test` leaves out, and the planted bugs that take long to find.
-  thorough:
+  # The second tier of tests; see CONTRIBUTING.md.
+  slow:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [tests, zoo]
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
-      - run: cargo test --release
-      - run: cargo run --release -- zoo --jobs 4
-      - run: for store in raft paxos eventual single; do cargo run --release -- sim --store $store --seeds 1..5000; done
+      # Ubuntu 24.04 restricts the user namespaces in which databases are tested.
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: .ci/slow ${{ matrix.part }}
+
+  # Its last part installs releases from Debian's archive, so it runs on Debian.
+  scoreboard:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: rust:bookworm
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: apt-get update -qq && apt-get install -y -qq python3-venv
+      - run: .ci/slow scoreboard
 
   # A store from crates.io, which takes too long to build for every change.
   d-engine:

@@ -10,9 +10,6 @@ mod recording;
 #[path = "support/thorough.rs"]
 mod thorough;
 
-use std::io::Write;
-use std::path::PathBuf;
-
 use arbitrary::Unstructured;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -75,12 +72,7 @@ fn no_bytes_confuse_a_reader() {
 
 #[test]
 fn no_change_of_a_recorded_history_confuses_a_reader() {
-    let Some(folder) = std::env::var_os("RASHOMON_HISTORIES").map(PathBuf::from) else {
-        // Not by eprintln: a test that passes would swallow it.
-        let message = "NOT TESTED: RASHOMON_HISTORIES does not name a folder of histories\n";
-        std::io::stderr().write_all(message.as_bytes()).expect("stderr");
-        return;
-    };
+    let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else { return };
     let index = std::fs::read_to_string(folder.join("index.tsv")).expect("index.tsv");
     let mut rng = ChaCha8Rng::seed_from_u64(2);
     for line in index.lines().skip(1) {

@@ -4,7 +4,6 @@
 //! a row for each file: file, format, model, expected verdict, operations, and where known the
 //! 0-based event at which no order is left.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -73,17 +72,7 @@ fn judge(row: &Row) -> String {
 
 #[test]
 fn recorded_histories_are_judged_as_by_their_own_tools() {
-    let Some(folder) = std::env::var_os("RASHOMON_HISTORIES") else {
-        // Not `eprintln!`: the harness would keep that to itself, since the test passes.
-        let mut stderr = std::io::stderr();
-        writeln!(
-            stderr,
-            "RASHOMON_HISTORIES is not set: the recorded histories of other projects were NOT \
-             checked; set it to the folder that has their index.tsv"
-        )
-        .expect("stderr");
-        return;
-    };
+    let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else { return };
     let rows = rows(Path::new(&folder));
     assert!(!rows.is_empty(), "the index has no rows");
     for row in &rows {

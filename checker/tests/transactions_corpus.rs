@@ -4,7 +4,6 @@
 //! has a row for each file: the file, and in the column `verdicts` words such as `si=yes`.
 
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::path::Path;
 
 use rashomon_checker::transactions::{
@@ -78,14 +77,7 @@ fn judge(folder: &Path, column: &[&str], differences: &mut Differences) -> (Vec<
 
 #[test]
 fn recorded_transactions_are_judged_as_the_index_says() {
-    let Some(folder) = std::env::var_os("RASHOMON_TRANSACTIONS") else {
-        // Not `eprintln!`: the harness would keep that to itself, since the test passes.
-        writeln!(
-            std::io::stderr(),
-            "RASHOMON_TRANSACTIONS is not set: the transactions with known verdicts were NOT \
-             checked; set it to the folder that has their index.tsv"
-        )
-        .expect("stderr");
+    let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_TRANSACTIONS") else {
         return;
     };
     let folder = Path::new(&folder);

@@ -304,7 +304,7 @@ fn serve(
     match command.spawn() {
         Ok(child) => Some((child, port)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            eprintln!("{program} is not installed: its clock is not tested");
+            rashomon_prerequisite::missing(format!("{program} is not installed"));
             None
         }
         Err(error) => panic!("{program}: {error}"),

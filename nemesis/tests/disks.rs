@@ -30,11 +30,13 @@ impl Disk {
         match Volume::create(&at, &image, 32 << 20, &CleanupJournal::none()) {
             Ok(volume) => Some(Disk { volume, folder }),
             Err(DiskError::Root { .. }) => {
-                eprintln!("this is not root: volumes are not tested");
+                rashomon_prerequisite::missing("it needs root");
                 None
             }
             Err(error @ DiskError::Tool { .. }) if !has_loop_devices() => {
-                eprintln!("this machine has no loop devices ({error}): volumes are not tested");
+                rashomon_prerequisite::missing(format!(
+                    "this machine has no loop devices ({error})"
+                ));
                 None
             }
             Err(error) => panic!("{error}"),
@@ -185,7 +187,7 @@ impl Redis {
         let child = match command.spawn() {
             Ok(child) => child,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                eprintln!("redis-server is not installed: its disk is not tested");
+                rashomon_prerequisite::missing("redis-server is not installed");
                 return None;
             }
             Err(error) => panic!("{error}"),
@@ -262,7 +264,7 @@ fn fsyncs_are_late_fail_or_lie_while_a_process_is_held_and_only_then() {
     let late = Duration::from_millis(400);
     let held = match Fsyncs::seize(pid, FsyncFault::Late(late), &CleanupJournal::none()) {
         Err(DiskError::Missing { program, package }) => {
-            eprintln!("there is no {program} (package {package}): fsyncs are not tested");
+            rashomon_prerequisite::missing(format!("there is no {program} (package {package})"));
             return;
         }
         held => held.expect("it is our child"),
@@ -300,7 +302,9 @@ fn a_lie_is_found_out_by_a_power_cut() {
     assert_eq!(redis.ask("SET before kept"), "+OK");
     let pid = redis.child.id();
     let held = match Fsyncs::seize(pid, FsyncFault::Lying, &CleanupJournal::none()) {
-        Err(DiskError::Missing { program, .. }) => return eprintln!("there is no {program}"),
+        Err(DiskError::Missing { program, .. }) => {
+            return rashomon_prerequisite::missing(format!("there is no {program}"));
+        }
         held => held.expect("it is our child"),
     };
     assert_eq!(redis.ask("SET key kept"), "+OK");

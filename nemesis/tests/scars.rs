@@ -65,7 +65,7 @@ async fn hold(folder: &Path) -> Held {
     volume.freeze().expect("root may");
     let hosts = match Hosts::open_under(Node::first(2), &journal).await {
         Err(HostsError::Missing { program, .. }) => {
-            eprintln!("there is no {program}: that hosts are healed is not tested");
+            rashomon_prerequisite::missing(format!("there is no {program}"));
             None
         }
         hosts => Some(hosts.expect("root may")),
@@ -243,6 +243,6 @@ fn a_killed_harness_is_healed_of_everything_it_held() {
     assert!(!file.exists());
     assert_eq!(heal(&file).expect("there is nothing to do"), [""; 0]);
     if !is_root() {
-        eprintln!("this is not root: that mounts are healed is not tested");
+        rashomon_prerequisite::missing("it needs root");
     }
 }

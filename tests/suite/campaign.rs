@@ -2,7 +2,6 @@
 
 use std::fs;
 #[cfg(target_os = "linux")]
-use std::io::Write;
 use std::thread;
 use std::time::Duration;
 
@@ -117,7 +116,7 @@ fn a_cluster_that_cannot_be_started_is_no_verdict() {
     assert_eq!(run.code(), Some(4), "{}", run.everything());
     let Ok(log) = fs::read_to_string(bench.path().join("broken/runs.jsonl")) else {
         assert!(run.stderr.contains("rashomon doctor"), "{}", run.everything());
-        let _ = writeln!(std::io::stderr(), "NOT TESTED: hosts: {}", run.stderr.trim());
+        rashomon_prerequisite::missing(run.stderr.trim());
         return;
     };
     let record: Value = serde_json::from_str(log.trim()).expect("a record");

@@ -2,7 +2,6 @@
 //! needed, and hosts for nodes that are started; where they are missing, the tests say so.
 
 use std::fs;
-use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -10,17 +9,12 @@ use std::time::{Duration, Instant};
 
 use crate::support::{Bench, Finished};
 
-/// Says past what captures the output of tests that something was not tested.
-pub(crate) fn not_tested(why: &str) {
-    let _ = writeln!(std::io::stderr(), "NOT TESTED: stores by a file: {why}");
-}
-
 /// Whether a run failed because this machine cannot make hosts. If so, says that it was not tested.
 pub(crate) fn lacks_hosts(run: &Finished) -> bool {
     let missing = ["not installed", "no sandbox", "not permitted", "unshare"];
     let lacks = run.code() == Some(4) && missing.iter().any(|word| run.stderr.contains(word));
     if lacks {
-        not_tested(run.stderr.trim());
+        rashomon_prerequisite::missing(run.stderr.trim());
     }
     lacks
 }
@@ -31,7 +25,7 @@ pub(crate) fn python() -> Option<String> {
     let found = command.args(["-c", "import sys; print(sys.executable)"]).output();
     let found = found.ok().filter(|output| output.status.success());
     if found.is_none() {
-        not_tested("python3 is not installed");
+        rashomon_prerequisite::missing("python3 is not installed");
     }
     Some(String::from_utf8_lossy(&found?.stdout).trim().to_owned())
 }
@@ -123,7 +117,7 @@ fn members_come_and_go_by_the_steps_of_the_file() {
     let run = bench.rashomon(&arguments);
     let missing = ["not installed", "no sandbox", "not permitted", "unshare"];
     if run.code() == Some(4) && missing.iter().any(|word| run.stderr.contains(word)) {
-        return not_tested(run.stderr.trim());
+        return rashomon_prerequisite::missing(run.stderr.trim());
     }
     assert_eq!(run.code(), Some(0), "{}", run.everything());
     let orders = read(&bench, "orders");
@@ -138,7 +132,7 @@ fn clients_in_python_and_javascript_work_on_nodes_that_run_already() {
     // The second run meets what the first has written.
     for client in [&*format!("{python} client.py {{address}}"), "node client.js {address}"] {
         if client.starts_with("node ") && Command::new("node").arg("--version").output().is_err() {
-            return not_tested("Node.js is not installed");
+            return rashomon_prerequisite::missing("Node.js is not installed");
         }
         let run = test_with(&bench, &node, client, "1s");
         assert_eq!(run.code(), Some(0), "{}", run.everything());

@@ -70,8 +70,6 @@ fn the_program_of_a_system_is_named_with_its_version() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_program_that_is_missing_is_named_with_its_package() {
-    use std::io::Write;
-
     // The programs of administrators are not on everybody's path.
     let hide = "for program in $(PATH=$PATH:/usr/sbin:/sbin; command -v nft); do \
                 mount --bind /dev/null \"$(readlink -f \"$program\")\" || exit 42; done; exec \"$@\"";
@@ -80,12 +78,7 @@ fn a_program_that_is_missing_is_named_with_its_package() {
     command.arg(env!("CARGO_BIN_EXE_rashomon")).args(["doctor", "--json"]).stdin(Stdio::null());
     let output = match command.output() {
         Ok(output) if output.status.code() == Some(0) => output,
-        // Past what captures the output of tests.
-        refused => {
-            let why = format!("NOT TESTED: a missing program: no namespaces here: {refused:?}\n");
-            let _ = std::io::stderr().write_all(why.as_bytes());
-            return;
-        }
+        refused => return rashomon_prerequisite::missing(format!("no namespaces: {refused:?}")),
     };
     let words = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let (stdout, stderr) = (words(&output.stdout), words(&output.stderr));

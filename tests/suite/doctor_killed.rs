@@ -3,7 +3,6 @@
 
 use std::ffi::OsStr;
 use std::fs;
-use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -135,8 +134,7 @@ fn left(folder: &Path) -> Vec<String> {
 fn moments() -> Vec<(&'static str, Duration)> {
     let is_root = rustix::process::geteuid().is_root();
     if !is_root {
-        // Past what captures the output of tests.
-        let _ = writeln!(std::io::stderr(), "NOT TESTED: mounts of a killed doctor: needs root");
+        rashomon_prerequisite::missing("mounts need root");
     }
     let ms = Duration::from_millis;
     let of_all = [("harness", ms(0)), ("took\":2", ms(0)), ("gave_back\":2", ms(700))];

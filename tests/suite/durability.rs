@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use crate::described::{not_tested, python};
+use crate::described::python;
 use crate::support::{Bench, Finished};
 
 const STORE: &str = r#"
@@ -28,7 +28,7 @@ fn run(storage: &str, bug: &str, schedule: &str, seed: u32) -> Option<Finished> 
     let unshare = ["--user", "--map-root-user"];
     let probe = Command::new("unshare").args(unshare).arg("true").output();
     if !probe.is_ok_and(|output| output.status.success()) {
-        not_tested("user namespaces are not available");
+        rashomon_prerequisite::missing("user namespaces are not available");
         return None;
     }
     bench.write("durable.py", include_str!("nodes/durable.py"));
@@ -42,7 +42,7 @@ fn run(storage: &str, bug: &str, schedule: &str, seed: u32) -> Option<Finished> 
     let run = bench.spawn(&mut command).finish();
     let missing = ["not installed", "no sandbox"];
     if run.code() == Some(4) && missing.iter().any(|word| run.stderr.contains(word)) {
-        not_tested(run.stderr.trim());
+        rashomon_prerequisite::missing(run.stderr.trim());
         return None;
     }
     Some(run)

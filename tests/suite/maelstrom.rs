@@ -1,7 +1,6 @@
 //! Nodes that speak Maelstrom's protocol: for each workload a right one passes, and one with a bug fails with the
 //! reason. They are written in Python; where that is missing, the tests say so.
 
-use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
@@ -19,7 +18,7 @@ fn bench_with(node: &str) -> Option<Bench> {
     let mut command = Command::new("python3");
     let found = command.args(["-c", "import sys; print(sys.executable)"]).output();
     let Some(found) = found.ok().filter(|output| output.status.success()) else {
-        let _ = writeln!(std::io::stderr(), "NOT TESTED: Maelstrom's nodes: no python3");
+        rashomon_prerequisite::missing("python3 is not installed");
         return None;
     };
     let bench = Bench::new();

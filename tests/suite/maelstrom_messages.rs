@@ -47,7 +47,7 @@ const PARTITIONED: &str =
 /// Runs the node and asserts the exit code. Returns `None` without Python.
 fn run(words: &str, code: i32) -> Option<(Bench, Finished)> {
     if !Command::new("python3").arg("-V").output().is_ok_and(|it| it.status.success()) {
-        let _ = writeln!(std::io::stderr(), "NOT TESTED: Maelstrom's messages: no python3");
+        rashomon_prerequisite::missing("python3 is not installed");
         return None;
     }
     let bench = Bench::new();
@@ -136,7 +136,7 @@ fn the_report_shows_the_messages_of_a_violation_also_when_rebuilt() {
     assert_eq!(checked.code(), Some(1), "{}", checked.everything());
     assert!(!checked.everything().contains("000000.jsonl"), "{}", checked.everything());
     let Some(program) = browser::find() else {
-        let _ = writeln!(std::io::stderr(), "NOT TESTED: the message diagram: no Chromium");
+        rashomon_prerequisite::missing("Chromium is not installed");
         return;
     };
     let mut browser = Browser::start(&program);

@@ -1,6 +1,5 @@
 //! The details of Maelstrom's protocol: what nodes receive, which answers count, and how mistakes are reported.
 
-use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 use std::time::Duration;
@@ -42,7 +41,7 @@ fn run(
     words: &str,
 ) -> Option<(Bench, Finished)> {
     if !Command::new("python3").arg("-V").output().is_ok_and(|it| it.status.success()) {
-        let _ = writeln!(std::io::stderr(), "NOT TESTED: Maelstrom's protocol: no python3");
+        rashomon_prerequisite::missing("python3 is not installed");
         return None;
     }
     let bench = Bench::new();

@@ -1,8 +1,6 @@
 //! Databases of others whose machines lose power, or whose disks are full. Only root can give them disks of their own;
 //! where that is not possible, the tests say so.
 
-use std::io::{Write, stderr};
-
 use crate::support::Bench;
 
 /// Runs a store whose disks fail by this schedule while clients write; it must have all that it has confirmed.
@@ -20,7 +18,7 @@ fn keeps_what_it_has_confirmed(store: &str, schedule: &str) {
     // Root can always do this, unless the machine has no loop devices.
     let lacks_disks = if is_root { ["mount", "mkfs.ext4"] } else { ["needs root"; 2] };
     if run.code() != Some(0) && lacks_disks.iter().any(|word| run.stderr.contains(word)) {
-        let _ = writeln!(stderr(), "NOT TESTED: disks of {store}: {}", run.stderr.trim());
+        rashomon_prerequisite::missing(run.stderr.trim());
         return;
     }
     assert_eq!(run.code(), Some(0), "{}", run.everything());

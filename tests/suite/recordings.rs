@@ -5,7 +5,6 @@
 //! the model that its source names, and without one: then the same verdict must come out, or none.
 //! Where a source and we differ, `docs/checker.md` says why.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -65,12 +64,7 @@ fn verdict(file: &Path, options: &[&str]) -> (String, String) {
 
 #[test]
 fn recordings_are_judged_as_by_their_own_checkers() {
-    let Some(folder) = std::env::var_os("RASHOMON_RECORDINGS").map(PathBuf::from) else {
-        // Not `eprintln!`: the harness would keep that to itself, since the test passes.
-        let message = "NOT TESTED: RASHOMON_RECORDINGS does not name a folder of recordings\n";
-        std::io::stderr().write_all(message.as_bytes()).expect("stderr");
-        return;
-    };
+    let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_RECORDINGS") else { return };
     let rows = rows(&folder);
     assert!(!rows.is_empty(), "the index has no rows");
     let mut wrong = Vec::new();

@@ -37,10 +37,7 @@ pub(crate) fn start_browser() -> Option<Browser> {
     match browser::find() {
         Some(program) => Some(Browser::start(&program)),
         None => {
-            eprintln!(
-                "NOT RUN: this test opens a report in Chromium, and there is none on the PATH; \
-                 install it, or name it in RASHOMON_CHROMIUM"
-            );
+            rashomon_prerequisite::missing("no Chromium on the PATH or in RASHOMON_CHROMIUM");
             None
         }
     }

@@ -3,7 +3,6 @@
 #![cfg(target_os = "linux")]
 
 use std::fs;
-use std::io::Write;
 use std::path::Path;
 
 use rashomon_nemesis::hosts::sandbox_of_root;
@@ -27,7 +26,7 @@ fn nodes_on_other_machines_are_broken_over_ssh_and_left_sound() {
     let sandbox = || sandbox_of_root(Path::new("sh")).ok();
     let tried = sandbox().and_then(|mut it| it.args(["-c", needs]).output().ok());
     if !tried.is_some_and(|tried| tried.status.success()) {
-        let _ = writeln!(std::io::stderr(), "NOT TESTED: ssh: it needs root, sshd, etcd and nft");
+        rashomon_prerequisite::missing("it needs root, sshd, etcd and nft");
         return;
     }
     let bench = Bench::new();

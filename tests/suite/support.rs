@@ -1,7 +1,7 @@
 //! Runs the real binary in a directory of its own, with a deadline, and looks for what it leaves.
 
 use std::fs;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, PoisonError};
@@ -85,11 +85,7 @@ impl Bench {
         }
         let missing = ["not installed", "not found", "no sandbox", "not permitted", "unshare"];
         assert!(missing.iter().any(|word| run.stderr.contains(word)), "{}", run.everything());
-        let required = std::env::var("RASHOMON_REQUIRED_STORES").unwrap_or_default();
-        let is_required =
-            required.split_whitespace().any(|name| store.split(':').next() == Some(name));
-        assert!(!is_required, "{store} must be tested here: {}", run.everything());
-        let _ = writeln!(std::io::stderr(), "NOT TESTED: {store}: {}", run.stderr.trim());
+        rashomon_prerequisite::missing(run.stderr.trim());
         None
     }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::described::{lacks_hosts, not_tested, python};
+use crate::described::{lacks_hosts, python};
 use crate::support::{Bench, Finished};
 
 const IDS: &str = r#"
@@ -141,7 +141,7 @@ fn a_url_gives_a_database_the_transaction_workloads() {
     let Some(installed) =
         fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten().next()
     else {
-        return not_tested("PostgreSQL is not installed");
+        return rashomon_prerequisite::missing("PostgreSQL is not installed");
     };
     let bench = Bench::new();
     bench.write(
@@ -175,7 +175,7 @@ fn test_image(bench: &Bench, image: &str, arguments: &[&str]) -> Finished {
 fn a_node_runs_from_an_archive_or_a_registry() {
     let needed = ["skopeo", "umoci", "docker-registry", "etcd", "dpkg"];
     if let Some(missing) = needed.iter().find(|it| !Path::new("/usr/bin").join(it).exists()) {
-        return not_tested(&format!("{missing} is not installed"));
+        return rashomon_prerequisite::missing(format!("{missing} is not installed"));
     }
     let bench = Bench::new();
     let shell = |script: &str| {

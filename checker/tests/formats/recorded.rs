@@ -1,8 +1,5 @@
 //! The recorded histories of other projects, in the folder that `RASHOMON_HISTORIES` names.
 
-use std::io::Write;
-use std::path::PathBuf;
-
 use rashomon_checker::history::{EventType, Process, read_file};
 
 /// A line of `index.tsv`: the file, its format, and how many operations clients invoked.
@@ -26,12 +23,7 @@ fn listed(index: &str) -> Vec<Listed> {
 
 #[test]
 fn recorded_histories_have_the_operations_that_are_listed() {
-    let Some(folder) = std::env::var_os("RASHOMON_HISTORIES").map(PathBuf::from) else {
-        // Not by eprintln: a test that passes would swallow it.
-        let message = "NOT TESTED: RASHOMON_HISTORIES does not name a folder of histories\n";
-        std::io::stderr().write_all(message.as_bytes()).expect("stderr");
-        return;
-    };
+    let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else { return };
     let index = std::fs::read_to_string(folder.join("index.tsv")).expect("index.tsv");
     let listed = listed(&index);
     assert!(!listed.is_empty(), "index.tsv lists no history");

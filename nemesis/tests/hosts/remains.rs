@@ -12,8 +12,8 @@ use rashomon_nemesis::hosts::{self, Hosts, HostsError, sandbox};
 use rashomon_nemesis::{Action, Injector, Launch, Node, NodeProcess};
 
 use crate::support::{
-    INSIDE, again, arguments, as_nobody, inside, mark, marked, not_tested, reachable, refusal, run,
-    sandboxed, told,
+    INSIDE, again, arguments, as_nobody, inside, mark, marked, reachable, refusal, run, sandboxed,
+    told,
 };
 
 /// How long it is waited for what is to go. Reached by a failure only.
@@ -81,10 +81,10 @@ fn root_needs_no_sandbox_and_leaves_nothing() {
         return run(leave_nothing());
     }
     if !rustix::process::geteuid().is_root() {
-        return not_tested(name, "only root needs no sandbox");
+        return rashomon_prerequisite::missing("it needs root");
     }
     if let Some(refusal) = refusal(NEEDS) {
-        return not_tested(name, &refusal);
+        return rashomon_prerequisite::missing(refusal);
     }
     let mut apart = Command::new("unshare");
     apart.arg("--net").arg(std::env::current_exe().expect("known"));
@@ -149,7 +149,7 @@ fn a_sandbox_goes_with_whoever_made_it() {
         });
     }
     if let Some(refusal) = refusal(NEEDS) {
-        return not_tested(name, &refusal);
+        return rashomon_prerequisite::missing(refusal);
     }
     let (mark, folder) = (mark(name), tempfile::tempdir().expect("a folder"));
     let mut command = as_nobody(&sandbox(&reachable(folder.path())).expect("a sandbox"));
@@ -174,9 +174,8 @@ fn a_sandbox_goes_with_whoever_made_it() {
 /// all process numbers.
 #[test]
 fn zombies_do_not_pile_up() {
-    let name = "remains::zombies_do_not_pile_up";
     if let Some(refusal) = refusal(NEEDS) {
-        return not_tested(name, &refusal);
+        return rashomon_prerequisite::missing(refusal);
     }
     // The program itself becomes one that never asks for children.
     let orphans = "(for _ in 1 2 3; do (sleep 0.01 &); done; sleep 0.5; cat /proc/[0-9]*/stat) & exec sleep 1";

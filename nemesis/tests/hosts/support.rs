@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::future::Future;
-use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -35,12 +34,7 @@ pub(crate) fn sandboxed<F: Future<Output = ()>>(
         assert_eq!(marked(&mark), Vec::<u32>::new(), "processes of {test} live on");
         return;
     };
-    not_tested(test, &refusal);
-}
-
-/// Says what was not tested, past what captures the output of tests.
-pub(crate) fn not_tested(test: &str, why: &str) {
-    let _ = writeln!(std::io::stderr(), "NOT TESTED: {test}: {why}");
+    rashomon_prerequisite::missing(refusal);
 }
 
 /// Whether this process is that of a test that was run again.

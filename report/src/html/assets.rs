@@ -239,9 +239,7 @@ mod tests {
                 String::from_utf8_lossy(&output.stdout),
                 String::from_utf8_lossy(&output.stderr),
             ),
-            Err(error) => eprintln!(
-                "NOT RUN: the report's JavaScript tests need `node` on the PATH, which is not there: {error}"
-            ),
+            Err(error) => rashomon_prerequisite::missing(format!("cannot run `node`: {error}")),
         }
     }
 }

@@ -1,0 +1,55 @@
+# Sourced by .ci/run and .ci/slow, in the root of the checkout.
+#
+# A test that lacks a prerequisite fails under these scripts. So they install Debian or Ubuntu packages, and run the
+# tests as root, through sudo if necessary.
+
+export RASHOMON_REQUIRE_PREREQUISITES=1
+# Nothing is built twice.
+export CARGO_INCREMENTAL=0
+
+# Other projects' recorded histories cannot be installed. They are used if they are beside the checkout.
+for data in HISTORIES:histories RECORDINGS:recordings TRANSACTIONS:transactions; do
+  variable=RASHOMON_${data%:*}
+  if [ -z "${!variable:-}" ] && [ -d "../shared/${data#*:}" ]; then
+    export "$variable=$(cd "../shared/${data#*:}" && pwd)"
+  fi
+done
+
+as_root=(env)
+if [ "$(id -u)" != 0 ]; then
+  as_root=(sudo --preserve-env env)
+  # Asks for the password now, and not from the background.
+  sudo true
+fi
+
+has() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null; }
+
+install_prerequisites() {
+  local databases=() packages=() it
+  for it in etcd:etcd mariadbd:galera nats-server:nats patroni:patroni rabbitmq-server:rabbitmq redis-server:redis; do
+    has "${it%:*}" || databases+=("${it#*:}")
+  done
+  [ -d /usr/lib/postgresql ] || databases+=(postgres)
+  [ -e /usr/share/java/zookeeper.jar ] || databases+=(zookeeper)
+  for it in curl:curl docker-registry:docker-registry go:golang-go ip:iproute2 iptables:iptables losetup:mount \
+    mkfs.ext4:e2fsprogs nft:nftables node:nodejs npm:npm ps:procps skopeo:skopeo ssh:openssh-client sshd:openssh-server \
+    strace:strace umoci:umoci; do
+    has "${it%:*}" || packages+=("${it#*:}")
+  done
+  [ -n "${RASHOMON_CHROMIUM:-}" ] || has chromium || packages+=(chromium)
+  # RUNLEVEL keeps the packages from starting services of their own.
+  local root=("${as_root[@]}" DEBIAN_FRONTEND=noninteractive RUNLEVEL=1)
+  [ "${#databases[@]}" = 0 ] || "${root[@]}" deploy/install-databases.sh "${databases[@]}" >/dev/null
+  if [ "${#packages[@]}" != 0 ]; then
+    "${root[@]}" apt-get update -qq
+    "${root[@]}" apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
+  fi
+}
+
+# Runs `cargo test` with these arguments. Only the test programs run as root, not the compiler.
+cargo_test() {
+  local runner
+  # sudo resets PATH.
+  runner=$(printf "'%s', " "${as_root[@]}" "PATH=$PATH")
+  cargo --config "target.'cfg(unix)'.runner = [$runner]" test "$@"
+}
