@@ -15,6 +15,7 @@ mod child;
 #[cfg(target_os = "linux")]
 mod clock;
 mod crash_point;
+mod deprecated;
 mod directive;
 #[cfg(target_os = "linux")]
 mod disk;
@@ -52,6 +53,8 @@ pub use action::{Action, Resolved};
 #[cfg(target_os = "linux")]
 pub use clock::{ClockError, ForeignClock};
 pub use crash_point::{CallError, CrashPoint, Hit, SeenPoint};
+#[doc(hidden)]
+pub use deprecated::*;
 pub use directive::{Directive, Then, When};
 #[cfg(target_os = "linux")]
 pub use disk::{DiskError, FsyncFault, Fsyncs, Volume};

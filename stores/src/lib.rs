@@ -21,6 +21,7 @@
 
 pub mod catalogue;
 pub mod clock;
+mod deprecated;
 pub mod eventual;
 pub mod invariants;
 pub mod kv;

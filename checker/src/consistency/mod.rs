@@ -23,6 +23,7 @@
 mod causality;
 mod concurrency;
 mod convergence;
+mod deprecated;
 mod ladder;
 mod loss;
 mod objects;
@@ -45,6 +46,8 @@ use crate::model::{Model, NilRead};
 use ladder::{Ladder, Rung, regular};
 use objects::Objects;
 
+#[doc(hidden)]
+pub use deprecated::*;
 pub use ladder::atomicity::{self, Atomicity, Bounds};
 pub use ladder::{Anomaly, Reason};
 pub use objects::{FINAL_READS, MISMATCH};

@@ -54,6 +54,9 @@ pub use snapshot::{PartBody, SnapshotBody, Told};
 pub use storage::StorageError;
 pub use trace_file::TraceError;
 
+#[doc(hidden)]
+pub use crate::deprecated::node::*;
+
 use crate::catalogue::Store;
 use crate::eventual::Eventual;
 use crate::observe::Observer;

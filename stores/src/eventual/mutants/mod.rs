@@ -95,7 +95,7 @@ pub fn table() -> impl Iterator<Item = &'static Mutant> {
 }
 
 /// The kind of store in which a mutant is hunted; the usual one for a name that there is none of.
-pub(crate) fn hunted_in(name: &str) -> Settings {
+pub fn hunted_in(name: &str) -> Settings {
     let entry = entries().find(|(_, _, mutant)| mutant.name == name);
     entry.map_or(Settings::DEFAULT, |(_, settings, _)| *settings)
 }
