@@ -11,6 +11,9 @@ use rashomon_simulator::pool;
 use rashomon_simulator::system::Stores;
 use rashomon_simulator::verdict::{Seed, run_plan};
 
+#[doc(hidden)]
+pub use crate::deprecated::compare::*;
+
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// Simulates all runs of some systems. The runs of the first seed each leave a directory in `place`, if given.

@@ -14,11 +14,16 @@
 
 pub mod cli;
 pub mod compare;
+mod deprecated;
 pub mod doctor;
 pub mod exit;
 pub mod home;
 mod output;
 pub mod zoo;
+
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use deprecated::{campaign, client, contract, report, sim, snapshot, target, trace, workload};
 
 /// The former home of [`rashomon_checker::verdict::stream`].
 pub mod growing {

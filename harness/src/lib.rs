@@ -23,6 +23,8 @@
 pub mod campaign;
 pub mod cause;
 pub mod comparison;
+#[doc(hidden)]
+pub mod deprecated;
 pub mod figures;
 pub mod hunt;
 pub mod judge;

@@ -29,6 +29,8 @@ mod churn;
 mod client;
 mod clock;
 mod cuts;
+#[doc(hidden)]
+pub mod deprecated;
 mod disk;
 pub mod environment;
 pub mod explore;

@@ -33,7 +33,7 @@ pub struct WorkloadName {
 pub struct UnknownWorkload(String);
 
 impl WorkloadName {
-    fn of(workload: &'static Workload) -> Self {
+    pub(crate) const fn of(workload: &'static Workload) -> Self {
         WorkloadName { workload, custom: None, options: [None; 3] }
     }
 

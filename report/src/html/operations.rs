@@ -118,7 +118,7 @@ impl Times {
     }
 }
 
-#[cfg(test)]
+#[doc(hidden)]
 impl From<&[OperationLine]> for Operations {
     fn from(lines: &[OperationLine]) -> Self {
         let times = |line: &OperationLine| Times {

@@ -4,6 +4,8 @@
 
 pub mod agree;
 mod cluster;
+#[doc(hidden)]
+pub mod deprecated;
 mod http;
 pub mod node;
 mod own;

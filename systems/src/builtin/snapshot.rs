@@ -17,7 +17,7 @@ use super::address_file;
 use rashomon_harness::run::run_dir::RunDir;
 
 /// How long a node may take for one answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// How often the parts are asked for.
 const POLL: Duration = Duration::from_millis(50);
 /// How many snapshots are begun, if nodes crash meanwhile or others begin some, too.
@@ -102,7 +102,10 @@ pub async fn take(urls: &[String], patience: Duration) -> Result<Cut<Status, Tol
 }
 
 /// Asks who is there.
-async fn find(client: &Client, urls: &[String]) -> Result<BTreeMap<NodeId, String>, SnapshotError> {
+pub(super) async fn find(
+    client: &Client,
+    urls: &[String],
+) -> Result<BTreeMap<NodeId, String>, SnapshotError> {
     let (mut nodes, mut why) = (BTreeMap::new(), None);
     for url in urls {
         match ask::<StatusBody>(client.get(format!("{url}/status"))).await {
