@@ -3,10 +3,12 @@
 //! The expectations in `tests/data/compat` come from that release. A failure here means that a
 //! change breaks existing users. `CONTRIBUTING.md` explains how to record new expectations.
 
+mod adapters;
 mod digests;
 mod flags;
 mod json;
 mod moved;
+mod restored;
 mod stored;
 
 use std::ffi::OsString;

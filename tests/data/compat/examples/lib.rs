@@ -1,8 +1,8 @@
-//! The example programs of release 41b64f6, which must keep compiling unchanged.
+//! The example programs of releases 41b64f6 and 92e839f, which must keep compiling unchanged.
 //!
-//! Every other file in this directory is a byte-for-byte copy from that release. Do not edit them:
+//! Every other file in this directory is a byte-for-byte copy from a release. Do not edit them:
 //! if one stops compiling, so do users' programs. They are modules of one library, which is compiled
-//! but neither linked nor run.
+//! but neither linked nor run. Files that are the same in both releases are symbolic links in `92e839f/`.
 
 // Deprecation warnings are expected, and new lints must not force changes to the copies.
 #![allow(warnings, clippy::all)]
@@ -28,6 +28,21 @@ mod programs {
     mod tokens;
     #[path = "checker/examples/transactions.rs"]
     mod transactions;
+}
+
+// `fuzz.rs`, `guided.rs` and `primary_backup.rs` of this release cannot compile; `docs/upgrading.md` says why.
+#[rustfmt::skip]
+#[path = "92e839f"]
+mod earlier_programs {
+    #[path = "examples/killed_harness/main.rs"]
+    mod killed_harness;
+    #[cfg(feature = "labs")]
+    #[path = "examples/raft_labs.rs"]
+    mod raft_labs;
+    #[path = "checker/examples/rungs.rs"]
+    mod rungs;
+    #[path = "examples/tokens/main.rs"]
+    mod tokens;
 }
 
 // The checker's examples expect these modules at the root of their crate.

@@ -1,0 +1,1 @@
+../../../checker/examples/rungs.rs

@@ -1,0 +1,1 @@
+../../../../../checker/tests/consistency/rungs/feeder.rs

@@ -1,0 +1,1 @@
+../../../examples/killed_harness/main.rs

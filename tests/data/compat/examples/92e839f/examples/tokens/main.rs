@@ -1,0 +1,1 @@
+../../../examples/tokens/main.rs
