@@ -24,6 +24,8 @@
 pub mod campaign;
 pub mod cause;
 pub mod comparison;
+#[doc(hidden)]
+pub mod deprecated;
 pub mod figures;
 pub mod format1;
 pub mod hunt;
