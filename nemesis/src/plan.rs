@@ -32,7 +32,7 @@ use crate::text::Moment;
 /// assert_eq!(plan.arguments(), "--nemesis partition,kill");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum FaultPlan {
     /// Faults of these kinds, drawn from a seed.
     Drawn {

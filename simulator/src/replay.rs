@@ -86,7 +86,7 @@ impl Stored {
         write_history(&run.recorded.events, &mut replayed).ok()?;
         let replayed = String::from_utf8_lossy(&replayed);
         // Findings are appended to a stored history, and are compared through the results.
-        let finding = format!("\"process\":\"{}\"", Finding::PROCESS);
+        let finding = format!("\"f\":\"{}\"", Finding::FUNCTION);
         let is_event = |line: &&str| !line.contains(&finding);
         let (mut stored, mut replayed) =
             (stored.lines().filter(is_event), replayed.lines().filter(is_event));

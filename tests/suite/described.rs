@@ -88,7 +88,7 @@ fn a_file_is_enough_to_test_a_store_under_faults() {
     bench.write("store.toml", good);
     let schedule = "at 0.5s cut n2 | rest; at 1.5s heal";
     for (store, code, words) in
-        [("store.toml", 0, "operations are linearizable"), ("stale.toml", 1, "but that was stale")]
+        [("store.toml", 0, "operations are linearizable"), ("stale.toml", 1, "VIOLATION  key x")]
     {
         let arguments = ["test", "--store", store, "--time-limit", "2s", "--schedule", schedule];
         let run = bench.rashomon(&arguments);

@@ -182,7 +182,8 @@ fn a_killed_doctor_is_healed_at_any_moment() {
     let is_root = rustix::process::geteuid().is_root();
     if is_root && Path::new("/dev/loop-control").exists() {
         // It may unmount by itself just before the signal arrives.
-        assert!((0..20).any(|_| a_mount_is_healed()), "no mount was left to be healed");
+        let healed = (0..20).filter(|_| a_mount_is_healed()).count();
+        assert!(healed > 0, "no mount was left to be healed");
     }
 }
 

@@ -3,7 +3,7 @@
 
 use rashomon_harness::results::Results;
 
-use crate::support::{Bench, Finished};
+use crate::support::{Bench, Finished, violations_in};
 
 fn test(bench: &Bench, store: &str, arguments: &[&str]) -> Option<Finished> {
     let common = ["--nodes", "3", "--rate", "150"];
@@ -43,20 +43,15 @@ fn members_of_etcd_come_and_go() {
 fn serializable_reads_of_etcd_are_caught_stale() {
     let bench = Bench::new();
     let schedule = "every 3s from 1s until 9s cut leader | rest for 2s";
-    for seed in ["1", "2", "3", "4"] {
-        let arguments = ["--time-limit", "10s", "--schedule", schedule, "--seed", seed];
-        let expect = ["--expect", "linearizable"];
-        let store = "etcd:reads=serializable";
-        let Some(run) = test(&bench, store, &[&arguments[..], &expect].concat()) else { return };
-        if run.code() == Some(1) {
-            assert!(run.stdout.contains("but that was stale"), "{}", run.everything());
-            assert!(run.stdout.contains("documented serializable reads"), "{}", run.everything());
-            let own = test(&bench, store, &arguments).expect("it ran before");
-            assert_eq!(own.code(), Some(0), "it does not guarantee that\n{}", own.everything());
-            return;
-        }
+    let (store, arguments) = ("etcd:reads=serializable", ["--time-limit", "10s", "--schedule", schedule]);
+    let expect = [&arguments[..], &["--expect", "linearizable", "--seed"]].concat();
+    for run in violations_in(4, |seed| test(&bench, store, &[&expect[..], &[seed]].concat())) {
+        let proofs = ["but that was stale", "would have to come first"];
+        assert!(proofs.iter().any(|words| run.stdout.contains(words)), "{}", run.everything());
+        assert!(run.stdout.contains("documented serializable reads"), "{}", run.everything());
     }
-    panic!("no stale read in four runs with three partitions each");
+    let Some(own) = test(&bench, store, &arguments) else { return };
+    assert_eq!(own.code(), Some(0), "it does not guarantee that\n{}", own.everything());
 }
 
 /// What the user's configuration says holds, but for names and places.

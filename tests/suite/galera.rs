@@ -1,20 +1,20 @@
 //! MariaDB Galera Cluster: what its documentation warns of is seen, and what it promises is kept.
 
-use crate::support::Bench;
+use crate::support::{Bench, violations_in};
 
-/// Some of a few runs must break what is expected, in these words.
+/// Requires a violation with these `words` in a sample of runs.
 fn breaks(bench: &Bench, store: &str, arguments: &[&str], words: &str) {
-    for seed in ["1", "2", "3", "4"] {
-        let arguments = [arguments, &["--seed", seed]].concat();
-        let Some(run) = bench.test_installed(store, &arguments) else { return };
-        if run.code() == Some(1) && run.stdout.contains(words) {
-            return;
-        }
+    let test = |seed: &str| bench.test_installed(store, &[arguments, &["--seed", seed]].concat());
+    for run in violations_in(4, test) {
         // Now and then the shortest proof is that two reads saw two writes in either order.
         let is_cycle = run.stdout.contains("would have to come first");
-        assert_eq!(run.code(), Some(is_cycle.into()), "{}", run.everything());
+        assert!(is_cycle || run.stdout.contains(words), "{}", run.everything());
     }
-    panic!("nothing was seen in four runs");
+}
+
+#[test]
+fn galera_with_sync_wait_is_linearizable() {
+    Bench::new().assert_valid_without_faults("galera:wsrep_sync_wait=1", "register", "are linearizable");
 }
 
 #[test]

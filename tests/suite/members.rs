@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use crate::support::{Bench, Finished};
+use crate::support::{Bench, Finished, violations_in};
 use serde_json::Value as Json;
 
 /// How soon nothing of a run may be left.
@@ -108,12 +108,7 @@ fn a_store_that_makes_two_changes_at_once_is_caught() {
     let bug = ["--bug", "two-changes-at-once", "--workload", "append", "--time-limit", "6s"];
     // The orders have to arrive before the leader notices that it has lost its majority, and clients to
     // write meanwhile: on a busy machine they may not, once or twice.
-    let caught = (0..4).any(|_| {
-        let run = run(&bench, "raft", &bug, steps);
-        assert!(matches!(run.code(), Some(0 | 1)), "{}", run.everything());
-        run.code() == Some(1)
-    });
-    assert!(caught, "it was missed four times running");
+    violations_in(4, |_| Some(run(&bench, "raft", &bug, steps)));
     let sound = run(&bench, "raft", &bug[2..], steps);
     assert_eq!(sound.code(), Some(0), "{}", sound.everything());
 }

@@ -1,23 +1,18 @@
 //! PostgreSQL at its isolation levels: each keeps what it promises, and lets through what the next one forbids.
 
-use crate::support::Bench;
+use crate::support::{Bench, violations_in};
 
 /// Transactions that must meet do so in some of a few runs, on a busy machine too.
 fn finds(level: &str, workload: &str, expected: &str, anomalies: &[&str]) {
     let bench = Bench::new();
     let store = format!("postgres:isolation={level}");
-    for seed in ["1", "2", "3", "4"] {
-        let common = ["--workload", workload, "--time-limit", "3s", "--nemesis", "none"];
-        let arguments = [&common[..], &["--seed", seed, "--expect", expected]].concat();
-        let Some(run) = bench.test_installed(&store, &arguments) else { return };
-        if run.code() == Some(1) {
-            let is_named = anomalies.iter().any(|anomaly| run.stdout.contains(anomaly));
-            assert!(is_named, "{}", run.everything());
-            return;
-        }
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let common = ["--workload", workload, "--time-limit", "3s", "--nemesis", "none"];
+    let common = [&common[..], &["--expect", expected, "--seed"]].concat();
+    let test = |seed: &str| bench.test_installed(&store, &[&common[..], &[seed]].concat());
+    for run in violations_in(4, test) {
+        let is_named = anomalies.iter().any(|anomaly| run.stdout.contains(anomaly));
+        assert!(is_named, "{}", run.everything());
     }
-    panic!("{store} kept {expected} in four runs");
 }
 
 #[test]
@@ -36,18 +31,11 @@ fn a_configuration_that_loses_acknowledged_transactions_is_caught() {
     let bench = Bench::new();
     bench.write("fast.conf", "synchronous_commit = off\nwal_writer_delay = 2s\n");
     let schedule = "every 800ms from 700ms until 3s kill random 1 for 50ms";
-    for seed in ["1", "2", "3", "4"] {
-        let arguments = ["--workload", "list-append", "--time-limit", "4s", "--rate", "400"];
+    let arguments = ["--workload", "list-append", "--time-limit", "4s", "--rate", "400"];
+    violations_in(4, |seed| {
         let arguments = [&arguments[..], &["--seed", seed, "--schedule", schedule]].concat();
-        let Some(run) = bench.test_installed("postgres:config=fast.conf", &arguments) else {
-            return;
-        };
-        if run.code() == Some(1) {
-            return;
-        }
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
-    }
-    panic!("nothing was lost in four runs");
+        bench.test_installed("postgres:config=fast.conf", &arguments)
+    });
 }
 
 #[test]

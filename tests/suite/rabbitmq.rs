@@ -3,7 +3,11 @@
 
 use crate::support::Bench;
 
-/// One after the other: three Erlang programs at a time are enough for a small machine.
+#[test]
+fn a_quorum_queue_delivers_every_confirmed_message() {
+    Bench::new().assert_valid_without_faults("rabbitmq", "queue", "no-lost-messages");
+}
+
 #[test]
 fn confirmed_messages_of_a_quorum_queue_outlast_its_leader() {
     let bench = Bench::new();

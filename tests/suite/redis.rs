@@ -1,22 +1,17 @@
 //! Redis with Sentinel: a server that is cut off goes on acknowledging writes, which are lost when it comes back.
 
-use crate::support::Bench;
+use crate::support::{Bench, violations_in};
 
 #[test]
 fn a_server_that_is_cut_off_loses_acknowledged_writes() {
     let bench = Bench::new();
     let schedule = "at 1s cut leader | rest; at 7s heal";
-    for seed in ["1", "2", "3"] {
-        let common = ["--workload", "set", "--time-limit", "8s", "--schedule", schedule];
-        let arguments = [&common[..], &["--expect", "no-lost-writes", "--seed", seed]].concat();
-        let Some(run) = bench.test_installed("redis", &arguments) else { return };
-        if run.code() == Some(1) {
-            assert!(run.stdout.contains("but it is nowhere in the end"), "{}", run.everything());
-            return;
-        }
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let common = ["--workload", "set", "--time-limit", "8s", "--schedule", schedule];
+    let common = [&common[..], &["--expect", "no-lost-writes", "--seed"]].concat();
+    let test = |seed: &str| bench.test_installed("redis", &[&common[..], &[seed]].concat());
+    for run in violations_in(3, test) {
+        assert!(run.stdout.contains("but it is nowhere in the end"), "{}", run.everything());
     }
-    panic!("nothing was lost in three runs");
 }
 
 /// A server of a cluster takes writes until it notices that it is alone, and a copy of it has taken over by then.
@@ -28,16 +23,11 @@ fn a_cluster_loses_what_a_server_acknowledges_alone() {
     let Some(run) = bench.test_installed(store, &sound) else { return };
     assert_eq!(run.code(), Some(0), "{}", run.everything());
     let common = ["--workload", "set", "--time-limit", "8s", "--expect", "no-lost-writes"];
-    for seed in ["1", "2", "3"] {
-        let cut = ["--schedule", "at 1s cut n1 | rest; at 7s heal", "--seed", seed];
-        let Some(run) = bench.test_installed(store, &[&common[..], &cut].concat()) else { return };
-        if run.code() == Some(1) {
-            assert!(run.stdout.contains("n1 had confirmed"), "{}", run.everything());
-            return;
-        }
-        assert_eq!(run.code(), Some(0), "{}", run.everything());
+    let cut = [&common[..], &["--schedule", "at 1s cut n1 | rest; at 7s heal", "--seed"]].concat();
+    let test = |seed: &str| bench.test_installed(store, &[&cut[..], &[seed]].concat());
+    for run in violations_in(3, test) {
+        assert!(run.stdout.contains("n1 had confirmed"), "{}", run.everything());
     }
-    panic!("nothing was lost in three runs");
 }
 
 /// Copies follow a server that has lost everything. Redis's documentation warns of that.

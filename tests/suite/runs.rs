@@ -117,47 +117,29 @@ fn a_single_node_is_killed_and_comes_back_with_everything() {
     assert_eq!(bench.processes_after(NOTHING_LEFT), [""; 0]);
 }
 
-/// The bug strikes only when a client reads from a deposed leader what another has overwritten.
-/// That takes luck, so runs are long and end with the first violation; missing it in all of them is a failure.
+/// The bug shows only when a client reads from a deposed leader what another has overwritten. So the run has
+/// many partitions, and ends at the first violation.
 #[test]
 fn a_planted_stale_read_is_caught_and_explained() {
     let bench = Bench::new();
-    for seed in 1..=3 {
-        let seed = seed.to_string();
-        let run = bench.rashomon(&[
-            "test",
-            "--bug",
-            "stale-read",
-            "--until-violation",
-            "--time-limit",
-            "60s",
-            "--rate",
-            "300",
-            "--seed",
-            &seed,
-        ]);
-        assert!(matches!(run.code(), Some(0 | 1)), "{}", run.everything());
-        if run.code() == Some(0) {
-            continue;
-        }
-        for words in [
-            "VIOLATION",
-            "cannot be placed",
-            "why        n",
-            "again      rashomon again runs/",
-            "stopped early by a violation",
-        ] {
-            assert!(run.stdout.contains(words), "{words} is missing\n{}", run.everything());
-        }
-        let results = json(&bench.latest().join("results.json"));
-        assert_eq!(results["verdict"], "violation");
-        let minimal = results["finding"]["minimal"].as_array().unwrap();
-        assert!((2..=10).contains(&minimal.len()), "{} operations\n{results:#}", minimal.len());
-        assert!(results["reproduce"].as_str().unwrap().contains("--bug stale-read"));
-        assert_eq!(bench.processes_after(NOTHING_LEFT), [""; 0]);
-        return;
+    let command = "test --bug stale-read --until-violation --time-limit 180s --rate 300 --seed 1";
+    let run = bench.rashomon(&command.split(' ').collect::<Vec<_>>());
+    assert_eq!(run.code(), Some(1), "{}", run.everything());
+    for words in [
+        "VIOLATION",
+        "cannot be placed",
+        "why        n",
+        "again      rashomon again runs/",
+        "stopped early by a violation",
+    ] {
+        assert!(run.stdout.contains(words), "{words} is missing\n{}", run.everything());
     }
-    panic!("the planted bug was caught under none of the seeds");
+    let results = json(&bench.latest().join("results.json"));
+    assert_eq!(results["verdict"], "violation");
+    let minimal = results["finding"]["minimal"].as_array().unwrap();
+    assert!((2..=10).contains(&minimal.len()), "{} operations\n{results:#}", minimal.len());
+    assert!(results["reproduce"].as_str().unwrap().contains("--bug stale-read"));
+    assert_eq!(bench.processes_after(NOTHING_LEFT), [""; 0]);
 }
 
 #[test]

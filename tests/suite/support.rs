@@ -16,6 +16,22 @@ pub(crate) const fn seeds(all: u64) -> u64 {
     if cfg!(debug_assertions) { all / 3 } else { all }
 }
 
+/// Samples a violation that depends on timing: makes one run for each of the seeds 1 to `runs`, whatever the earlier
+/// ones showed. Every run must be valid or a violation, and at least one a violation. Returns the violations, or
+/// nothing if `run` lacks a prerequisite.
+#[track_caller]
+pub(crate) fn violations_in(runs: u32, mut run: impl FnMut(&str) -> Option<Finished>) -> Vec<Finished> {
+    let sample: Option<Vec<Finished>> = (1..=runs).map(|seed| run(&seed.to_string())).collect();
+    let Some(mut sample) = sample else { return Vec::new() };
+    for run in &sample {
+        assert!(matches!(run.code(), Some(0 | 1)), "{}", run.everything());
+    }
+    sample.retain(|run| run.code() == Some(1));
+    println!("{} of {runs} runs have a violation", sample.len());
+    assert!(!sample.is_empty(), "none of {runs} runs has a violation");
+    sample
+}
+
 /// A directory that lives as long as the test.
 pub(crate) struct Bench {
     directory: tempfile::TempDir,
@@ -87,6 +103,14 @@ impl Bench {
         assert!(missing.iter().any(|word| run.stderr.contains(word)), "{}", run.everything());
         rashomon_prerequisite::missing(run.stderr.trim());
         None
+    }
+
+    /// The short test of a database: its cluster starts, serves `workload`, and gets a verdict with these `words`.
+    pub(crate) fn assert_valid_without_faults(&self, store: &str, workload: &str, words: &str) {
+        let arguments = ["--workload", workload, "--nemesis", "none", "--time-limit", "2s"];
+        let arguments = [&arguments[..], &["--rate", "50", "--operation-timeout", "10s"]].concat();
+        let Some(run) = self.test_installed(store, &arguments) else { return };
+        assert!(run.code() == Some(0) && run.stdout.contains(words), "{}", run.everything());
     }
 
     pub(crate) fn start<A: AsRef<std::ffi::OsStr>>(&self, arguments: &[A]) -> Running {

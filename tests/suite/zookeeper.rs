@@ -9,6 +9,11 @@ fn test(bench: &Bench, store: &str, arguments: &[&str]) -> Option<Finished> {
     bench.test_installed(store, &[&common, arguments].concat())
 }
 
+#[test]
+fn zookeeper_with_sync_is_linearizable() {
+    Bench::new().assert_valid_without_faults("zookeeper:sync=true", "register", "are linearizable");
+}
+
 /// One after the other: three Java programs at a time are enough for a small machine.
 #[test]
 fn zookeeper_keeps_what_its_documentation_says() {
@@ -24,12 +29,10 @@ fn zookeeper_keeps_what_its_documentation_says() {
     // A server has heard of a write a while after its client.
     let slow = [&linearizable[..], &["at 1s slow leader | rest by 50ms; at 9s heal"]].concat();
     // Now and then the shortest proof is that two reads saw two writes in either order.
-    let is_stale = |_| {
-        let run = test(&bench, "zookeeper", &slow).expect("it ran before");
-        assert_eq!(run.code(), Some(1), "{}", run.everything());
-        run.stdout.contains("but that was stale")
-    };
-    assert!((0..5).any(is_stale), "no read was seen to be stale");
+    let run = test(&bench, "zookeeper", &slow).expect("it ran before");
+    let proofs = ["but that was stale", "would have to come first"];
+    let is_proven = proofs.iter().any(|words| run.stdout.contains(words));
+    assert!(run.code() == Some(1) && is_proven, "{}", run.everything());
 
     // A follower opens a local session without catching up first.
     let local = "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true\n";

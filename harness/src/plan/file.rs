@@ -61,13 +61,7 @@ impl PlanFile {
     pub fn read(path: &Path) -> Result<Self, PlanFileError> {
         // Errors in flattened fields have no line, so the plan is first read alone.
         read::<Plan>(path)?;
-        let mut file: PlanFile = read(path)?;
-        let fields: Value = read(path)?;
-        let random_faults = fields["faults"]["drawn"].as_object().into_iter().flatten();
-        for (key, _) in random_faults.filter(|(key, _)| !RANDOM_FAULT_KEYS.contains(&&***key)) {
-            file.unknown.insert(format!("faults.drawn.{key}"), IgnoredAny);
-        }
-        Ok(file)
+        read(path)
     }
 
     /// Writes the file into a run's directory.
@@ -132,9 +126,22 @@ fn read<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> {
         crate::text_file::read(path).map_err(|error| PlanFileError::Io(path.into(), error))?;
     let syntax = |message: String| PlanFileError::Syntax(path.into(), message);
     let mut fields: Value = toml::from_str(&text).map_err(|error| syntax(error.to_string()))?;
-    match format1::upgrade_plan(&mut fields) {
+    match format1::upgrade_plan(&mut fields) || lift_unknown_fault_keys(&mut fields) {
         true => serde_json::from_value(fields).map_err(|error| syntax(error.to_string())),
         // Errors name their line only if the text itself is parsed.
         false => toml::from_str(&text).map_err(|error| syntax(error.to_string())),
     }
+}
+
+/// Moves unknown keys of `faults.drawn`, which `toml` would reject, to the top level, where they give a warning.
+/// Returns `true` if there were any.
+fn lift_unknown_fault_keys(plan: &mut Value) -> bool {
+    let Some(Value::Object(faults)) = plan.pointer_mut("/faults/drawn") else { return false };
+    let is_known = |(key, _): &(String, Value)| RANDOM_FAULT_KEYS.contains(&key.as_str());
+    let (known, unknown): (Vec<_>, Vec<_>) = std::mem::take(faults).into_iter().partition(is_known);
+    faults.extend(known);
+    for (key, value) in &unknown {
+        plan[format!("faults.drawn.{key}")] = value.clone();
+    }
+    !unknown.is_empty()
 }
