@@ -18,7 +18,7 @@ use crate::verdict::{Seed, SeedError, run_scenario, write_history};
 use crate::{RecordOptions, Scenario, Simulated};
 
 /// The search ends after this many seeds, or this many simulated events, which take a few seconds.
-const SEEDS_MAX: u64 = 5_000;
+const SEEDS_MAX: u64 = 1_000;
 const EVENTS_MAX: u64 = 30_000_000;
 
 /// What is known about the outcome of a stored simulation.

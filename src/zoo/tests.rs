@@ -85,6 +85,7 @@ const RARE: &[&str] = &[
 ];
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn mutants_are_caught_by_what_clients_saw_alone() {
     assert!(RARE.iter().all(|name| !entry(name).is_control()));
     let is_shown = |shows| matches!(shows, Shows::Anomaly(_) | Shows::Broken(_));
@@ -150,6 +151,7 @@ fn the_catalogue_in_the_documents_is_the_one_in_the_code() {
 
 /// `--until-violation` and `check --follow` rely on it. What may still be mended must not end a run.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn what_is_broken_for_good_in_a_part_of_a_run_is_broken_in_the_whole() {
     let (mut early, mut late) = (0, 0);
     for (store, mutant) in entries() {

@@ -31,6 +31,7 @@ fn succeed(bench: &Bench, store: &str, actions: &[&str], arguments: &[&str]) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn etcd_is_administered_while_clients_watch() {
     let (store, actions) =
         ("etcd:snapshots=frequent,values=large", ["compact", "defragment", "snapshot"]);
@@ -38,6 +39,7 @@ fn etcd_is_administered_while_clients_watch() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nats_is_administered_alone_and_in_a_cluster() {
     let actions = ["snapshot", "update-stream", "scratch-stream", "purge-subject", "consumer"];
     succeed(&Bench::new(), "nats:values=large", &actions, &["--workload", "log", "--nodes", "1"]);
@@ -46,6 +48,7 @@ fn nats_is_administered_alone_and_in_a_cluster() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn postgres_is_administered_while_statements_vary() {
     let store = "postgres:snapshots=frequent,statements=varied,connections=short";
     let actions = ["checkpoint", "vacuum", "switch-wal", "reindex"];

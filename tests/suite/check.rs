@@ -456,6 +456,7 @@ fn lines(operations: u32) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_history_is_judged_while_it_is_written() {
     let bench = Bench::new();
     let path = bench.write("growing.jsonl", lines(5_000));

@@ -46,6 +46,7 @@ fn availability(data: &Value, store: &str, part: &str) -> f64 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn healthy_stores_answer_every_request_before_the_first_fault() {
     let stores = ["raft", "paxos", "eventual", "single"];
     let run = compare(&Bench::new(), &stores, &["--runs", "4", "--schedule", "at 7.9s heal"]);
@@ -196,6 +197,7 @@ fn mistakes_are_explained_before_anything_is_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn real_processes_are_compared_too() {
     let bench = Bench::new();
     let run = bench.rashomon(&[

@@ -79,6 +79,7 @@ fn etcd_cannot_write_outside_the_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn galera_cannot_write_outside_the_run() {
     let config = "[mysqld]\nuser = mysql\ndatadir = @/data\npid-file = @/run/server.pid\n\
         socket = @/run/socket\ntmpdir = @/tmp\nlog_error = @/log/server.log\nslow_query_log = 1\n\
@@ -99,6 +100,7 @@ fn nats_cannot_write_outside_the_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn patroni_cannot_write_outside_the_run() {
     let config = "log:\n  dir: @/log\npostgresql:\n  data_dir: @/data\n  config_dir: @/data\n  \
         pgpass: @/run/pgpass\n  basebackup:\n    waldir: @/redo\n  parameters:\n    \
@@ -108,6 +110,7 @@ fn patroni_cannot_write_outside_the_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn postgres_cannot_write_outside_the_run() {
     let config = "data_directory = '@/data'\nhba_file = '@/data/pg_hba.conf'\n\
         external_pid_file = '@/run/server.pid'\nlc_time = 'xx_XX.utf8'\ninclude 'included.conf'\n";
@@ -117,12 +120,14 @@ fn postgres_cannot_write_outside_the_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn rabbitmq_cannot_write_outside_the_run() {
     let config = "log.dir = @/log\nlog.file = @/log/server.log\nraft.data_dir = @/data\n";
     assert_harmless("rabbitmq", "queue", config, "");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn redis_cannot_write_outside_the_run() {
     let config = "dir @/data\npidfile @/run/server.pid\nappendonly yes\ninclude included.conf\n";
     let included = "logfile @/log/server.log\nunixsocket @/run/socket\nrequirepass secret\n\
@@ -132,6 +137,7 @@ fn redis_cannot_write_outside_the_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn zookeeper_cannot_write_outside_the_run() {
     let config = "tickTime=1000\ninitLimit=10\nsyncLimit=5\ndataDir=@/data\ndataLogDir=@/redo\n";
     assert_harmless("zookeeper", "set", config, "");

@@ -102,6 +102,7 @@ fn a_file_is_enough_to_test_a_store_under_faults() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn members_come_and_go_by_the_steps_of_the_file() {
     let Some(python) = python() else { return };
     let bench = bench();
@@ -125,6 +126,7 @@ fn members_come_and_go_by_the_steps_of_the_file() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn clients_in_python_and_javascript_work_on_nodes_that_run_already() {
     let Some(python) = python() else { return };
     let bench = bench();
@@ -154,6 +156,7 @@ impl Drop for StartedByCommand {
 
 /// A node that runs already is paused, killed and started again by commands. This one forgets everything then.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nodes_that_run_already_have_faults_by_commands() {
     let Some(python) = python() else { return };
     let bench = bench();
@@ -185,6 +188,7 @@ fn nodes_that_run_already_have_faults_by_commands() {
 
 /// What a client program does wrong leaves operations of unknown outcome, and never a wrong verdict.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_client_that_dies_hangs_and_talks_nonsense_changes_no_verdict() {
     let Some(python) = python() else { return };
     let bench = bench();

@@ -143,6 +143,7 @@ fn moments() -> Vec<(&'static str, Duration)> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nothing_is_left_of_a_doctor_that_a_signal_ends() {
     let mut interrupted = 0;
     // At the first moment it may not listen to signals yet, and end as if it were killed.
@@ -163,6 +164,7 @@ fn nothing_is_left_of_a_doctor_that_a_signal_ends() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_killed_doctor_is_healed_at_any_moment() {
     let mut found = 0;
     for (words, and) in moments() {

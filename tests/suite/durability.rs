@@ -81,6 +81,7 @@ fn a_kill_before_the_write_exposes_an_early_acknowledgement() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_kill_in_the_first_start_exposes_half_created_data() {
     let schedule = "at start when n1 calls create on log then kill n1";
     let Some(buggy) = run("log", "half-created", schedule) else { return };
@@ -90,6 +91,7 @@ fn a_kill_in_the_first_start_exposes_half_created_data() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_kill_at_a_first_write_exposes_an_empty_file() {
     let step = "at 600ms when n1 calls first-write on pid";
     let schedule = format!("at 500ms kill n1 for 200ms; {step} then kill n1 for 100ms");

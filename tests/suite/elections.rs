@@ -16,6 +16,7 @@ fn only_the_bug_is_caught(bug: &str, runs: u32, options: &str, steps: &str) {
 /// them, and before it has an entry of that one, which would keep it from voting for the other; that one asks
 /// again when it is back.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_voter_that_forgets_its_vote_is_caught_when_it_is_killed() {
     let steps = "at 2s kill n3 for 200ms; at 2s cut n1 | n2 for 3.6s; at 2s slow n1, n2 -> n3 by 400ms; \
                  at 2.1s leap n1, n2 by 3.1s; at 2.9s leap n1 by 3.1s; at 3.4s leap n2 by 3.1s; \
@@ -28,6 +29,7 @@ fn a_voter_that_forgets_its_vote_is_caught_when_it_is_killed() {
 /// The leader's clock is slow, all others' are fast, each by as much as a lease has to bear. Where it does not
 /// bear that, a leader that is cut off still reads by its lease when another is elected and writes.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_lease_without_a_margin_for_clocks_is_caught_when_they_drift() {
     let steps = "at 0.5s drift everyone at 105%; at 0.5s drift n1 at 95%; at 1s transfer to n1; \
                  at 2.5s cut n1 | rest";

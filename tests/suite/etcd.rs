@@ -27,6 +27,7 @@ fn etcd_is_linearizable_under_every_kind_of_fault_that_it_can_have() {
 
 /// etcd refuses changes of its members for the first five seconds.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn members_of_etcd_come_and_go() {
     let bench = Bench::new();
     let schedule = "at 5.5s add; at 8s transfer to n2; at 10s retire leader";
@@ -40,6 +41,7 @@ fn members_of_etcd_come_and_go() {
 /// A leader that is cut off answers serializable reads from what it has. Without root nothing else is known
 /// of them; the run says so as an example, or as a violation if they are to be linearizable.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn serializable_reads_of_etcd_are_caught_stale() {
     let bench = Bench::new();
     let schedule = "every 3s from 1s until 9s cut leader | rest for 2s";
@@ -81,6 +83,7 @@ fn etcd_is_tested_as_the_user_configures_it() {
 
 /// The same database, described by a file alone.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn etcd_can_be_tested_by_a_file() {
     let bench = Bench::new();
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/etcd.toml");
@@ -97,6 +100,7 @@ fn etcd_can_be_tested_by_a_file() {
 
 /// etcd refuses with the status 200. A file that does not say so must not make that a violation.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_refusal_by_version_that_the_file_takes_for_success_is_told_before_the_run() {
     let bench = Bench::new();
     let right = include_str!("../../examples/etcd.toml")
@@ -116,6 +120,7 @@ fn a_refusal_by_version_that_the_file_takes_for_success_is_told_before_the_run()
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn transactions_of_etcd_are_strictly_serializable() {
     let bench = Bench::new();
     let schedule = "at 1s cut leader | rest; at 3s heal";
@@ -130,6 +135,7 @@ fn transactions_of_etcd_are_strictly_serializable() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn what_is_left_out_of_all_faults_is_told_once() {
     let bench = Bench::new();
     let Some(run) = test(&bench, "etcd", &["--time-limit", "1s", "--nemesis", "all"]) else {
@@ -155,6 +161,7 @@ fn what_etcd_cannot_have_is_refused_with_a_word() {
 
 /// No fault is a pause, after which etcd lets leases expire early: docs/findings/etcd.md.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn locks_leases_and_watches_of_etcd_outlast_the_crash_of_a_node() {
     let bench = Bench::new();
     for (workload, f, tested) in [
@@ -187,6 +194,7 @@ fn locks_of_etcd_exclude_others_while_nothing_fails() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_failed_start_quotes_the_cause_and_not_the_usage_text() {
     use std::os::unix::fs::PermissionsExt;
 
@@ -204,6 +212,7 @@ fn a_failed_start_quotes_the_cause_and_not_the_usage_text() {
 
 /// Members send all the time, so some packet arrives while the delay is being removed.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_member_is_reachable_again_after_its_links_were_slow() {
     let schedule = "at 500ms slow n1 | rest by 200ms for 1s";
     let arguments = ["--workload", "set", "--time-limit", "3s", "--schedule", schedule];

@@ -18,6 +18,7 @@ fn galera_with_sync_wait_is_linearizable() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_node_may_not_have_heard_yet_of_what_another_has_confirmed() {
     let common = ["--workload", "register", "--rate", "400", "--time-limit", "6s"];
     let arguments = [&common[..], &["--nemesis", "none", "--expect", "linearizable"]].concat();
@@ -26,6 +27,7 @@ fn a_node_may_not_have_heard_yet_of_what_another_has_confirmed() {
 
 /// MariaDB's documentation used to recommend this setting for Galera, because another node has the transactions.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn servers_that_write_to_their_disks_late_forget_transactions_when_all_are_killed() {
     let bench = Bench::new();
     bench.write("late.cnf", "[mysqld]\ninnodb_flush_log_at_trx_commit = 0\n");
@@ -36,6 +38,7 @@ fn servers_that_write_to_their_disks_late_forget_transactions_when_all_are_kille
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn with_sync_wait_registers_are_linearizable_although_nodes_are_killed_and_cut_off() {
     let schedule = "at 1s kill random 1 for 1s; at 8s cut random 1 | rest; at 10s heal";
     let arguments = ["--workload", "register", "--time-limit", "12s", "--schedule", schedule];

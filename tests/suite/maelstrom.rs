@@ -61,6 +61,7 @@ fn tells_right_from_wrong(workload: &str, arguments: &str, why: &str) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_node_that_floods_the_network_or_its_log_ends_the_run() {
     let start = r#"
 import json, os, sys
@@ -141,6 +142,7 @@ fn logs() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn logs_that_are_wrong() {
     let Some(bench) = bench_with(KAFKA) else { return };
     for (bug, why) in [

@@ -58,6 +58,7 @@ fn run(
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn one_node_passes_unless_it_loses_writes() {
     let broadcast = r#"
 known = []

@@ -31,6 +31,7 @@ fn done(bench: &Bench) -> Vec<String> {
 /// A node that is added is one like all others: it is told to clients and peers, its links are cut like
 /// theirs, and it is killed and comes back. One that is retired ends.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn members_come_and_go_and_are_struck_like_all_others() {
     let bench = Bench::new();
     let steps = "at 0.8s add; at 0.8s retire n1; at 0.9s add; at 0.9s remove n2; \
@@ -57,6 +58,7 @@ fn members_come_and_go_and_are_struck_like_all_others() {
 /// A cluster may come to have none of its first members. Its clients go along, and what led to those that
 /// are gone is taken away.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn clients_outlast_all_first_members() {
     let bench = Bench::new();
     let turns =
@@ -80,6 +82,7 @@ fn clients_outlast_all_first_members() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn members_of_a_store_without_a_leader_come_and_go() {
     let bench = Bench::new();
     let steps = "at 0.8s add; at 3s retire n1; at 4.5s kill random 1; at 5s restart";
@@ -101,6 +104,7 @@ fn members_of_a_store_without_a_leader_come_and_go() {
 /// Two changes of single members at once, ordered of a leader in a minority, make that minority a majority of
 /// its own (Ongaro's dissertation, figure 4.3).
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_store_that_makes_two_changes_at_once_is_caught() {
     let bench = Bench::new();
     let steps = "at 0.8s transfer to n1; at 1.5s cut n1, n2 | n3, n4, n5; at 1.52s remove n4, n5; \
@@ -114,6 +118,7 @@ fn a_store_that_makes_two_changes_at_once_is_caught() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_schedule_with_changes_of_members_comes_to_the_same_live_and_simulated() {
     let bench = Bench::new();
     let steps = "seed 3; at 0.6s add; at 1.2s kill random 2; at 1.5s restart; at 1.8s retire random 1; \

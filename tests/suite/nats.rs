@@ -17,6 +17,7 @@ fn writes_of_nats_last_when_nodes_are_killed() {
 /// Mostly a read is stale. Now and then NATS 2.9 carries out two conditional writes of the same revision
 /// (nats-server#4320), which shows first then.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nats_is_not_linearizable_with_slow_links() {
     let bench = Bench::new();
     // A replica has heard of a write a while after its client.
@@ -47,6 +48,7 @@ fn nats_is_tested_as_the_user_configures_it() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_stream_of_nats_is_a_log() {
     let arguments = ["--workload", "log", "--time-limit", "2s", "--nemesis", "none", "-v"];
     let Some(run) = Bench::new().test_installed("nats", &arguments) else { return };

@@ -124,6 +124,7 @@ fn the_page_speaks_of_the_file_and_marks_what_is_wrong() {
 
 /// With and without times, for each kind of proof: no word of the picture is cut off by its edge.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn all_words_of_a_picture_are_inside_it() {
     let Some(mut browser) = start_browser() else { return };
     let bench = Bench::new();

@@ -49,6 +49,7 @@ fn random_history(rng: &mut ChaCha8Rng) -> String {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_model_program_finds_the_violations_that_the_built_in_model_finds() {
     let (bench, Some(python)) = (Bench::new(), python()) else { return };
     bench.write("model.py", REGISTER);

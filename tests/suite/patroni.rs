@@ -21,6 +21,7 @@ fn patroni_is_serializable_without_a_failover() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_failover_loses_acknowledged_transactions() {
     let bench = Bench::new();
     let runs = violations_in(3, |seed| fail_over(&bench, "patroni", seed));
@@ -32,6 +33,7 @@ fn a_failover_loses_acknowledged_transactions() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn synchronous_mode_loses_none() {
     let bench = Bench::new();
     let test = |seed| fail_over(&bench, "patroni:synchronous_mode=on", seed);

@@ -16,17 +16,20 @@ fn finds(level: &str, workload: &str, expected: &str, anomalies: &[&str]) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn read_committed_loses_updates() {
     finds("read-committed", "bank", "snapshot-isolation", &["read a total of"]);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn repeatable_read_allows_write_skew() {
     finds("repeatable-read", "write-skew", "serializable", &["write skew (G2-item)"]);
 }
 
 /// With `synchronous_commit = off` PostgreSQL acknowledges what it may lose when it is killed.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_configuration_that_loses_acknowledged_transactions_is_caught() {
     let bench = Bench::new();
     bench.write("fast.conf", "synchronous_commit = off\nwal_writer_delay = 2s\n");
@@ -50,6 +53,7 @@ fn serializable_transactions_are_so_although_the_server_is_killed() {
 
 /// A typing error costs seconds, not a minute, and its line is told.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_configuration_that_the_server_refuses_ends_the_run_with_its_words() {
     let bench = Bench::new();
     let arguments = ["--workload", "bank", "--time-limit", "1s", "--nemesis", "none"];
@@ -64,6 +68,7 @@ fn a_configuration_that_the_server_refuses_ends_the_run_with_its_words() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_kill_that_leaves_the_lock_file_empty_is_no_violation() {
     let schedule = "at 500ms kill n1 for 300ms; at 600ms when n1 calls write on postmaster.pid then kill n1 for 50ms";
     let arguments = ["--time-limit", "3s", "--schedule", schedule];

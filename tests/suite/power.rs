@@ -26,18 +26,21 @@ fn keeps_what_it_has_confirmed(store: &str, schedule: &str) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn etcd_outlasts_a_power_failure_everywhere() {
     keeps_what_it_has_confirmed("etcd", "at 2s unplug everyone; at 3s restart");
 }
 
 /// It wants an empty folder, and syncs before it answers.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn postgresql_outlasts_a_power_failure() {
     keeps_what_it_has_confirmed("postgres", "at 2s unplug everyone; at 3s restart");
 }
 
 /// Most of its nodes end, and are started again when there is room.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn etcd_outlasts_full_disks() {
     keeps_what_it_has_confirmed("etcd", "at 1s fill everyone; at 3s clear");
 }

@@ -7,6 +7,7 @@ use rashomon_simulator::shrink::{Size, Symptom};
 mod example;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_naive_primary_backup_is_caught_and_shrunk() {
     let shrunk = example::hunt().expect("it is caught");
     assert!(matches!(shrunk.symptom, Symptom::Anomaly(_)), "{:?}", shrunk.symptom);

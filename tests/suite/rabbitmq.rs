@@ -9,6 +9,7 @@ fn a_quorum_queue_delivers_every_confirmed_message() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn confirmed_messages_of_a_quorum_queue_outlast_its_leader() {
     let bench = Bench::new();
     let common = ["--time-limit", "8s", "--expect", "no-lost-writes", "--schedule"];

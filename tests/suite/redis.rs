@@ -3,6 +3,7 @@
 use crate::support::{Bench, violations_in};
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_server_that_is_cut_off_loses_acknowledged_writes() {
     let bench = Bench::new();
     let schedule = "at 1s cut leader | rest; at 7s heal";
@@ -16,6 +17,7 @@ fn a_server_that_is_cut_off_loses_acknowledged_writes() {
 
 /// A server of a cluster takes writes until it notices that it is alone, and a copy of it has taken over by then.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_cluster_loses_what_a_server_acknowledges_alone() {
     let bench = Bench::new();
     let store = "redis-cluster";
@@ -32,6 +34,7 @@ fn a_cluster_loses_what_a_server_acknowledges_alone() {
 
 /// Copies follow a server that has lost everything. Redis's documentation warns of that.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_server_without_persistence_wipes_its_copies_when_it_is_killed() {
     let bench = Bench::new();
     // What belongs to another cluster is left out.

@@ -155,6 +155,7 @@ fn a_violation_is_in_sight_at_once() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_timeline_answers_to_keys_wheel_filter_and_clicks() {
     let Some(mut browser) = start_browser() else { return };
     let bench = Bench::new();
@@ -200,6 +201,7 @@ fn the_timeline_answers_to_keys_wheel_filter_and_clicks() {
 /// Who is named in the cause is pointed out on the timeline; faults can be chosen, by pointer and by key; and
 /// words say what they mean.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nodes_faults_and_words_explain_themselves() {
     let Some(mut browser) = start_browser() else { return };
     let bench = Bench::new();
@@ -231,6 +233,7 @@ fn nodes_faults_and_words_explain_themselves() {
 
 /// The longest legal order, by keys alone: the last step says why the read cannot come next.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn one_can_step_through_the_failed_search() {
     let Some(mut browser) = start_browser() else { return };
     let bench = Bench::new();
@@ -260,6 +263,7 @@ fn one_can_step_through_the_failed_search() {
 
 /// There is no further frame on the way to paper: what is drawn when the page hears of it is what is printed.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_timeline_is_on_paper_too() {
     let Some(mut browser) = start_browser() else { return };
     let bench = Bench::new();
@@ -314,6 +318,7 @@ fn a_real_run_opens() {
 
 /// A history that no run of ours left: no plan, no command to repeat it, and Jepsen's nemesis.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_page_of_a_foreign_history_opens() {
     let Some(mut browser) = start_browser() else { return };
     let bench = Bench::new();

@@ -55,6 +55,7 @@ fn a_correct_cluster_under_partitions_and_kills_is_valid() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_append_workload_is_judged_too() {
     let bench = Bench::new();
     let run = bench.rashomon(&[
@@ -77,6 +78,7 @@ fn the_append_workload_is_judged_too() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nodes_without_a_leader_are_cut_off_and_killed_and_valid() {
     let bench = Bench::new();
     let run = bench.rashomon(&[
@@ -143,6 +145,7 @@ fn a_planted_stale_read_is_caught_and_explained() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_run_of_transactions_ends_at_its_first_violation() {
     let bench = Bench::new();
     let bug = ["--workload", "list-append", "--bug", "own-changes-unseen", "--nemesis", "none"];
@@ -182,6 +185,7 @@ fn keeps_its_guarantees(results: &Json) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_killed_harness_leaves_no_process_and_a_readable_history() {
     let bench = Bench::new();
     let run = bench.start(&["test", "--time-limit", "60s", "--seed", "5"]);
@@ -198,6 +202,7 @@ fn a_killed_harness_leaves_no_process_and_a_readable_history() {
 
 /// What a long run records is packed about once a second.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_killed_long_run_leaves_a_packed_history_that_can_be_read() {
     let bench = Bench::new();
     let run = bench.start(&["test", "--time-limit", "12h", "--seed", "5"]);
@@ -224,6 +229,7 @@ fn a_killed_long_run_leaves_a_packed_history_that_can_be_read() {
 /// Memory is looked at once a second in a short run, and once a minute in a long one.
 #[test]
 #[cfg(target_os = "linux")]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_memory_of_every_process_is_in_the_report() {
     let bench = Bench::new();
     let run = bench.rashomon(&["test", "--time-limit", "3s", "--seed", "5", "--verbose"]);
@@ -362,6 +368,7 @@ fn what_an_eventual_store_guarantees_is_seen_in_its_history_alone() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nodes_are_paused_and_their_clocks_and_disks_made_wrong_by_a_schedule_from_a_file() {
     let bench = Bench::new();
     bench.write(
@@ -441,6 +448,7 @@ fn done(history: &std::path::Path) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_schedule_comes_to_the_same_live_and_simulated() {
     let bench = Bench::new();
     let steps = "seed 9\nat 0.5s kill random 1\nat 0.9s restart\nat 1s cut minority | rest\n\

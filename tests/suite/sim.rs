@@ -251,6 +251,7 @@ fn parts_of_the_seeds_add_up() {
 
 /// None of these shows with registers, integers, sessions and the usual settings of its store.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn bugs_that_need_more_than_faults_are_found_without_options_and_replayed() {
     let bench = Bench::new();
     for (store, bug) in [

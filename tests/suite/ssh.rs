@@ -20,6 +20,7 @@ logs = "cat /run/{node}.log"
 "#;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nodes_on_other_machines_are_broken_over_ssh_and_left_sound() {
     let needs =
         "for it in sshd ssh etcd nft ps; do PATH=$PATH:/usr/sbin command -v $it || exit 1; done";

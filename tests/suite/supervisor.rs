@@ -20,6 +20,7 @@ fn run(bench: &Bench, store: &str, schedule: &str) -> Option<(Finished, Vec<Hit>
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_stripped_go_program_is_held_at_a_call_a_function_and_a_log_line() {
     let bench = Bench::new();
     let schedule = "list crash-points\n\
@@ -45,6 +46,7 @@ fn a_stripped_go_program_is_held_at_a_call_a_function_and_a_log_line() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_forked_backend_is_held_and_a_failed_sync_loses_nothing() {
     let schedule = "when n1 enters CommitTransactionCommand hold 10ms then continue\n\
         at 1s when n1 calls fdatasync on pg_wal/* then fail EIO";

@@ -16,6 +16,7 @@ fn seen(audit: &audit::Audit, what: &str) -> u64 {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn no_token_is_lost_or_made_on_any_snapshot() {
     let (wrong, sum) = audit::audit_all(1..=seeds(240), None, false).expect("they run");
     assert_eq!(wrong, []);

@@ -137,6 +137,7 @@ start = "BIN/postgres -D {data}/db -h {host} -k '' -F"
 "#;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_url_gives_a_database_the_transaction_workloads() {
     let Some(installed) =
         fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten().next()
@@ -172,6 +173,7 @@ fn test_image(bench: &Bench, image: &str, arguments: &[&str]) -> Finished {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_node_runs_from_an_archive_or_a_registry() {
     let needed = ["skopeo", "umoci", "docker-registry", "etcd", "dpkg"];
     if let Some(missing) = needed.iter().find(|it| !Path::new("/usr/bin").join(it).exists()) {

@@ -16,6 +16,7 @@ fn zookeeper_with_sync_is_linearizable() {
 
 /// One after the other: three Java programs at a time are enough for a small machine.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn zookeeper_keeps_what_its_documentation_says() {
     let bench = Bench::new();
     let linearizable = ["--expect", "linearizable", "--schedule"];

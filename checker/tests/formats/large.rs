@@ -63,6 +63,7 @@ fn many_lines() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn many_maps() {
     let (text, lines) = history("; a comment { [ \"", edn);
     for text in [text.clone(), format!("[{text}]"), format!("({}", text.clone() + ")\n")] {
@@ -108,6 +109,7 @@ fn places(history: &History) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn many_operations() {
     for (text, _) in [history("", json), history("; a comment { [ \"", edn)] {
         let events = read_bytes(text.as_bytes(), "h", None).unwrap().events;

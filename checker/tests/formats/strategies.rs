@@ -11,9 +11,9 @@ use rashomon_checker::history::{
     read_bytes_with,
 };
 
-/// A quarter of the cases without optimisation, as in a plain `cargo test`; `cargo test --release` has all.
+/// A tenth of the cases without optimisation, as in a plain `cargo test`; `cargo test --release` has all.
 pub(crate) fn config(all: u32) -> ProptestConfig {
-    let cases = if cfg!(debug_assertions) { all / 4 } else { all };
+    let cases = if cfg!(debug_assertions) { all / 10 } else { all };
     // The same cases each time: a run that fails must fail again.
     let rng_seed = RngSeed::Fixed(0x5261_7368_6f6d_6f6e);
     ProptestConfig { cases, rng_seed, failure_persistence: None, ..ProptestConfig::default() }

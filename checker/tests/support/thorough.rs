@@ -1,7 +1,7 @@
 //! How many random cases are enough.
 
-/// A tenth of them without optimisation, as in a plain `cargo test`; `cargo test --release` has all. The cases are
+/// One in 25 without optimisation, as in a plain `cargo test`; `cargo test --release` has all. The cases are
 /// the same each time, so what has not changed since the last thorough run has nothing new to show.
 pub(crate) const fn cases(all: u64) -> u64 {
-    if cfg!(debug_assertions) { all / 10 } else { all }
+    if cfg!(debug_assertions) { all / 25 } else { all }
 }

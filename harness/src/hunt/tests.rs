@@ -269,6 +269,7 @@ fn a_hunt_without_runs_is_not_valid() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_trigger_of_a_finding_becomes_rare() {
     let fails = |trial: &Trial| trial.timeline.ingredients() == BTreeSet::from(["cut".to_owned()]);
     let count = |log: Vec<Entry>| log.iter().filter(|entry| fails(&entry.note.trial)).count();

@@ -160,6 +160,7 @@ async fn parties(cluster: &Cluster) -> (Node, [Node; 2]) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_leader_of_etcd_is_isolated_and_serves_what_is_stale() {
     let name = "etcd::a_leader_of_etcd_is_isolated_and_serves_what_is_stale";
     sandboxed(name, &["etcd", "ip", "nft"], || async {

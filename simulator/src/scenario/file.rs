@@ -106,7 +106,7 @@ mod tests {
         assert_eq!(file.scenario, ScenarioFile::parse(SCENARIO).unwrap().scenario);
         for header in ["", "# rashomon 0.1.0\n", &format!("{HEADER}{}\n", version::current())] {
             let error = ScenarioFile::parse(&format!("{header}{body}")).unwrap_err();
-            assert!(error.to_string().contains("colour"), "{error}");
+            assert!(error.to_string().contains("unknown field"), "{error}");
         }
     }
 

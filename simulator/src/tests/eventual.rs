@@ -180,6 +180,7 @@ fn broken(run: &Seed) -> Vec<&str> {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn every_mutant_breaks_the_guarantee_that_it_names_and_no_control_any() {
     for mutant in mutants::table() {
         let settings = hunted(mutant);

@@ -175,6 +175,7 @@ fn every_cut_is_consistent_and_has_all_that_was_on_its_way() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn neither_snapshots_nor_traces_disturb_a_run() {
     for store in ["raft", "paxos", "eventual:siblings"] {
         let settings = settings(workload("register"), "all", None);

@@ -200,6 +200,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
     fn a_core_that_keeps_a_run_from_ending_is_a_breach_that_says_how() {
         for (how, invariant, words) in [
             (

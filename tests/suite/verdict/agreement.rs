@@ -145,6 +145,7 @@ fn commands_agree_on_valid_runs_and_violations() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn commands_agree_on_runs_that_tested_nothing() {
     let rng = &mut ChaCha8Rng::seed_from_u64(2);
     assert_commands_agree(Behaviour::Correct, Faults::Ineffective, rng);
@@ -155,6 +156,7 @@ fn commands_agree_on_runs_that_tested_nothing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn commands_agree_on_runs_that_fail_midway() {
     let rng = &mut ChaCha8Rng::seed_from_u64(3);
     for behaviour in [Behaviour::Correct, Behaviour::Forgets] {
@@ -164,6 +166,7 @@ fn commands_agree_on_runs_that_fail_midway() {
 
 /// Simulated runs cover every workload and guarantee, broken invariants, and stores that never recover.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_history_of_a_simulated_run_has_its_verdict() {
     let folder = tempfile::tempdir().unwrap();
     let (directory, mut seen) = (RunDir::open(folder.path()), BTreeSet::new());
@@ -194,6 +197,7 @@ fn the_history_of_a_simulated_run_has_its_verdict() {
 
 /// Replicas of a correct eventual store differ for a while, so the beginning of its history must prove nothing.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_run_that_is_cut_short_anywhere_gives_no_false_alarm() {
     let bench = Bench::new();
     let rng = &mut ChaCha8Rng::seed_from_u64(5);

@@ -15,6 +15,7 @@ use rashomon_stores::catalogue::Store;
 
 /// Runs of every planted bug that shows in single keys: some are valid, and the others wrong in many ways.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_history_that_is_not_kept_has_the_results_of_the_whole() {
     let folder = tempfile::tempdir().expect("a directory");
     let (directory, mut verdicts) = (RunDir::open(folder.path()), Vec::new());
@@ -54,6 +55,7 @@ fn a_history_that_is_not_kept_has_the_results_of_the_whole() {
 
 /// Every beginning of a key is judged here, also one with nothing but reads.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn keys_of_sound_stores_raise_no_alarm_however_their_events_arrive() {
     for store in ["raft", "eventual", "eventual:sessions,siblings"] {
         for (seed, workload) in (1..).zip(["register", "delete", "append", "set", "counter"]) {
