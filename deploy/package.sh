@@ -17,7 +17,7 @@ dist=$build/dist
 options=()
 if [[ $target = *-linux-* ]]; then
   export RUSTFLAGS="${RUSTFLAGS:-} -C target-feature=+crt-static"
-  options=(--compatibility manylinux2014 musllinux_1_1)
+  options=(--compatibility manylinux2014)
 fi
 "$build/maturin/bin/maturin" build --release --locked --target "$target" --out "$dist" ${options[@]+"${options[@]}"}
 

@@ -6,8 +6,11 @@ use crate::support::{Bench, violations_in};
 /// Requires that some of `runs` runs with `bug` have a violation, and that a run without it has none.
 fn only_the_bug_is_caught(bug: &str, runs: u32, options: &str, steps: &str) {
     let bench = Bench::new();
-    let sound: Vec<&str> = ["test", "--schedule", steps].into_iter().chain(options.split_whitespace()).collect();
-    violations_in(runs, |seed| Some(bench.rashomon(&[&sound[..], &["--bug", bug, "--seed", seed]].concat())));
+    let sound: Vec<&str> =
+        ["test", "--schedule", steps].into_iter().chain(options.split_whitespace()).collect();
+    violations_in(runs, |seed| {
+        Some(bench.rashomon(&[&sound[..], &["--bug", bug, "--seed", seed]].concat()))
+    });
     let run = bench.rashomon(&sound);
     assert_eq!(run.code(), Some(0), "{}", run.everything());
 }

@@ -45,7 +45,8 @@ fn members_of_etcd_come_and_go() {
 fn serializable_reads_of_etcd_are_caught_stale() {
     let bench = Bench::new();
     let schedule = "every 3s from 1s until 9s cut leader | rest for 2s";
-    let (store, arguments) = ("etcd:reads=serializable", ["--time-limit", "10s", "--schedule", schedule]);
+    let (store, arguments) =
+        ("etcd:reads=serializable", ["--time-limit", "10s", "--schedule", schedule]);
     let expect = [&arguments[..], &["--expect", "linearizable", "--seed"]].concat();
     for run in violations_in(4, |seed| test(&bench, store, &[&expect[..], &[seed]].concat())) {
         let proofs = ["but that was stale", "would have to come first"];

@@ -14,7 +14,11 @@ fn breaks(bench: &Bench, store: &str, arguments: &[&str], words: &str) {
 
 #[test]
 fn galera_with_sync_wait_is_linearizable() {
-    Bench::new().assert_valid_without_faults("galera:wsrep_sync_wait=1", "register", "are linearizable");
+    Bench::new().assert_valid_without_faults(
+        "galera:wsrep_sync_wait=1",
+        "register",
+        "are linearizable",
+    );
 }
 
 #[test]

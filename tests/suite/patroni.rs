@@ -37,7 +37,9 @@ fn a_failover_loses_acknowledged_transactions() {
 fn synchronous_mode_loses_none() {
     let bench = Bench::new();
     let test = |seed| fail_over(&bench, "patroni:synchronous_mode=on", seed);
-    let Some(runs) = ["1", "2", "3"].map(test).into_iter().collect::<Option<Vec<_>>>() else { return };
+    let Some(runs) = ["1", "2", "3"].map(test).into_iter().collect::<Option<Vec<_>>>() else {
+        return;
+    };
     assert!(!runs.iter().all(has_two_leaders), "no run recovered");
     for run in runs.iter().filter(|run| !has_two_leaders(run)) {
         assert_eq!(run.code(), Some(0), "{}", run.everything());

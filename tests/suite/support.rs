@@ -20,7 +20,10 @@ pub(crate) const fn seeds(all: u64) -> u64 {
 /// ones showed. Every run must be valid or a violation, and at least one a violation. Returns the violations, or
 /// nothing if `run` lacks a prerequisite.
 #[track_caller]
-pub(crate) fn violations_in(runs: u32, mut run: impl FnMut(&str) -> Option<Finished>) -> Vec<Finished> {
+pub(crate) fn violations_in(
+    runs: u32,
+    mut run: impl FnMut(&str) -> Option<Finished>,
+) -> Vec<Finished> {
     let sample: Option<Vec<Finished>> = (1..=runs).map(|seed| run(&seed.to_string())).collect();
     let Some(mut sample) = sample else { return Vec::new() };
     for run in &sample {
