@@ -10,7 +10,9 @@ use super::history::{Act, History, Op};
 use super::predicate::Matching;
 use super::recorder::{Recorder, int};
 use super::scan::Scanner;
-use crate::history::{self, MAX_LINE, OpId, Outcome, Place, ReadOptions, Value, load_reader};
+use crate::history::{
+    self, MAX_LINE, OpId, Outcome, Place, ReadOptions, Value, ValueId, load_reader,
+};
 
 /// Reads the transactions of a file.
 ///
@@ -115,7 +117,7 @@ impl History {
             operation.f() != "init" && !is_empty
         };
         history.operations().find(does_something).is_some_and(|first| {
-            operations(&first.input(), false, &mut recorder) && !recorder.ops.is_empty()
+            operations(history, first.input_id(), false, &mut recorder) && !recorder.ops.is_empty()
         })
     }
 }
@@ -139,22 +141,23 @@ enum Event {
 fn from(history: &history::History) -> Result<History, Refusal> {
     let mut events = Vec::with_capacity(2 * history.len());
     for operation in history.operations() {
-        events.push((operation.call_place().event, Event::Call, operation));
+        events.push((operation.call_place().event, Event::Call, operation.id()));
         if let Some(place) = operation.return_place() {
-            events.push((place.event, Event::End, operation));
+            events.push((place.event, Event::End, operation.id()));
         }
     }
     events.sort_unstable_by_key(|(event, ..)| *event);
     let mut recorder = Recorder::default();
-    for (_, event, operation) in events {
+    for (_, event, id) in events {
+        let operation = history.operation(id);
         let (value, place, time, is_ok) = match event {
             Event::Call => {
-                (operation.input(), operation.call_place(), operation.call_time(), false)
+                (operation.input_id(), operation.call_place(), operation.call_time(), false)
             }
             Event::End => {
                 let place = operation.return_place().unwrap_or(Place { line: 0, event: 0 });
                 let is_ok = operation.outcome() == Outcome::Ok;
-                let value = if is_ok { operation.output() } else { operation.input() };
+                let value = if is_ok { operation.output_id() } else { operation.input_id() };
                 (value, place, operation.return_time(), is_ok)
             }
         };
@@ -164,7 +167,8 @@ fn from(history: &history::History) -> Result<History, Refusal> {
             initial(&operation.input(), &mut recorder);
             continue;
         }
-        if !operations(&value, is_ok, &mut recorder) {
+        if !operations(history, value, is_ok, &mut recorder) {
+            let value = history.values().get(value);
             return Err(Refusal::NotATransaction { place, value });
         }
         let process = operation.process();
@@ -205,54 +209,59 @@ fn matching(predicate: &Value, found: &Value, is_ok: bool, recorder: &mut Record
 }
 
 /// Takes a value as a list of `[f key value]`; false if it is none.
-fn operations(value: &Value, is_ok: bool, recorder: &mut Recorder) -> bool {
-    let Value::List(items) = value else { return false };
+fn operations(
+    history: &history::History,
+    value: ValueId,
+    is_ok: bool,
+    recorder: &mut Recorder,
+) -> bool {
+    let values = history.values();
+    let Some(items) = values.items(value) else { return false };
     items.iter().all(|item| {
-        let Some([Value::Text(f), arguments @ ..]) = item.as_list() else { return false };
+        let Some([f, arguments @ ..]) = values.items(*item) else { return false };
+        let Some(Value::Text(f)) = values.atom(*f) else { return false };
         let names = ["r", "w", "append", "add", "insert", "delete", "rp"];
         let Some(f) = names.into_iter().find(|name| name.eq_ignore_ascii_case(f)) else {
             return false;
         };
-        let (key, value) = match arguments {
-            [key, value] => (key, value),
+        let (key, value) = match *arguments {
+            [key, value] => (values.get(key), value),
             [key, value, version] if matches!(f, "r" | "w") => {
-                if let Value::Int(version) = version {
-                    recorder.version(key, value, *version);
+                let key = values.get(key);
+                if let Value::Int(version) = values.get(version) {
+                    recorder.version(&key, &values.get(value), version);
                 }
                 (key, value)
             }
             // Elle writes `[:r x]` for a read of nil.
-            [key] if matches!(f, "r" | "delete") => (key, &Value::Nil),
+            [key] if matches!(f, "r" | "delete") => (values.get(key), ValueId::NIL),
             _ => return false,
         };
         if f == "rp" {
-            matching(key, value, is_ok, recorder);
+            matching(&key, &values.get(value), is_ok, recorder);
             return true;
         }
-        let key = recorder.key(key);
-        match (f, value) {
-            ("r", _) if !is_ok => recorder.push(key, Act::ReadUnknown, 0),
-            ("r", Value::Nil) => recorder.push(key, Act::ReadInitial, 0),
-            ("r", Value::List(elements)) => {
-                let elements: Vec<_> =
-                    elements.iter().map(|element| recorder.history.data.datum(element)).collect();
-                recorder.push_list(key, &elements);
-            }
-            ("r", value) => {
-                let datum = recorder.history.data.datum(value);
-                recorder.push(key, Act::Read, datum);
-            }
-            ("append" | "add", value) => {
-                let act = if f == "add" { Act::Add } else { Act::Append };
-                let datum = recorder.history.data.datum(value);
-                recorder.push(key, act, datum);
-            }
-            ("w" | "insert" | "delete", value) => {
-                let datum = recorder.history.data.datum(value);
-                recorder.push(key, Act::Write, datum);
-            }
-            _ => return false,
-        }
+        let key = match key {
+            Value::Int(key) => recorder.int_key(key),
+            key => recorder.key(&key),
+        };
+        let mut datum = |value: &ValueId| recorder.history.data.datum(&values.get(*value));
+        let (act, datum) = match f {
+            "r" if !is_ok => (Act::ReadUnknown, 0),
+            "r" if value == ValueId::NIL => (Act::ReadInitial, 0),
+            "r" => match values.items(value) {
+                Some(elements) => {
+                    let elements: Vec<_> = elements.iter().map(datum).collect();
+                    recorder.push_list(key, &elements);
+                    return true;
+                }
+                None => (Act::Read, datum(&value)),
+            },
+            "append" => (Act::Append, datum(&value)),
+            "add" => (Act::Add, datum(&value)),
+            _ => (Act::Write, datum(&value)),
+        };
+        recorder.push(key, act, datum);
         true
     })
 }

@@ -1,9 +1,11 @@
 //! Counterexamples as self-contained data, which can be shown without the history.
 
+use std::fmt::Write;
+
 use serde::{Deserialize, Serialize};
 
 use crate::explain::Explanation;
-use crate::history::{History, OpId, Outcome, Value};
+use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 
 /// A linearizability violation: its explanation, and the operations that show it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -84,7 +86,10 @@ impl OperationLine {
         let operation = history.operation(id);
         let outcome = operation.outcome();
         let known = outcome != Outcome::Info;
-        let label = label(operation.f(), &operation.input(), &operation.output(), outcome);
+        let label = match operation.f() {
+            "txn" => transaction_label(history, operation),
+            f => label(f, &operation.input(), &operation.output(), outcome),
+        };
         OperationLine {
             id,
             process: operation.process(),
@@ -109,21 +114,52 @@ impl OperationLine {
     }
 }
 
+/// Lists the steps of a transaction: `r x = 3, w y 5`. A page labels every operation, so no [`Value`] is built for
+/// a list.
+fn transaction_label(history: &History, operation: Operation<'_>) -> String {
+    let (values, answered) = (history.values(), operation.outcome() == Outcome::Ok);
+    let steps = if answered { operation.output_id() } else { operation.input_id() };
+    let steps = values.items(steps).unwrap_or_default();
+    let mut label = String::with_capacity(16 * steps.len());
+    for step in steps {
+        let Some(&[f, key, value]) = values.items(*step) else { continue };
+        let Some(f) = values.atom(f).and_then(Value::as_text) else { continue };
+        label.extend([if label.is_empty() { "" } else { ", " }, f, " "]);
+        match values.atom(key) {
+            Some(key) => label += &crate::explain::key_name(key),
+            None => push_value(&mut label, history, key),
+        }
+        let is_result = f == "r" && answered;
+        if is_result || value != ValueId::NIL {
+            label += if is_result { " = " } else { " " };
+            push_value(&mut label, history, value);
+        }
+    }
+    label
+}
+
+/// Appends `value` to `text` as a [`Value`] displays itself.
+fn push_value(text: &mut String, history: &History, value: ValueId) {
+    if let Some(items) = history.values().items(value) {
+        text.push('[');
+        for (position, item) in items.iter().enumerate() {
+            if position > 0 {
+                text.push(' ');
+            }
+            push_value(text, history, *item);
+        }
+        return text.push(']');
+    }
+    // Writing to a string cannot fail.
+    let _ = match history.values().get(value) {
+        Value::Int(int) => write!(text, "{int}"),
+        other => write!(text, "{other}"),
+    };
+}
+
 /// What an operation did and saw, in a few characters.
 fn label(f: &str, input: &Value, output: &Value, outcome: Outcome) -> String {
     let answered = outcome == Outcome::Ok;
-    if f == "txn" {
-        let describe = |step: &Value| {
-            let [f, key, value] = step.as_list()? else { return None };
-            Some(match (f.as_text()?, crate::explain::key_name(key)) {
-                ("r", key) if answered => format!("r {key} = {value}"),
-                (f, key) if value.is_nil() => format!("{f} {key}"),
-                (f, key) => format!("{f} {key} {value}"),
-            })
-        };
-        let steps = if answered { output } else { input }.as_list().unwrap_or_default();
-        return steps.iter().filter_map(describe).collect::<Vec<_>>().join(", ");
-    }
     match (f, input.as_list()) {
         ("cas", Some([expected, new])) => format!("cas {expected} -> {new}"),
         ("read" | "get" | "alive", _) if answered => format!("{f} -> {output}"),
@@ -148,12 +184,16 @@ mod tests {
         assert_eq!(of("cas", cas.clone(), cas, Outcome::Info), "cas 1 -> 2");
         assert_eq!(of("append", 4.into(), Value::Nil, Outcome::Info), "append 4");
         assert_eq!(of("acquire", Value::Nil, Value::Nil, Outcome::Ok), "acquire");
-        let transaction = |read| {
-            let steps = [["r".into(), "x".into(), read], ["w".into(), "y".into(), 5.into()]];
-            Value::list(steps.map(Value::list))
-        };
-        let (asked, answered) = (transaction(Value::Nil), transaction(3.into()));
-        assert_eq!(of("txn", asked.clone(), answered, Outcome::Ok), "r x = 3, w y 5");
-        assert_eq!(of("txn", asked.clone(), asked, Outcome::Info), "r x, w y 5");
+    }
+
+    #[test]
+    fn labels_of_transactions_list_their_steps() {
+        let log = "0 :invoke :txn [[:r :x nil] [:w 7 5] [:r :y nil] [:r :z nil]]\n\
+                   1 :invoke :txn [[:r :x nil] [:append :y \"a\"]]\n\
+                   0 :ok :txn [[:r :x 3] [:w 7 5] [:r :y [1 \"a\"]] [:r :z nil]]\n";
+        let recording = crate::history::read_bytes(log.as_bytes(), "history", None).unwrap();
+        let history = History::from_events(&recording.events).unwrap();
+        let labels = [0, 1].map(|id| OperationLine::of(&history, OpId(id)).label);
+        assert_eq!(labels, ["r x = 3, w 7 5, r y = [1 \"a\"], r z = nil", "r x, append y \"a\""]);
     }
 }

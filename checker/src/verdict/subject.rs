@@ -6,7 +6,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::collections::{Collection, ParseCollectionError};
-use crate::history::{History, Operation, Value};
+use crate::history::{History, Operation};
 use crate::model::{Model, ParseModelError};
 use crate::transactions;
 
@@ -48,12 +48,12 @@ impl Transactions {
     pub fn recognise(history: &History) -> Option<Self> {
         let first = history.operations().find(|operation| operation.f() != "init")?;
         // Transactions of `read` and `write` are those of the model multi-register.
-        let has_long_names = functions(&first.input()).any(|f| matches!(&*f, "read" | "write"));
+        let has_long_names = functions(history, first).any(|f| matches!(f, "read" | "write"));
         if has_long_names || !transactions::History::is_transactional(history) {
             return None;
         }
         let appends =
-            |operation: Operation<'_>| functions(&operation.input()).any(|f| f == "append");
+            |operation: Operation<'_>| functions(history, operation).any(|f| f == "append");
         Some(Transactions::new(history.operations().any(appends)))
     }
 
@@ -64,9 +64,13 @@ impl Transactions {
 }
 
 /// What the steps of a transaction do.
-fn functions(transaction: &Value) -> impl Iterator<Item = String> {
-    let f = |step: &Value| step.as_list()?.first()?.as_text().map(str::to_owned);
-    transaction.as_list().unwrap_or_default().iter().filter_map(f)
+fn functions<'h>(
+    history: &'h History,
+    transaction: Operation<'_>,
+) -> impl Iterator<Item = &'h str> + use<'h> {
+    let values = history.values();
+    let steps = values.items(transaction.input_id()).unwrap_or_default();
+    steps.iter().filter_map(|step| values.atom(*values.items(*step)?.first()?)?.as_text())
 }
 
 impl fmt::Display for Transactions {
