@@ -73,6 +73,30 @@ fn predicates_are_judged_as_defined_or_not_at_all() {
     assert!(decided * 2 > all, "{decided} of {all} are decided");
 }
 
+/// With many sessions, causal consistency is decided without vector clocks. Unrelated sessions change no answer.
+#[test]
+fn causal_consistency_is_the_same_with_many_sessions() {
+    let event = |process: u32, kind: &str| {
+        format!(r#"{{"process":{process},"type":"{kind}","f":"txn","value":[["r","other",null]]}}"#)
+            + "\n"
+    };
+    let others: String = (1_000..1_257).map(|it| event(it, "invoke") + &event(it, "ok")).collect();
+    let options = Options { up_to: Isolation::Causal, ..Options::default() };
+    let level = "session-causal".parse().expect("a level");
+    let holds = |text: &str| {
+        let history = read_bytes(text.as_bytes(), "case").expect("transactions");
+        let report = check(&history, &options);
+        for witness in report.witnesses.iter().filter(|witness| witness.level == level) {
+            verify(&history, witness).unwrap_or_else(|error| panic!("{error}\n{text}"));
+        }
+        report.answer(level) == Answer::Valid
+    };
+    for seed in 0..cases(400) {
+        let text = txn_cases::case(seed, 12);
+        assert_eq!(holds(&text), holds(&(others.clone() + &text)), "{text}");
+    }
+}
+
 /// What a correct store shows is valid, also where its order of writes must be searched for, and
 /// where more clients took part than a word has bits.
 #[test]

@@ -65,7 +65,15 @@ enum Cell {
     Flawed(Flaw),
     /// These edges close a cycle with those of the facts.
     Cycle(Vec<(u32, u32, Why)>),
+    /// It is violated because a weaker level is.
+    Implied,
     Unknown(Stop),
+}
+
+impl Cell {
+    fn is_broken(&self) -> bool {
+        matches!(self, Cell::Flawed(_) | Cell::Cycle(_) | Cell::Implied)
+    }
 }
 
 struct Check<'a> {
@@ -84,6 +92,7 @@ impl Check<'_> {
         let mut optional = None;
         // The strongest order with which some stronger isolation holds already.
         let mut best = None;
+        let mut read_atomic = [const { None }; Order::ALL.len()];
         for isolation in Isolation::ALL.into_iter().rev() {
             for order in Order::ALL.into_iter().rev() {
                 let level = Level::new(isolation, order);
@@ -97,13 +106,16 @@ impl Check<'_> {
                     true => budget,
                     false => &*optional.get_or_insert_with(|| budget.quarter()),
                 };
-                let cell = if is_implied { Cell::Holds(None) } else { self.decide(level, budget) };
+                let cell = match is_implied {
+                    true => Cell::Holds(None),
+                    false => self.decide_after_read_atomic(level, &mut read_atomic, budget),
+                };
                 match cell {
                     Cell::Holds(_) => {
                         best = best.max(Some(order));
                         pending.retain(|required| !level.implies(*required));
                     }
-                    Cell::Flawed(_) | Cell::Cycle(_) => {
+                    Cell::Flawed(_) | Cell::Cycle(_) | Cell::Implied => {
                         pending.retain(|required| !required.implies(level));
                     }
                     Cell::Unknown(_) => {}
@@ -112,6 +124,30 @@ impl Check<'_> {
             }
         }
         self.cells.sort_by_key(|(level, _)| *level);
+    }
+
+    /// Decides `level`. Once some level is violated, read atomicity is decided first: that takes linear time, and
+    /// its violation spares the searches. `early` keeps that result for each order.
+    fn decide_after_read_atomic(
+        &self,
+        level: Level,
+        early: &mut [Option<Cell>],
+        budget: &Budget,
+    ) -> Cell {
+        let read_atomic = Level::new(Isolation::ReadAtomic, level.order);
+        let early = &mut early[level.order as usize];
+        if level == read_atomic
+            && let Some(cell) = early.take().filter(|cell| !matches!(cell, Cell::Unknown(_)))
+        {
+            return cell;
+        }
+        if level.isolation > Isolation::ReadAtomic
+            && self.cells.iter().any(|(_, cell)| cell.is_broken())
+            && early.get_or_insert_with(|| self.decide(read_atomic, budget)).is_broken()
+        {
+            return Cell::Implied;
+        }
+        self.decide(level, budget)
     }
 
     fn facts(&self, level: Level) -> &Facts<'_> {
@@ -124,6 +160,15 @@ impl Check<'_> {
     fn decide(&self, level: Level, budget: &Budget) -> Cell {
         if level.order == Order::RealTime && !self.history.has_real_time {
             return Cell::Unknown(Stop::Limit(Limit::NoTimes));
+        }
+        // Repeatable read has the same graph as serializability.
+        if level.isolation == Isolation::RepeatableRead
+            && let Some((_, Cell::Cycle(derived))) = self
+                .cells
+                .iter()
+                .find(|(other, _)| *other == Level::new(Isolation::Serializable, level.order))
+        {
+            return Cell::Cycle(derived.clone());
         }
         let facts = self.facts(level);
         // Which writes interleave shows only among those that took effect.
@@ -140,16 +185,16 @@ impl Check<'_> {
         let budget = &budget.for_object(PASSES * facts.size());
         let outcome = if level.isolation > Isolation::Causal {
             search(facts, &links, self.options, budget)
-        } else if let Err(limit) = weak::infer(facts, &mut links, self.options, budget) {
-            Outcome::Unknown(limit)
         } else {
-            let out = Table::new(links.nodes as usize, links.edges.iter().copied());
-            let mut sorted = sort(&out, links.nodes);
-            if sorted.len() == links.nodes as usize {
-                sorted.retain(|node| links.frame.txn(*node).is_some());
-                Outcome::Holds(sorted)
-            } else {
-                Outcome::Fails(Vec::new())
+            match weak::infer(facts, &mut links, self.options, budget) {
+                Ok(Some(order)) => Outcome::Holds(order),
+                Ok(None) => {
+                    let out = Table::new(links.nodes as usize, links.edges.iter().copied());
+                    let sorted = sort(&out, links.nodes);
+                    let is_acyclic = sorted.len() == links.nodes as usize;
+                    if is_acyclic { Outcome::Holds(sorted) } else { Outcome::Fails(Vec::new()) }
+                }
+                Err(limit) => Outcome::Unknown(limit),
             }
         };
         match outcome {
@@ -176,13 +221,12 @@ impl Check<'_> {
                 weak::infer(facts, &mut links, &options, &Budget::unlimited()).ok()?;
                 Some(Violation::of_cycle(facts, &links, &budget.for_object(facts.size())))
             }
-            Cell::Holds(_) | Cell::Unknown(_) => None,
+            Cell::Holds(_) | Cell::Implied | Cell::Unknown(_) => None,
         }
     }
 
     fn report(mut self, budget: &Budget) -> Decided {
-        let is_broken = |cell: &Cell| matches!(cell, Cell::Flawed(_) | Cell::Cycle(_));
-        let broken = || self.cells.iter().filter(|(_, cell)| is_broken(cell));
+        let broken = || self.cells.iter().filter(|(_, cell)| cell.is_broken());
         let is_weakest =
             |level: Level| !broken().any(|(other, _)| *other != level && level.implies(*other));
         let mut weakest = Vec::new();

@@ -7,6 +7,8 @@
 
 use super::facts::{Facts, NONE};
 use super::history::NEVER;
+use super::table::Table;
+use super::timing::{self, Interval};
 use super::{Isolation, Level, Order};
 
 /// Which events of transactions there are, and which of them dependencies connect.
@@ -98,7 +100,7 @@ pub(super) enum Proof {
 }
 
 /// Edges between events, with reasons only where they are asked for.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Links {
     pub(super) frame: Frame,
     pub(super) nodes: u32,
@@ -198,31 +200,24 @@ impl Links {
             }
         }
         if self.frame.level.order == Order::RealTime {
-            self.real_time(facts);
+            self.real_time(&timing::recorded(facts));
         }
     }
 
-    /// Real time costs one node for each moment at which something was called after others had
-    /// returned, and no edge for each pair.
-    fn real_time(&mut self, facts: &Facts<'_>) {
-        let txns = || 0..facts.nodes() as u32;
-        let ends = txns().map(|txn| facts.ret(txn)).filter(|ret| *ret != NEVER);
-        let last = txns().map(|txn| facts.call(txn)).chain(ends).max().unwrap_or(0);
-        let mut calls = vec![NONE; last as usize + 1];
-        let mut rets = vec![NONE; last as usize + 1];
-        for txn in txns() {
-            calls[facts.call(txn) as usize] = txn;
-            if facts.ret(txn) != NEVER {
-                rets[facts.ret(txn) as usize] = txn;
-            }
-        }
+    /// Puts each transaction before those whose interval begins after its own has ended. This costs one node for
+    /// each moment at which something was called after others had returned, and no edge for each pair.
+    pub(super) fn real_time(&mut self, intervals: &[Interval]) {
+        let calls = (0..).zip(intervals).map(|(txn, it)| (it.call, (txn, false)));
+        let rets = (0..).zip(intervals).map(|(txn, it)| (it.ret, (txn, true)));
+        // At equal times calls come first, so that what touches is concurrent.
+        let events = calls.chain(rets.filter(|(ret, _)| *ret != NEVER));
+        let times = events.clone().map(|(time, _)| time + 1).max().unwrap_or(0);
+        let events: Table<(u32, bool)> = Table::new(times as usize, events);
         let mut returned = Vec::new();
         let mut moment = NONE;
-        for (called, ended) in calls.into_iter().zip(rets) {
-            if ended != NONE {
-                returned.push(ended);
-            }
-            if called == NONE {
+        for &(txn, is_return) in (0..times).flat_map(|time| events.row(time)) {
+            if is_return {
+                returned.push(txn);
                 continue;
             }
             if !returned.is_empty() {
@@ -236,7 +231,7 @@ impl Links {
                 moment = next;
             }
             if moment != NONE {
-                self.push(moment, self.frame.begin(called), Why::RealTime);
+                self.push(moment, self.frame.begin(txn), Why::RealTime);
             }
         }
     }

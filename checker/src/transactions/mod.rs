@@ -22,6 +22,7 @@
 //! ```
 
 mod anomaly;
+mod causal;
 mod check;
 mod elle;
 mod error;
@@ -29,6 +30,7 @@ mod execute;
 mod facts;
 mod graph;
 mod history;
+mod lanes;
 mod level;
 mod links;
 mod predicate;
@@ -42,6 +44,7 @@ mod scan;
 mod search;
 mod sets;
 mod table;
+mod timing;
 mod verify;
 mod versions;
 mod violation;

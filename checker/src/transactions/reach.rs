@@ -4,17 +4,21 @@
 //! then one number for each chain tells all that precede an event. Real time makes few chains, as
 //! many as transactions ever ran at once.
 
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
 use super::Order;
 use super::facts::{Facts, NONE};
 use super::history::NEVER;
 use super::links::Frame;
 use super::table::Table;
+use super::timing::{self, Graph, Interval};
 use crate::linearizability::{Budget, Resource};
 
 /// Transactions in chains.
 #[derive(Debug)]
 pub(super) struct Chains {
-    /// The chain of each transaction.
+    /// The chain of each transaction. One that only reads may have [`NONE`].
     pub(super) chain: Vec<u32>,
     /// Its place there.
     pub(super) place: Vec<u32>,
@@ -24,86 +28,95 @@ pub(super) struct Chains {
 
 impl Chains {
     /// Chains along the order that a level keeps, or else along the edges of its graph.
-    pub(super) fn new(facts: &Facts<'_>, frame: Frame, out: &Table<u32>, sorted: &[u32]) -> Self {
-        let txns = facts.nodes();
-        let mut chains = Chains { chain: vec![NONE; txns], place: vec![0; txns], count: 0 };
-        let mut lengths: Vec<u32> = Vec::new();
-        let mut put = |txn: u32, chain: u32| {
-            if chain as usize == lengths.len() {
-                lengths.push(0);
-            }
-            chains.chain[txn as usize] = chain;
-            chains.place[txn as usize] = lengths[chain as usize];
-            lengths[chain as usize] += 1;
-        };
-        match frame.level.order {
-            Order::Session => {
-                let mut numbers = vec![NONE; facts.history.txns.len()];
-                let mut next = 0;
-                for txn in 0..txns as u32 {
-                    let number = &mut numbers[facts.session(txn) as usize];
-                    // What was never answered precedes nothing, and so is a chain of its own.
-                    let is_over = facts.ret(txn) != NEVER;
-                    if *number == NONE || !is_over {
-                        put(txn, next);
-                        next += 1;
-                        if is_over {
-                            *number = next - 1;
-                        }
-                    } else {
-                        put(txn, *number);
-                    }
-                }
-            }
+    pub(super) fn new(facts: &Facts<'_>, graph: Graph<'_>) -> Self {
+        match graph.frame.level.order {
+            Order::Session => Chains::of_sessions(facts),
             Order::RealTime => {
-                let mut by_call: Vec<u32> = (0..txns as u32).collect();
-                by_call.sort_unstable_by_key(|txn| facts.call(*txn));
-                // The chain whose last transaction returned first is the one to go on with.
-                let mut ends = std::collections::BinaryHeap::new();
-                let mut next = 0;
-                for txn in by_call {
-                    let free = ends
-                        .peek()
-                        .filter(|std::cmp::Reverse((ret, _))| *ret < facts.call(txn))
-                        .map(|std::cmp::Reverse((_, chain))| *chain);
-                    let chain = free.unwrap_or(next);
-                    if free.is_some() {
-                        ends.pop();
-                    } else {
-                        next += 1;
-                    }
-                    put(txn, chain);
-                    if facts.ret(txn) != NEVER {
-                        ends.push(std::cmp::Reverse((facts.ret(txn), chain)));
-                    }
+                // An indeterminate transaction has committed by the time that one of its successors returns.
+                let mut intervals = timing::recorded(facts);
+                let deadlines = timing::deadlines(graph, &intervals);
+                for (txn, interval) in (0..).zip(&mut intervals).filter(|(_, it)| it.ret == NEVER) {
+                    interval.ret = deadlines[graph.frame.end(txn) as usize];
                 }
+                Chains::of_intervals(&intervals, |_| true)
             }
-            Order::Free => {
-                let mut claimed = vec![NONE; txns];
-                let mut next = 0;
-                for node in sorted {
-                    let Some(txn) = frame.txn(*node).filter(|_| frame.is_end(*node)) else {
-                        continue;
-                    };
-                    let mut chain = claimed[txn as usize];
-                    if chain == NONE {
-                        chain = next;
-                        next += 1;
-                    }
-                    put(txn, chain);
-                    let heir = out.row(*node).iter().find_map(|next| {
-                        let heir = frame.txn(*next)?;
-                        let is_free = heir != txn && claimed[heir as usize] == NONE;
-                        (is_free && frame.begin(heir) == *next).then_some(heir)
-                    });
-                    if let Some(heir) = heir {
-                        claimed[heir as usize] = chain;
-                    }
-                }
+            Order::Free => Chains::of_edges(facts, graph),
+        }
+    }
+
+    /// Chains for a graph in which each transaction precedes those whose interval begins after its own has ended.
+    /// Only the transactions that `is_chained` accepts get a chain.
+    pub(super) fn of_intervals(intervals: &[Interval], is_chained: impl Fn(&u32) -> bool) -> Self {
+        let mut chains = Builder::new(intervals.len());
+        let mut by_call: Vec<u32> = (0..intervals.len() as u32).filter(is_chained).collect();
+        by_call.sort_unstable_by_key(|txn| intervals[*txn as usize].call);
+        // The chain whose last transaction returned first is the one to go on with.
+        let mut ends: BinaryHeap<Reverse<(u32, u32)>> = BinaryHeap::new();
+        for txn in by_call {
+            let Interval { call, ret } = intervals[txn as usize];
+            let is_free = ends.peek().is_some_and(|Reverse((ret, _))| *ret < call);
+            let free = is_free.then(|| ends.pop()).flatten().map_or(NONE, |Reverse((_, it))| it);
+            ends.push(Reverse((ret, chains.put(txn, free))));
+        }
+        chains.chains
+    }
+
+    fn of_sessions(facts: &Facts<'_>) -> Self {
+        let mut chains = Builder::new(facts.nodes());
+        let mut numbers = vec![NONE; facts.history.txns.len()];
+        for txn in 0..facts.nodes() as u32 {
+            // What was never answered precedes nothing, and so is a chain of its own.
+            if facts.ret(txn) == NEVER {
+                chains.put(txn, NONE);
+            } else {
+                let number = &mut numbers[facts.session(txn) as usize];
+                *number = chains.put(txn, *number);
             }
         }
-        chains.count = lengths.len();
-        chains
+        chains.chains
+    }
+
+    fn of_edges(facts: &Facts<'_>, Graph { frame, out, sorted }: Graph<'_>) -> Self {
+        let mut chains = Builder::new(facts.nodes());
+        let mut claimed = vec![NONE; facts.nodes()];
+        for node in sorted {
+            let Some(txn) = frame.txn(*node).filter(|_| frame.is_end(*node)) else { continue };
+            let chain = chains.put(txn, claimed[txn as usize]);
+            let heir = out.row(*node).iter().find_map(|next| {
+                let heir = frame.txn(*next)?;
+                let is_free = heir != txn && claimed[heir as usize] == NONE;
+                (is_free && frame.begin(heir) == *next).then_some(heir)
+            });
+            if let Some(heir) = heir {
+                claimed[heir as usize] = chain;
+            }
+        }
+        chains.chains
+    }
+}
+
+struct Builder {
+    chains: Chains,
+    lengths: Vec<u32>,
+}
+
+impl Builder {
+    fn new(txns: usize) -> Self {
+        let chains = Chains { chain: vec![NONE; txns], place: vec![0; txns], count: 0 };
+        Builder { chains, lengths: Vec::new() }
+    }
+
+    /// Appends `txn` to `chain`, or to a new chain if that is [`NONE`]. Returns the chain.
+    fn put(&mut self, txn: u32, mut chain: u32) -> u32 {
+        if chain == NONE {
+            chain = self.lengths.len() as u32;
+            self.lengths.push(0);
+            self.chains.count += 1;
+        }
+        self.chains.chain[txn as usize] = chain;
+        self.chains.place[txn as usize] = self.lengths[chain as usize];
+        self.lengths[chain as usize] += 1;
+        chain
     }
 }
 

@@ -10,6 +10,7 @@ use std::collections::BinaryHeap;
 
 use super::facts::{Facts, NONE};
 use super::graph::sort;
+use super::lanes::{Lanes, bit};
 use super::links::{Frame, Links, Proof, Why};
 use super::reach::Chains;
 use super::search::Stop;
@@ -26,13 +27,6 @@ pub(super) struct Cycle;
 pub(super) struct Mark {
     pub(super) derived: usize,
     trail: usize,
-}
-
-/// The versions of one key in one chain, with the places of their writers.
-#[derive(Debug)]
-pub(super) struct Lane {
-    pub(super) chain: u32,
-    pub(super) versions: Vec<(u32, u32)>,
 }
 
 /// New edges are few if there is not one for so many nodes.
@@ -57,9 +51,7 @@ pub(super) struct Saturation<'a> {
     /// For each node its last edge that is not in the table, and for each edge the one before.
     last: Vec<u32>,
     before: Vec<u32>,
-    /// For each open key its lanes.
-    lanes: Vec<Vec<Lane>>,
-    lanes_of: Vec<u32>,
+    pub(super) lanes: &'a Lanes,
     chains: Chains,
     /// For each node and each chain: twice the place of the last transaction that precedes, and 1
     /// if it has begun, 2 if it has ended by then.
@@ -75,8 +67,6 @@ pub(super) struct Saturation<'a> {
     /// Whether new edges are only collected, and clocks not raised by them.
     is_collecting: bool,
     row: Vec<u32>,
-    /// Room for the lanes to look at.
-    raised_lanes: Vec<usize>,
     /// What was done: clocks and lanes that were looked at, about.
     pub(super) steps: u64,
     options: &'a Options,
@@ -90,14 +80,11 @@ impl<'a> Saturation<'a> {
         facts: &'a Facts<'a>,
         links: &'a Links,
         chains: Chains,
+        lanes: &'a Lanes,
         options: &'a Options,
         budget: &'a Budget,
     ) -> Self {
         let nodes = links.nodes as usize;
-        let mut lanes_of = vec![NONE; facts.known.len()];
-        for (position, key) in (0..).zip(&links.open) {
-            lanes_of[*key as usize] = position;
-        }
         Saturation {
             facts,
             links,
@@ -107,8 +94,7 @@ impl<'a> Saturation<'a> {
             certain: 0,
             last: vec![NONE; nodes],
             before: Vec::new(),
-            lanes: links.open.iter().map(|key| lanes(facts, *key, &chains)).collect(),
-            lanes_of,
+            lanes,
             clocks: vec![0; nodes * chains.count],
             queue: BinaryHeap::new(),
             raised: vec![0; nodes],
@@ -116,7 +102,6 @@ impl<'a> Saturation<'a> {
             is_over: vec![false; nodes],
             is_collecting: true,
             row: vec![0; chains.count],
-            raised_lanes: Vec::new(),
             chains,
             rank: vec![0; nodes],
             steps: 0,
@@ -144,11 +129,6 @@ impl<'a> Saturation<'a> {
         self.interrupted.or((self.steps > steps).then_some(Stop::Limit(Limit::Steps(steps))))
     }
 
-    /// The lanes of a key whose versions are in no known order.
-    pub(super) fn lanes(&self, key: u32) -> &[Lane] {
-        self.lanes.get(self.lanes_of[key as usize] as usize).map_or(&[], Vec::as_slice)
-    }
-
     /// How far an event is in its transaction's chain.
     fn place(&self, event: u32, txn: u32) -> u32 {
         2 * self.chains.place[txn as usize] + 1 + u32::from(self.frame.is_end(event))
@@ -158,11 +138,21 @@ impl<'a> Saturation<'a> {
         self.clocks[node as usize * self.chains.count + chain as usize]
     }
 
-    /// Whether an event is known to precede another.
+    /// Whether an event is known to precede another. For a transaction without a chain, only paths through its
+    /// direct successors are known; that suffices to add no edge twice.
     fn precedes(&self, event: u32, other: u32) -> bool {
-        self.frame.txn(event).is_some_and(|txn| {
-            self.clock(other, self.chains.chain[txn as usize]) >= self.place(event, txn)
+        self.precedes_by_clock(event, other).unwrap_or_else(|| {
+            let mut next = self.out.row(event).iter().copied().chain(self.derived_from(event));
+            next.any(|next| next == other || self.precedes_by_clock(next, other) == Some(true))
         })
+    }
+
+    /// Like [`precedes`](Self::precedes), but `None` for a transaction without a chain.
+    #[inline]
+    fn precedes_by_clock(&self, event: u32, other: u32) -> Option<bool> {
+        let Some(txn) = self.frame.txn(event) else { return Some(false) };
+        let chain = self.chains.chain[txn as usize];
+        (chain != NONE).then(|| self.clock(other, chain) >= self.place(event, txn))
     }
 
     /// Whether a version is known to come before another of the same key.
@@ -296,7 +286,9 @@ impl<'a> Saturation<'a> {
         let width = self.chains.count;
         let at = node as usize * width;
         self.row.copy_from_slice(&self.clocks[at..at + width]);
-        if let Some(txn) = self.frame.txn(node) {
+        if let Some(txn) = self.frame.txn(node)
+            && self.chains.chain[txn as usize] != NONE
+        {
             let place = self.place(node, txn);
             let own = &mut self.row[self.chains.chain[txn as usize] as usize];
             *own = place.max(*own);
@@ -328,7 +320,8 @@ impl<'a> Saturation<'a> {
             self.queue.push(Reverse((self.rank[node as usize], node)));
         }
         self.raised[node as usize] |= raised;
-        if self.precedes(node, node) { Err(Cycle) } else { Ok(()) }
+        // Every cycle has a transaction that writes, and so one with a chain.
+        if self.precedes_by_clock(node, node) == Some(true) { Err(Cycle) } else { Ok(()) }
     }
 
     /// Infers all that follows.
@@ -350,18 +343,6 @@ impl<'a> Saturation<'a> {
         Ok(())
     }
 
-    /// Finds the lanes of a key whose chains were raised.
-    fn find_lanes(&self, key: u32, raised: u64, found: &mut Vec<usize>) {
-        let lanes = self.lanes(key);
-        // Mostly it is one chain of many, and so one lane at most.
-        if raised.is_power_of_two() && self.chains.count <= 64 {
-            found.extend(lanes.binary_search_by_key(&raised.trailing_zeros(), |lane| lane.chain));
-        } else {
-            let is_raised = |position: &usize| raised & bit(lanes[*position].chain) != 0;
-            found.extend((0..lanes.len()).filter(is_raised));
-        }
-    }
-
     /// Infers what follows from those clocks of one node that were raised.
     fn infer(&mut self, node: u32, raised: u64) -> Result<(), Cycle> {
         let Some(txn) = self.frame.txn(node) else { return Ok(()) };
@@ -379,72 +360,47 @@ impl<'a> Saturation<'a> {
 
     /// What was visible to a reader came before what it read.
     fn infer_from_reads(&mut self, reader: u32, event: u32, raised: u64) -> Result<(), Cycle> {
-        let facts = self.facts;
+        let (facts, lanes) = (self.facts, self.lanes);
         for read in facts.reads.row(reader) {
-            let key = facts.key[*read as usize];
-            if facts.writer[*read as usize] == NONE {
+            let writer = facts.writer[*read as usize];
+            if writer == NONE {
                 continue;
             }
-            let mut raised_lanes = std::mem::take(&mut self.raised_lanes);
-            self.find_lanes(key, raised, &mut raised_lanes);
-            for position in raised_lanes.drain(..) {
-                let lane = &self.lanes(key)[position];
+            let (_, overwrites) = self.frame.overwrite(writer, writer);
+            for lane in lanes.select(facts.key[*read as usize], raised) {
                 let ended = self.clock(event, lane.chain) / 2;
-                let count = lane.versions.partition_point(|(place, _)| *place < ended);
-                if count > 0 && lane.versions[count - 1].1 != *read {
-                    let seen = lane.versions[count - 1].1;
+                if let Some((place, seen)) = lanes.last_before(lane, ended)
+                    && seen != *read
+                    && self.clock(overwrites, lane.chain) / 2 <= place
+                {
                     self.order(seen, *read, Proof::Reader(reader))?;
                 }
             }
-            self.raised_lanes = raised_lanes;
         }
         Ok(())
     }
 
     /// What a transaction overwrites was read before.
     fn infer_from_writes(&mut self, writer: u32, event: u32, raised: u64) -> Result<(), Cycle> {
-        let facts = self.facts;
+        let (facts, lanes) = (self.facts, self.lanes);
         let counts_begun = self.frame.sees_overwritten();
+        let (_, overwrites) = self.frame.overwrite(writer, writer);
+        let own = (self.chains.chain[writer as usize], self.chains.place[writer as usize]);
         for new in facts.writes.row(writer) {
-            let key = facts.key[*new as usize];
-            let mut raised_lanes = std::mem::take(&mut self.raised_lanes);
-            self.find_lanes(key, raised, &mut raised_lanes);
-            for position in raised_lanes.drain(..) {
-                let lane = &self.lanes(key)[position];
+            for lane in lanes.select(facts.key[*new as usize], raised) {
                 let clock = self.clock(event, lane.chain);
                 let before = if counts_begun { clock.div_ceil(2) } else { clock / 2 };
-                let is_own = lane.chain == self.chains.chain[writer as usize];
-                let before = if is_own { self.chains.place[writer as usize] } else { before };
-                let count = lane.versions.partition_point(|(place, _)| *place < before);
-                let Some((_, old)) = lane.versions[..count].last().copied() else { continue };
-                if !is_own {
+                let is_own = lane.chain == own.0;
+                let before = if is_own { own.1 } else { before };
+                let Some((place, old)) = lanes.last_before(lane, before) else { continue };
+                if !is_own && self.clock(overwrites, lane.chain) / 2 <= place {
                     self.order(old, *new, Proof::Seen)?;
                 }
                 for reader in facts.readers.row(old).iter().filter(|reader| **reader != writer) {
                     self.add(self.frame.begin(*reader), event, Why::Miss { old, new: *new })?;
                 }
             }
-            self.raised_lanes = raised_lanes;
         }
         Ok(())
     }
-}
-
-/// The bit of a chain; those of some others are the same.
-fn bit(chain: u32) -> u64 {
-    1 << (chain % 64)
-}
-
-fn lanes(facts: &Facts<'_>, key: u32, chains: &Chains) -> Vec<Lane> {
-    let place = |version: u32| {
-        let writer = facts.writer[version as usize] as usize;
-        (chains.chain[writer], chains.place[writer], version)
-    };
-    let mut placed: Vec<_> = facts.versions(key).skip(1).map(place).collect();
-    placed.sort_unstable();
-    let lanes = placed.chunk_by(|one, other| one.0 == other.0).map(|lane| Lane {
-        chain: lane[0].0,
-        versions: lane.iter().map(|(_, place, version)| (*place, *version)).collect(),
-    });
-    lanes.collect()
 }

@@ -11,10 +11,12 @@ use std::collections::BinaryHeap;
 use super::execute::execute;
 use super::facts::{Facts, NONE};
 use super::graph::{sort, sort_like};
+use super::lanes::Lanes;
 use super::links::{Links, Proof, Why};
 use super::reach::{Chains, Clocks};
 use super::saturate::{Cycle, Mark, Saturation};
 use super::table::Table;
+use super::timing::{self, Graph};
 use super::{Limit, Options, Order};
 use crate::linearizability::{Budget, Resource};
 
@@ -79,12 +81,64 @@ pub(super) fn search(
             return Outcome::Holds(order);
         }
     }
-    let chains = Chains::new(facts, links.frame, &out, &sorted);
-    let needed = Clocks::bytes(links.nodes, &chains);
-    if let Err(stop) = Stop::unless_fits(needed, options) {
+    let graph = Graph { frame: links.frame, out: &out, sorted: &sorted };
+    let chains = Chains::new(facts, graph);
+    if links.frame.level.order != Order::RealTime
+        && let Some(order) = with_guessed_times(facts, links, graph, &chains, options, budget)
+    {
+        return Outcome::Holds(order);
+    }
+    saturate(facts, links, chains, options, budget)
+}
+
+/// How much earlier than recorded transactions may begin in each guess, in average durations.
+const SLACKS: [u32; 2] = [0, 8];
+/// The steps for one guess, for each chain and each transaction, read and write. A guess that needs more is
+/// probably wrong.
+const STEPS_PER_GUESS: u64 = 32;
+
+/// Searches for an order that also respects [guessed times](timing). `exact` are the chains without them.
+fn with_guessed_times(
+    facts: &Facts<'_>,
+    links: &Links,
+    graph: Graph<'_>,
+    exact: &Chains,
+    options: &Options,
+    budget: &Budget,
+) -> Option<Vec<u32>> {
+    for slack in SLACKS {
+        let Some(intervals) = timing::guess(facts, graph, slack) else { continue };
+        // The intervals of read-only transactions all overlap, so each would need a chain of its own.
+        let chains = Chains::of_intervals(&intervals, |txn| !facts.writes.row(*txn).is_empty());
+        if chains.count > 2 * exact.count {
+            break;
+        }
+        let mut timed = links.clone();
+        timed.real_time(&intervals);
+        let steps = STEPS_PER_GUESS * facts.size() as u64 * chains.count as u64;
+        let options = Options { steps: steps.min(options.steps), ..*options };
+        match saturate(facts, &timed, chains, &options, budget) {
+            Outcome::Holds(order) => return Some(order),
+            Outcome::Fails(_) => {}
+            Outcome::Unknown(_) => break,
+        }
+    }
+    None
+}
+
+/// Decides `links` by inference and backtracking.
+fn saturate(
+    facts: &Facts<'_>,
+    links: &Links,
+    chains: Chains,
+    options: &Options,
+    budget: &Budget,
+) -> Outcome {
+    if let Err(stop) = Stop::unless_fits(Clocks::bytes(links.nodes, &chains), options) {
         return Outcome::Unknown(stop);
     }
-    let mut known = Saturation::new(facts, links, chains, options, budget);
+    let lanes = Lanes::new(facts, &links.open, &chains);
+    let mut known = Saturation::new(facts, links, chains, &lanes, options, budget);
     let begun = known.begin();
     decide(known, begun, options)
 }
@@ -168,7 +222,7 @@ impl Run {
             ready: ready.map(|node| Reverse((known.rank[node as usize], node))).collect(),
             open,
             ran: vec![NONE; nodes],
-            written: (0..keys as u32).map(|key| vec![0; known.lanes(key).len()]).collect(),
+            written: (0..keys as u32).map(|key| vec![0; known.lanes.of_key(key).len()]).collect(),
             current: vec![NONE; keys],
             waiting: vec![Vec::new(); keys],
         }
@@ -241,9 +295,11 @@ impl Run {
         let latest = known.rank[node as usize].saturating_add(known.horizon());
         let mut after = Vec::new();
         for version in facts.writes.row(txn) {
-            let lanes = known.lanes(key(*version) as u32).iter();
+            let lanes = known.lanes.of_key(key(*version) as u32).iter();
             for (lane, written) in lanes.zip(&self.written[key(*version)]) {
-                let Some((_, next)) = lane.versions.get(*written as usize) else { continue };
+                let Some((_, next)) = known.lanes.versions(*lane).get(*written as usize) else {
+                    continue;
+                };
                 let begin = known.frame.begin(facts.writer[*next as usize]);
                 let is_near = next != version && known.rank[begin as usize] <= latest;
                 if is_near && !known.is_before(*version, *next) {
@@ -253,12 +309,12 @@ impl Run {
         }
         self.assume(known, after)?;
         for version in facts.writes.row(txn) {
-            let lanes = known.lanes(key(*version) as u32);
+            let lanes = known.lanes.of_key(key(*version) as u32);
             if !lanes.is_empty() {
                 self.current[key(*version)] = *version;
             }
             for (lane, written) in lanes.iter().zip(&mut self.written[key(*version)]) {
-                let next = lane.versions.get(*written as usize);
+                let next = known.lanes.versions(*lane).get(*written as usize);
                 *written += u32::from(next.is_some_and(|(_, next)| next == version));
             }
             for node in self.waiting[key(*version)].drain(..) {

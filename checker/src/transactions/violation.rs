@@ -271,9 +271,11 @@ impl Violation {
     }
 }
 
-/// How many edges the search for the shortest cycle may follow.
+/// How many edges the search for the shortest cycle may follow: a base, more for each edge, and a maximum.
+const BASE_STEPS: usize = 1_000_000;
+const STEPS_PER_EDGE: usize = 50;
 const MOST_STEPS: usize = 50_000_000;
-/// The same while all cycles found are long, if one along sessions is short.
+/// The limit while all cycles found are long, if one along sessions is short.
 const STEPS_FOR_LONG_CYCLES: usize = 200_000;
 /// A cycle of more transactions is hard to read.
 const READABLE: usize = 8;
@@ -304,10 +306,14 @@ fn short_cycle(links: &Links, budget: &Budget) -> Vec<Hop> {
         .then(|| hops_of(shortest_cycle(&links.edges, links.nodes, in_session, |_, _| true)))
         .filter(|hops| shown(hops) <= READABLE);
     let mut counted = 0;
+    let limit = (BASE_STEPS + STEPS_PER_EDGE * links.edges.len()).min(MOST_STEPS);
     let is_enough = |steps: usize, best: usize| {
         let has_better = best > READABLE && along_sessions.is_some();
-        let most = if has_better { STEPS_FOR_LONG_CYCLES } else { MOST_STEPS };
-        steps > most || budget.work(steps - std::mem::replace(&mut counted, steps)).is_err()
+        let most = if has_better { STEPS_FOR_LONG_CYCLES } else { limit };
+        // No cycle has fewer than two transactions.
+        best <= 2
+            || steps > most
+            || budget.work(steps - std::mem::replace(&mut counted, steps)).is_err()
     };
     let shortest = hops_of(shortest_cycle(&links.edges, links.nodes, weight, is_enough));
     along_sessions.filter(|_| shown(&shortest) > READABLE).unwrap_or(shortest)

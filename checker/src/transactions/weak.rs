@@ -13,6 +13,7 @@
 
 use rustc_hash::FxHashMap;
 
+use super::causal::{Corrected, correct_order};
 use super::facts::{Facts, NONE};
 use super::graph::{components, sort};
 use super::history::NEVER;
@@ -20,10 +21,12 @@ use super::links::{Links, Proof, Why};
 use super::reach::{Chains, Clocks};
 use super::search::Stop;
 use super::table::Table;
+use super::timing::Graph;
 use super::{Isolation, Level, Options, Order};
 use crate::linearizability::Budget;
 
-/// Adds what the axiom of the links' level demands.
+/// Adds what the axiom of the links' level demands. If it returns an order of the nodes, that one satisfies the
+/// axiom; otherwise every topological order does, unless there is a cycle.
 ///
 /// # Errors
 ///
@@ -33,22 +36,29 @@ pub(super) fn infer(
     links: &mut Links,
     options: &Options,
     budget: &Budget,
-) -> Result<(), Stop> {
+) -> Result<Option<Vec<u32>>, Stop> {
     let limits = Limits { options, budget, free_edges: FREE_EDGES * facts.size() };
     match links.frame.level.isolation {
-        Isolation::ReadCommitted => read_committed(facts, links, limits),
-        Isolation::ReadAtomic => read_atomic(facts, links, limits),
-        Isolation::Causal if facts.shows_order() => causal_in_circles(facts, links, limits),
-        Isolation::Causal => causal(facts, links, limits),
-        _ => Ok(()),
+        Isolation::ReadCommitted => read_committed(facts, links, limits)?,
+        Isolation::ReadAtomic => read_atomic(facts, links, limits)?,
+        Isolation::Causal if facts.shows_order() => causal_in_circles(facts, links, limits)?,
+        Isolation::Causal => return causal(facts, links, limits),
+        _ => {}
     }
+    Ok(None)
 }
+
+/// With more chains than this, vector clocks cost more than correcting an order.
+const MOST_CHAINS: usize = 256;
+/// The steps for that correction: some for each transaction, read and write, and about as many as the clocks take.
+const CORRECTION_STEPS: usize = 64;
+const BYTES_PER_STEP: usize = 16;
 
 /// Inferred edges for each transaction, read and write that count as linear, and not against the memory limit.
 const FREE_EDGES: usize = 4;
 
 #[derive(Clone, Copy)]
-struct Limits<'a> {
+pub(super) struct Limits<'a> {
     options: &'a Options,
     budget: &'a Budget,
     free_edges: usize,
@@ -56,7 +66,7 @@ struct Limits<'a> {
 
 impl Limits<'_> {
     /// Counts `units` of work, and checks the memory of the edges inferred so far.
-    fn work(self, units: usize, links: &Links) -> Result<(), Stop> {
+    pub(super) fn work(self, units: usize, links: &Links) -> Result<(), Stop> {
         self.budget.work(units)?;
         let counted = links.edges.get(links.certain + self.free_edges..).unwrap_or_default();
         Stop::unless_fits(size_of_val(counted), self.options)
@@ -72,7 +82,7 @@ fn shown(facts: &Facts<'_>, version: u32) -> std::ops::RangeInclusive<u32> {
 }
 
 /// The writer of a version is visible to a reader of another version of the same key.
-fn before(facts: &Facts<'_>, links: &mut Links, seen: u32, read: u32, reader: u32) {
+pub(super) fn before(facts: &Facts<'_>, links: &mut Links, seen: u32, read: u32, reader: u32) {
     if seen == read || facts.precedes(seen, read) {
         return;
     }
@@ -295,7 +305,11 @@ fn causal_in_circles(facts: &Facts<'_>, links: &mut Links, limits: Limits<'_>) -
     Ok(())
 }
 
-fn causal(facts: &Facts<'_>, links: &mut Links, limits: Limits<'_>) -> Result<(), Stop> {
+fn causal(
+    facts: &Facts<'_>,
+    links: &mut Links,
+    limits: Limits<'_>,
+) -> Result<Option<Vec<u32>>, Stop> {
     let frame = links.frame;
     // What precedes causally: not that a write came later than another.
     let is_causal = |why: &Why| !matches!(why, Why::Overwrite { .. });
@@ -308,10 +322,20 @@ fn causal(facts: &Facts<'_>, links: &mut Links, limits: Limits<'_>) -> Result<()
     let sorted = sort(&out, past.nodes);
     if sorted.len() < past.nodes as usize {
         // The links have the same cycle, or one through the list that was read.
-        return Ok(());
+        return Ok(None);
     }
-    let chains = Chains::new(facts, frame, &out, &sorted);
-    Stop::unless_fits(Clocks::bytes(past.nodes, &chains), limits.options)?;
+    let chains = Chains::new(facts, Graph { frame, out: &out, sorted: &sorted });
+    let bytes = Clocks::bytes(past.nodes, &chains);
+    if frame.level.order == Order::Free || chains.count > MOST_CHAINS {
+        let steps =
+            CORRECTION_STEPS * facts.size() + bytes.min(limits.options.memory) / BYTES_PER_STEP;
+        match correct_order(facts, links, &past, steps, limits)? {
+            Corrected::Order(order) => return Ok(Some(order)),
+            Corrected::Cycle => return Ok(None),
+            Corrected::GaveUp => {}
+        }
+    }
+    Stop::unless_fits(bytes, limits.options)?;
     let mut clocks = Clocks::new(past.nodes, &chains);
     clocks.run(frame, &chains, &out, &sorted, limits.budget)?;
     for key in 0..facts.keys() {
@@ -338,5 +362,5 @@ fn causal(facts: &Facts<'_>, links: &mut Links, limits: Limits<'_>) -> Result<()
             }
         }
     }
-    Ok(())
+    Ok(None)
 }
