@@ -48,9 +48,9 @@ fn as_register(case: &Case<'_, KvOperation>) -> Option<Finding> {
     register::diagnose(ValueId::NIL, &case)
 }
 
-/// Whether no put can take effect between an operation invoked at `from` and the stuck one.
-fn undisturbed(from: u32, case: &Case<'_, KvOperation>) -> bool {
-    case.calls.iter().all(|call| !matches!(call.operation, Put(_)) || call.ret < from)
+/// Returns the rank of the last completion of a put. No put can take effect after a later invocation.
+fn last_put(case: &Case<'_, KvOperation>) -> Option<u32> {
+    case.calls.iter().filter(|call| matches!(call.operation, Put(_))).map(|call| call.ret).max()
 }
 
 fn written(call: &Op) -> Option<&Content> {
@@ -97,9 +97,10 @@ fn duplicate(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding>
 
 /// An append that was complete before the get began, and is not there.
 fn lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
+    let last_put = last_put(case);
     let is_lost = |call: &&Op| match &call.operation {
         Append(content) => {
-            call.ret < case.stuck.call && !got.contains(content) && undisturbed(call.call, case)
+            call.ret < case.stuck.call && last_put < Some(call.call) && !got.contains(content)
         }
         Get(_) | Put(_) => false,
     };
@@ -114,9 +115,10 @@ fn lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
 
 /// An earlier get returned something that this one does not begin with.
 fn not_an_extension(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
+    let last_put = last_put(case);
     let contradicts = |call: &&Op| match &call.operation {
         Get(seen) => {
-            call.ret < case.stuck.call && !got.starts_with(seen) && undisturbed(call.call, case)
+            call.ret < case.stuck.call && last_put < Some(call.call) && !got.starts_with(seen)
         }
         Put(_) | Append(_) => false,
     };

@@ -16,10 +16,10 @@
 //! left still reads like a history. Among closed removals the search is delta debugging (Zeller &
 //! Hildebrandt, IEEE TSE 2002), with the engine as the test.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 
 use crate::history::{NEVER, OpId};
-use crate::linearizability::{Budget, Outcome, Problem, Standing, brute, decide, standings};
+use crate::linearizability::{Budget, Limit, Outcome, Problem, Standing, brute, decide, standings};
 use crate::model::{Call, Specification};
 
 /// How many of the latest instants are tried as beginnings.
@@ -38,9 +38,36 @@ const CALLS_PER_STEP: usize = 256;
 const STEPS_TO_TRY: usize = 64;
 /// How many operations a person reads before wishing that the story had begun later.
 const LEGIBLE: usize = 10;
+/// How many of the latest operations are tried alone before a late beginning is. Where each operation depends on
+/// the one before, as with a lock, trying more takes quadratic time and leaves out nothing.
+const RECENT: usize = 256;
+/// The memory for finding out how things stand at an instant, for each operation, beside a sixteenth of the limit.
+const STANDING_BYTES_PER_CALL: usize = 1024;
+/// The steps for the same in one attempt to shrink: a base, and more for each operation.
+const STANDING_STEPS: u64 = 750_000;
+const STANDING_STEPS_PER_CALL: u64 = 200;
+/// If more chunks than this must stay, the result will be too long to read, and finer ones are not tried.
+const MAX_STAYING_CHUNKS: usize = 128;
+
+/// The limits of one minimization.
+pub(super) struct Budgets {
+    shrinking: Budget,
+    /// For finding all ways to stand at an instant, which is exponential for some models.
+    standings: Budget,
+}
+
+impl Budgets {
+    pub(super) fn new(limit: Limit, memory: usize, calls: usize) -> Self {
+        let for_standings = memory.min(memory / 16 + STANDING_BYTES_PER_CALL * calls);
+        Budgets {
+            shrinking: Budget::new(limit, memory),
+            standings: Budget::new(limit, for_standings),
+        }
+    }
+}
 
 /// A sub-history that is still a violation.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Smallest<O> {
     /// Its operations, by invocation; what was pending in the end never returns.
     pub(super) calls: Vec<Call<O>>,
@@ -60,37 +87,56 @@ pub(super) fn minimise<S: Specification>(
     calls: &[Call<S::Operation>],
     stuck: OpId,
     seed: &[OpId],
-    budget: &Budget,
+    budgets: &Budgets,
 ) -> Smallest<S::Operation> {
     let proof = calls.iter().filter(|call| seed.contains(&call.id));
     let proof_begins = proof.map(|call| call.call).min().unwrap_or(NEVER);
     // A late beginning rests on everything before it, so nothing may have been left out by then.
-    let late = || {
-        let from = |latest| {
-            let mut shrinking = Shrinking::new(specification, calls, stuck, budget);
-            shrinking.begin_late(latest).then(|| shrinking.finish())
-        };
-        let with_proof = from(proof_begins);
-        match with_proof {
-            Some(smallest) if smallest.calls.len() <= LEGIBLE => Some(smallest),
-            _ => from(NEVER).or(with_proof),
+    let begin_late = || {
+        let mut shrinking = Shrinking::new(specification, calls, stuck, budgets);
+        let mut with_proof = None;
+        if shrinking.begin_late(proof_begins) {
+            with_proof = Some(shrinking.finish());
+        } else if shrinking.is_exhausted.get() {
+            return None;
         }
+        if proof_begins == NEVER || with_proof.as_ref().is_some_and(Smallest::is_legible) {
+            return with_proof;
+        }
+        let mut shrinking = Shrinking::new(specification, calls, stuck, budgets);
+        shrinking.begin_late(NEVER).then(|| shrinking.finish()).or(with_proof)
     };
-    let whole = Shrinking::new(specification, calls, stuck, budget);
+    let found = OnceCell::new();
+    let late = || found.get_or_init(begin_late).as_ref();
+    let mut whole = Shrinking::new(specification, calls, stuck, budgets);
     if whole.bound_to_stay() > LEGIBLE
         && let Some(smallest) = late()
     {
-        return smallest;
+        return smallest.clone();
     }
-    let smallest = whole.seeded(seed).finish();
-    let is_long = smallest.calls.len() > LEGIBLE;
-    let later = is_long.then(late).flatten();
-    later.filter(|later| later.calls.len() < smallest.calls.len()).unwrap_or(smallest)
+    if !whole.keep_only(seed) && !whole.keep_latest(8, RECENT) && calls.len() > RECENT {
+        if let Some(smallest) = late().filter(|it| it.is_legible()) {
+            return smallest.clone();
+        }
+        whole.keep_latest(2 * RECENT, usize::MAX);
+    }
+    let smallest = whole.finish();
+    let later = (!smallest.is_legible()).then(late).flatten();
+    later.filter(|later| later.calls.len() < smallest.calls.len()).cloned().unwrap_or(smallest)
+}
+
+impl<O> Smallest<O> {
+    fn is_legible(&self) -> bool {
+        self.calls.len() <= LEGIBLE
+    }
 }
 
 struct Shrinking<'a, S: Specification> {
     specification: &'a S,
     budget: &'a Budget,
+    standings_budget: Budget,
+    /// Whether a search for standings has hit a limit. Those at nearby instants would too.
+    is_exhausted: Cell<bool>,
     calls: &'a [Call<S::Operation>],
     stuck: usize,
     /// Which operations have been left out.
@@ -106,11 +152,15 @@ impl<'a, S: Specification> Shrinking<'a, S> {
         specification: &'a S,
         calls: &'a [Call<S::Operation>],
         stuck: OpId,
-        budget: &'a Budget,
+        budgets: &'a Budgets,
     ) -> Self {
         Shrinking {
             specification,
-            budget,
+            budget: &budgets.shrinking,
+            standings_budget: budgets
+                .standings
+                .short(STANDING_STEPS + STANDING_STEPS_PER_CALL * calls.len() as u64),
+            is_exhausted: Cell::new(false),
             calls,
             stuck: calls.iter().position(|call| call.id == stuck).unwrap_or(calls.len()),
             gone: vec![false; calls.len()],
@@ -121,13 +171,10 @@ impl<'a, S: Specification> Shrinking<'a, S> {
         }
     }
 
-    /// Leaves out what the seed can do without, or else what is old.
-    fn seeded(mut self, seed: &[OpId]) -> Self {
+    /// Leaves out all but `seed`, if that is still a violation.
+    fn keep_only(&mut self, seed: &[OpId]) -> bool {
         let others: Vec<bool> = self.calls.iter().map(|call| !seed.contains(&call.id)).collect();
-        if seed.is_empty() || !self.try_without(&others) {
-            self.keep_latest();
-        }
-        self
+        !seed.is_empty() && self.try_without(&others)
     }
 
     /// Leaves out all that can go.
@@ -244,17 +291,18 @@ impl<'a, S: Specification> Shrinking<'a, S> {
         sources.iter().map(|&index| index as usize).filter(|&index| !self.gone[index])
     }
 
-    /// Tries to do with the latest operations only: mostly a violation is a local affair.
-    fn keep_latest(&mut self) {
-        let mut keep = 8;
-        while keep < self.calls.len() {
+    /// Tries to do with the latest `keep` operations, and then with twice as many, up to `most`: a violation is
+    /// usually local. Returns `true` if that left out anything.
+    fn keep_latest(&mut self, mut keep: usize, most: usize) -> bool {
+        while keep < self.calls.len() && keep <= most {
             let early = self.calls.len() - keep;
             let unwanted: Vec<bool> = (0..self.calls.len()).map(|index| index < early).collect();
             if self.try_without(&unwanted) {
-                return;
+                return true;
             }
             keep *= 2;
         }
+        false
     }
 
     /// Drops whatever can go, until nothing can. `false` if that took too long.
@@ -263,17 +311,15 @@ impl<'a, S: Specification> Shrinking<'a, S> {
             return false;
         }
         loop {
-            if !self.drop_chunks() {
-                return false;
-            }
-            if !self.cut() {
-                return true;
+            let is_minimal = self.drop_chunks();
+            if !is_minimal && self.budget.is_over() || !self.cut() {
+                return is_minimal;
             }
         }
     }
 
     /// Drops chunks of operations, first halves, in the end one by one, until none can go. `false`
-    /// if time ran out before.
+    /// if time ran out before, or too many must stay.
     fn drop_chunks(&mut self) -> bool {
         let mut size = self.kept().count().div_ceil(2).max(1);
         loop {
@@ -292,6 +338,7 @@ impl<'a, S: Specification> Shrinking<'a, S> {
             match (size, dropped) {
                 (1, false) => return true,
                 (1, true) => {}
+                _ if self.kept().count() > MAX_STAYING_CHUNKS * size => return false,
                 _ => size = size.div_ceil(2),
             }
         }
@@ -355,7 +402,12 @@ impl<'a, S: Specification> Shrinking<'a, S> {
     /// The ways to stand right before `rank`; none if that takes too long to find out.
     fn standings(&self, rank: u32, calls: &[Call<S::Operation>]) -> Vec<Standing<S::State>> {
         let problem = Problem { specification: self.specification, start: &self.start, calls };
-        standings(&problem, rank, self.budget).unwrap_or_default()
+        if self.is_exhausted.get() {
+            return Vec::new();
+        }
+        let found = standings(&problem, rank, &self.standings_budget);
+        self.is_exhausted.set(found.is_err());
+        found.unwrap_or_default()
     }
 
     /// The way to stand right before `rank` that leads to all others, if there is one.
@@ -373,9 +425,11 @@ impl<'a, S: Specification> Shrinking<'a, S> {
     #[expect(clippy::option_option, reason = "no way to begin differs from beginning with nothing")]
     fn setter(&self, rank: u32, calls: &[Call<S::Operation>]) -> Option<Option<OpId>> {
         let standings = self.standings(rank, calls);
-        let leads_to_all = |from: &S::State| {
-            !standings.is_empty() && standings.iter().all(|there| self.leads_to(from, there, calls))
-        };
+        if standings.is_empty() {
+            return None;
+        }
+        let leads_to_all =
+            |from: &S::State| standings.iter().all(|there| self.leads_to(from, there, calls));
         if leads_to_all(&self.start) {
             return Some(None);
         }
@@ -452,7 +506,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::linearizability::{Limit, brute};
+    use crate::linearizability::brute;
     use crate::machines;
     use crate::model::{Model, Part, Visitor};
     use crate::structures::{STRUCTURES, structure};
@@ -466,12 +520,12 @@ mod tests {
         type Output = usize;
 
         fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> usize {
-            let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
+            let budget = Budgets::new(Limit::Steps(u64::MAX), 1 << 30, 0);
             parts.iter().map(|part| removals(part, &budget)).sum()
         }
     }
 
-    fn removals<S: Specification>(part: &Part<S>, budget: &Budget) -> usize {
+    fn removals<S: Specification>(part: &Part<S>, budget: &Budgets) -> usize {
         let (specification, calls) = (&part.specification, part.calls.clone());
         if brute::linearizable(specification, &calls) != Some(true) {
             return 0;

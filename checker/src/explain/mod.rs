@@ -18,7 +18,7 @@ mod register;
 mod sentence;
 mod set;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 use crate::history::{History, NEVER, OpId, Place, Value};
@@ -153,10 +153,10 @@ pub(crate) fn explain<S: Specification>(
     let finding = part.specification.diagnose(&case);
     let seed = finding.as_ref().map_or(&[][..], |finding| &finding.proof);
     let seed: Vec<OpId> = seed.iter().map(|evidence| evidence.operation).collect();
-    let budget = Budget::new(limit.quarters(3), memory);
+    let budgets = &minimise::Budgets::new(limit.quarters(3), memory, calls.len());
     let focused = part.specification.focus(&calls);
     let specification = focused.as_ref().unwrap_or(&part.specification);
-    let smallest = minimise::minimise(specification, &calls, stuck.id, &seed, &budget);
+    let smallest = minimise::minimise(specification, &calls, stuck.id, &seed, budgets);
     let finding = finding
         .or_else(|| {
             let calls = &since(smallest.cut_at, &smallest.calls, case.calls);
@@ -226,8 +226,8 @@ fn all_states<S: Specification>(
 
 /// All operations that were not over at a cut, and those that a sub-history keeps from before it.
 fn since<O: Clone>(cut_at: u32, sub: &[Call<O>], calls: &[Call<O>]) -> Vec<Call<O>> {
-    let kept = |call: &&Call<O>| sub.iter().any(|kept| kept.id == call.id);
-    calls.iter().filter(|call| call.ret >= cut_at || kept(call)).cloned().collect()
+    let kept: FxHashSet<OpId> = sub.iter().map(|call| call.id).collect();
+    calls.iter().filter(|call| call.ret >= cut_at || kept.contains(&call.id)).cloned().collect()
 }
 
 /// The state after these operations; a step that is impossible changes nothing.
@@ -248,9 +248,12 @@ fn records<S: Specification>(
     proof: &[Evidence],
 ) -> Vec<OperationRecord> {
     let mentioned = mentioned(history, minimal, proof);
+    let ids: FxHashSet<OpId> = mentioned.iter().copied().collect();
+    let calls = part.calls.iter().filter(|call| ids.contains(&call.id));
+    let calls: FxHashMap<OpId, &Call<S::Operation>> = calls.map(|call| (call.id, call)).collect();
     let record = |&id: &OpId| {
         let mut record = OperationRecord::new(history.operation(id));
-        if let Some(call) = part.calls.iter().find(|call| call.id == id) {
+        if let Some(call) = calls.get(&id) {
             part.specification.tell(&call.operation, &mut record);
         }
         record

@@ -17,9 +17,10 @@ pub(crate) fn diagnose(case: &Case<'_, MutexOperation>) -> Option<Finding> {
         MutexOperation::Acquire => (MutexOperation::Release, Cause::TwoOwners, 1),
         MutexOperation::Release => (MutexOperation::Acquire, Cause::NotHeld, 0),
     };
+    let last_opposite = kind(opposite).map(|call| call.ret).max();
     let alone = |same: &&Call<MutexOperation>| {
         let begun = same.call.min(stuck.call);
-        same.id != stuck.id && same.ret != NEVER && kind(opposite).all(|call| call.ret < begun)
+        same.id != stuck.id && same.ret != NEVER && last_opposite.is_none_or(|ret| ret < begun)
     };
     let certain = || kind(stuck.operation).filter(|call| call.ret != NEVER);
     let too_many = || certain().count() > kind(opposite).count() + allowed;
