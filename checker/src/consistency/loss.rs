@@ -139,7 +139,8 @@ impl Case<'_, '_> {
             }
             candidates.extend(writers);
         }
-        for &candidate in &candidates {
+        // The newest candidate usually leaves nothing.
+        for &candidate in candidates.iter().rev() {
             if lost.is_empty() {
                 return Ok(None);
             }

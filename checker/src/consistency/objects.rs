@@ -295,6 +295,12 @@ impl<'h> Object<'h> {
         self.writers.get(&value).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns the places of the writes of `value` that began before `rank`.
+    pub(super) fn writers_before(&self, value: ValueId, rank: u32) -> &[usize] {
+        let writers = self.writers(value);
+        &writers[..writers.partition_point(|write| self.writes[*write].span.call < rank)]
+    }
+
     /// The latest final read of every node.
     pub(super) fn last_reads(&self) -> Vec<&Read<'h>> {
         let mut last: IndexMap<_, &Read<'h>, FxBuildHasher> = IndexMap::default();

@@ -14,10 +14,11 @@ pub(super) fn judge(objects: &Objects<'_>) -> Finding {
         if let Some(why) = object.puzzle() {
             gathering.doubt(|| format!("{}{why}", objects.prefix(object)));
         }
+        let bounds = if object.kind == Kind::Counter { bounds(object) } else { Vec::new() };
         for read in &object.reads {
             gathering.tested += 1;
             let violation = match object.kind {
-                Kind::Counter => count(objects, object, read),
+                Kind::Counter => count(objects, object, &bounds, read),
                 _ => read.seen.iter().find_map(|value| trace(objects, object, read, *value)),
             };
             if let Some(violation) = violation {
@@ -60,14 +61,25 @@ fn trace(
     Some(Violation::new(format!("{prefix}{what}, {why}"), proof))
 }
 
+/// Returns the least and the greatest sum that the first 0, 1, 2, … additions can bring about.
+fn bounds(object: &Object<'_>) -> Vec<(i128, i128)> {
+    let sums = object.writes.iter().scan((0, 0), |(least, most), write| {
+        *least += write.amount.min(0);
+        *most += write.amount.max(0);
+        Some((*least, *most))
+    });
+    [(0, 0)].into_iter().chain(sums).collect()
+}
+
 /// A counter cannot be beyond what all additions together could bring about.
-fn count(objects: &Objects<'_>, object: &Object<'_>, read: &Read<'_>) -> Option<Violation> {
-    let begun = object.writes.iter().filter(|write| write.span.call < read.span.ret);
-    let (mut least, mut most) = (0, 0);
-    for write in begun {
-        least += write.amount.min(0);
-        most += write.amount.max(0);
-    }
+fn count(
+    objects: &Objects<'_>,
+    object: &Object<'_>,
+    bounds: &[(i128, i128)],
+    read: &Read<'_>,
+) -> Option<Violation> {
+    let begun = object.writes.partition_point(|write| write.span.call < read.span.ret);
+    let (least, most) = bounds[begun];
     if (least..=most).contains(&read.number) {
         return None;
     }

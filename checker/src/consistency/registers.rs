@@ -20,21 +20,19 @@ use crate::history::{OpId, ValueId};
 
 /// Where a value that was read comes from.
 #[derive(Clone, Debug)]
-enum Source {
+enum Source<'a> {
     /// From here, a node of the graph.
     Known(NodeIndex),
     /// From one of these writes, or from before all writes.
-    OneOf(Vec<usize>),
+    OneOf(&'a [usize]),
     /// From nowhere, which another promise forbids.
     Nowhere,
 }
 
-fn source(object: &Object<'_>, versions: &Versions<'_, '_>, read: &Read<'_>) -> Source {
+fn source<'a>(object: &'a Object<'_>, versions: &Versions<'_, '_>, read: &Read<'_>) -> Source<'a> {
     let value = read.value();
-    let writers = object.writers(value).iter().copied();
-    let begun: Vec<usize> =
-        writers.filter(|write| object.writes[*write].span.call < read.span.ret).collect();
-    match (value, begun.as_slice()) {
+    let begun = object.writers_before(value, read.span.ret);
+    match (value, begun) {
         (ValueId::NIL, []) => Source::Known(versions.initial()),
         (ValueId::NIL, _) => Source::OneOf(begun),
         (_, []) => Source::Nowhere,
@@ -126,7 +124,7 @@ struct Court<'a, 'h> {
     alone: Option<Violation>,
 }
 
-impl Court<'_, '_> {
+impl<'a> Court<'a, '_> {
     fn demand(&mut self, guarantee: SessionGuarantee, deeds: &[Deed]) {
         match guarantee {
             SessionGuarantee::Ryw => self.read_your_writes(deeds),
@@ -140,6 +138,8 @@ impl Court<'_, '_> {
     fn read_your_writes(&mut self, deeds: &[Deed]) {
         // The own writes so far, and after each of them a link that all of them lead to.
         let mut own: Vec<(usize, NodeIndex)> = Vec::new();
+        // For each position in `own` that was read, how many own writes there were when it was read last.
+        let mut demanded = FxHashMap::default();
         for deed in deeds {
             match *deed {
                 Deed::Wrote(write) if self.object.writes[write].span.is_acknowledged => {
@@ -152,25 +152,26 @@ impl Court<'_, '_> {
                     own.push((write, link));
                 }
                 Deed::Wrote(_) => {}
-                Deed::Read(read) => self.read_after(&own, &self.object.reads[read]),
+                Deed::Read(read) => self.read_after(&own, &mut demanded, &self.object.reads[read]),
             }
         }
     }
 
-    fn read_after(&mut self, own: &[(usize, NodeIndex)], read: &Read<'_>) {
+    fn read_after(
+        &mut self,
+        own: &[(usize, NodeIndex)],
+        demanded: &mut FxHashMap<usize, usize>,
+        read: &Read<'_>,
+    ) {
         let Some((last, link)) = own.last() else { return };
         self.tested += 1;
         let id = |write: usize| self.object.writes[write].span.id;
         match self.source(read) {
             Source::Nowhere => {}
-            Source::OneOf(writes) => self.judge_alone(&writes, *last, id(*last), read),
+            Source::OneOf(writes) => self.judge_alone(writes, *last, id(*last), read),
             Source::Known(node) => {
-                // What is one's own and read is mostly recent.
-                let is_it = |(write, _): &(usize, NodeIndex)| self.versions.node(*write) == node;
-                let writers = self.object.writers(read.value()).iter();
-                let mut processes = writers.map(|write| self.object.writes[*write].span.process);
-                let is_own = processes.any(|process| process == read.span.process);
-                let at = if is_own { own.iter().rposition(is_it) } else { None };
+                let write = self.versions.write(node);
+                let at = own.binary_search_by_key(&write, |(write, _)| Some(*write)).ok();
                 let Some(at) = at else {
                     let why = Why::Session(id(*last), read.span.id);
                     self.versions.demand(*link, node, why);
@@ -180,7 +181,8 @@ impl Court<'_, '_> {
                     let why = Why::Session(id(own[before].0), read.span.id);
                     self.versions.demand(own[before].1, node, why);
                 }
-                for (later, _) in &own[at + 1..] {
+                let from = demanded.insert(at, own.len()).unwrap_or(at + 1);
+                for (later, _) in &own[from..] {
                     let why = Why::Session(id(*later), read.span.id);
                     self.versions.demand(self.versions.node(*later), node, why);
                 }
@@ -204,7 +206,7 @@ impl Court<'_, '_> {
                 (Source::Known(node), _) => before = Some((node, read.span.id)),
                 (Source::OneOf(writes), Some((older, first))) => {
                     if let Some(older) = self.versions.write(older) {
-                        self.judge_alone(&writes, older, first, read);
+                        self.judge_alone(writes, older, first, read);
                     }
                 }
                 (Source::OneOf(_) | Source::Nowhere, _) => {}
@@ -264,7 +266,7 @@ impl Court<'_, '_> {
         }
     }
 
-    fn source(&mut self, read: &Read<'_>) -> Source {
+    fn source(&mut self, read: &Read<'_>) -> Source<'a> {
         let source = source(self.object, &self.versions, read);
         if let (Source::OneOf(_), true) = (&source, read.value() != ValueId::NIL) {
             self.ambiguous.get_or_insert(read.span.id);
@@ -277,7 +279,8 @@ impl Court<'_, '_> {
         let (objects, object) = (self.objects, self.object);
         let newer = &object.writes[than];
         let is_older = |write: &usize| object.writes[*write].is_older(newer, objects, self.clocks);
-        if self.alone.is_some() || !candidates.iter().all(is_older) {
+        // The newest candidate is the least likely to be older.
+        if self.alone.is_some() || !candidates.iter().rev().all(is_older) {
             return;
         }
         let begun = objects.history.operation(newer.span.id).call_place();

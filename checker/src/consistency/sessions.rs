@@ -105,7 +105,12 @@ fn stay_in_sight(
         let missed = match by {
             Seen::Written => {
                 gathering.tested += u64::from(!session.wrote.is_empty());
-                let missed = sight.missed(object, read, session.wrote.iter().copied());
+                // A sibling that covers the last write of a session covers the earlier ones too.
+                let last = session.wrote.last().copied().into_iter();
+                let is_covered =
+                    object.kind == Kind::Siblings && sight.missed(object, read, last).is_none();
+                let wrote = if is_covered { &[][..] } else { &session.wrote };
+                let missed = sight.missed(object, read, wrote.iter().copied());
                 missed.map(|write| (object.writes[write].span.id, write))
             }
             Seen::Read => {
@@ -122,7 +127,7 @@ fn stay_in_sight(
             return Ok(Some(gone(objects, object, first, write, read)));
         }
         if object.kind == Kind::Siblings {
-            budget.work((session.wrote.len() + read.seen.len()) * (1 + read.seen.len()))?;
+            budget.work((1 + read.seen.len()).pow(2))?;
         }
         session.last_read = Some(at);
     }

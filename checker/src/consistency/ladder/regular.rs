@@ -137,12 +137,13 @@ impl<'a, 'h> Register<'a, 'h> {
         let all = self.object.writers(look.value);
         let begun = all.partition_point(|it| self.object.writes[*it].span.call < look.span.ret);
         // Nobody sees what he is about to write.
-        let is_own = look.own.is_some_and(|own| all[..begun].contains(&own));
+        let is_own = look.own.is_some_and(|own| all[..begun].binary_search(&own).is_ok());
         let end = match is_own {
             false => begun.checked_sub(1).map(|last| self.latest[all[last]]),
             true => {
-                let others = all[..begun].iter().filter(|it| Some(**it) != look.own);
-                others.map(|it| self.object.writes[*it].span.ret).max()
+                let own = all.partition_point(|it| Some(*it) < look.own);
+                let later = all[own + 1..begun].iter().map(|it| self.object.writes[*it].span.ret);
+                later.chain(own.checked_sub(1).map(|last| self.latest[all[last]])).max()
             }
         };
         let is_initial = look.value == ValueId::NIL || Some(look.value) == self.initial;

@@ -123,8 +123,8 @@ fn candidates(
         (true, None, _) => Candidates::One(Origin::Initial),
         (false, Some(write), None) => Candidates::One(Origin::Of(write)),
         (_, Some(first), _) => {
-            let writers = object.writers(value).iter().copied().filter(|it| Some(*it) != but);
-            let mut begun = writers.filter(|write| object.writes[*write].span.call < until);
+            let begun = object.writers_before(value, until).iter().copied();
+            let mut begun = begun.filter(|write| Some(*write) != but);
             let otherwise = if is_initial { Origin::Initial } else { Origin::Of(first) };
             Candidates::Many(begun.next_back().map_or(otherwise, Origin::Of))
         }
