@@ -2,6 +2,7 @@
 //! it compressed and spelt in base64. The browser undoes that with what it has built in
 //! (`assets/decode.js`); a hand-made binary layout would save a tenth and cost two decoders.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::io::Write;
 
@@ -19,10 +20,14 @@ use rashomon_harness::results::OperationLine;
 /// Longer labels are cut; `history.jsonl` has the whole value.
 const LONGEST_LABEL: usize = 120;
 
+/// Columns of up to this many bytes get the best compression. It takes ten times as long as a fast one, which for
+/// large histories is longer than the check.
+const BEST_COMPRESSION_BYTES: usize = 256 << 10;
+
 /// The columns, as `assets/decode.js` reads them.
 #[derive(Debug, Default, Serialize)]
 #[cfg_attr(test, derive(serde::Deserialize, PartialEq))]
-struct Columns {
+struct Columns<'a> {
     /// Numbers in the history, each as the difference from the one before.
     id: Vec<i64>,
     /// Invocations, likewise; microseconds, or ranks.
@@ -36,7 +41,7 @@ struct Columns {
     node: Vec<usize>,
     /// A digit each: 0 ok, 1 fail, 2 info.
     outcome: String,
-    label: Vec<String>,
+    label: Vec<Cow<'a, str>>,
     /// Lines in the history file, as differences.
     line: Vec<i64>,
     functions: Vec<String>,
@@ -50,12 +55,14 @@ pub(super) fn encode<'a>(
     clock: Clock,
 ) -> String {
     let json = serde_json::to_vec(&columns(operations, clock)).expect("columns have string keys");
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
+    let is_small = json.len() <= BEST_COMPRESSION_BYTES;
+    let level = if is_small { Compression::best() } else { Compression::fast() };
+    let mut gzip = GzEncoder::new(Vec::new(), level);
     let gzip = gzip.write_all(&json).and_then(|()| gzip.finish());
     STANDARD.encode(gzip.expect("memory can be written to"))
 }
 
-fn columns<'a>(operations: impl Iterator<Item = &'a OperationLine>, clock: Clock) -> Columns {
+fn columns<'a>(operations: impl Iterator<Item = &'a OperationLine>, clock: Clock) -> Columns<'a> {
     let mut columns = Columns::default();
     let (mut functions, mut keys, mut nodes) =
         (Names::new(None), Names::new(Some("")), Names::new(Some("")));
@@ -74,11 +81,23 @@ fn columns<'a>(operations: impl Iterator<Item = &'a OperationLine>, clock: Clock
             Outcome::Fail => '1',
             Outcome::Info => '2',
         });
-        columns.label.push(plain(&clip(&operation.label, LONGEST_LABEL)));
+        columns.label.push(label(&operation.label));
         columns.line.push(line.next(i64::from(operation.line)));
     }
     (columns.functions, columns.keys, columns.nodes) = (functions.names, keys.names, nodes.names);
     columns
+}
+
+/// Returns `text` cut to the longest label, and without control characters.
+fn label(text: &str) -> Cow<'_, str> {
+    let is_printable = |bytes: &[u8]| bytes.iter().all(|byte| matches!(byte, b' '..=b'~'));
+    match text.as_bytes().split_at_checked(LONGEST_LABEL) {
+        None if is_printable(text.as_bytes()) => Cow::Borrowed(text),
+        Some((head, [_, ..])) if is_printable(head) => {
+            [&text[..LONGEST_LABEL - 1], "…"].concat().into()
+        }
+        _ => plain(&clip(text, LONGEST_LABEL)).into(),
+    }
 }
 
 /// A time as the page has it: microseconds are finer than any pixel.
@@ -133,7 +152,7 @@ mod tests {
         let bytes = STANDARD.decode(text).unwrap();
         let mut json = String::new();
         GzDecoder::new(&*bytes).read_to_string(&mut json).unwrap();
-        let columns: Columns = serde_json::from_str(&json).unwrap();
+        let columns: Columns<'_> = serde_json::from_str(&json).unwrap();
         let sum = |column: &[i64]| -> Vec<i64> {
             let running = column.iter().scan(0, |sum, delta| {
                 *sum += delta;
@@ -152,7 +171,7 @@ mod tests {
             client: None,
             key: optional(columns.key[row], &columns.keys),
             f: columns.functions[columns.f[row]].clone(),
-            label: columns.label[row].clone(),
+            label: columns.label[row].to_string(),
             node: optional(columns.node[row], &columns.nodes),
             outcome: match outcomes[row] {
                 '0' => Outcome::Ok,
@@ -167,6 +186,16 @@ mod tests {
             end_line: 0,
         };
         (0..id.len()).map(operation).collect()
+    }
+
+    #[test]
+    fn labels_are_cut_and_lose_control_characters() {
+        for length in LONGEST_LABEL - 3..LONGEST_LABEL + 3 {
+            for end in ["", "ü", "üü", "\u{7}"] {
+                let text = "x".repeat(length) + end;
+                assert_eq!(label(&text), plain(&clip(&text, LONGEST_LABEL)), "{length} {end:?}");
+            }
+        }
     }
 
     #[test]
