@@ -1,0 +1,151 @@
+//! How the cost of a check grows, for valid histories and for violations.
+//!
+//! `cargo bench -p rashomon-checker --bench growth -- [FILTER]...` runs the cases whose names contain a filter.
+//! Each is checked at N and at 10 N operations; `RASHOMON_BENCH_MAX` sets 10 N, by default 100,000. A ratio near 10
+//! is linear growth. The figures are CPU time and peak memory of a process that reads a file, checks it and explains
+//! the violation. The run fails if a verdict is not the expected one.
+
+mod cases;
+mod guarantees;
+mod models;
+mod script;
+mod transactions;
+#[path = "../../tests/support/txn_store.rs"]
+mod txn_store;
+
+use std::path::Path;
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+use std::{env, fs};
+
+use rashomon_checker::VerdictWord;
+use rashomon_checker::linearizability::Options;
+use rustix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
+
+use cases::Case;
+
+/// The time limit of `rashomon check`.
+const TIME_LIMIT: Duration = Duration::from_secs(60);
+/// The cases that are known to reach the time limit, and a shorter one for them. To refute a late read, the search
+/// tries the subsets of all indeterminate operations before it.
+const MAY_BE_UNDECIDED: (&str, Duration) =
+    ("model/cas-register+crashes/late", Duration::from_secs(3));
+/// If N operations take longer than this many seconds, 10 N are not tried.
+const TOO_SLOW: f64 = 3.0;
+
+#[derive(Serialize, Deserialize)]
+struct Measurement {
+    seconds: f64,
+    mebibytes: f64,
+    /// How the result differs from the expected one.
+    wrong: Option<String>,
+    /// What was left undecided or not minimized.
+    remark: String,
+}
+
+fn main() -> ExitCode {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    let cases = cases::all();
+    if let [flag, name, file] = &arguments[..]
+        && flag == "--measure"
+    {
+        let case = cases.iter().find(|case| case.name == *name).expect("the name of a case");
+        println!("{}", serde_json::json!(measure(case, file.as_ref())));
+        return ExitCode::SUCCESS;
+    }
+    // `cargo test --benches` passes no `--bench`, and must not take minutes.
+    if !arguments.iter().any(|argument| argument == "--bench") {
+        return ExitCode::SUCCESS;
+    }
+    let filters: Vec<&String> = arguments.iter().filter(|it| !it.starts_with('-')).collect();
+    let largest =
+        env::var("RASHOMON_BENCH_MAX").map_or(100_000, |it| it.parse().expect("a number"));
+    println!("{:56} {:>25} {:>25}", format!("N = {}", largest / 10), "CPU seconds", "peak MiB");
+    let mut failures = 0;
+    for case in &cases {
+        if filters.is_empty() || filters.iter().any(|filter| case.name.contains(*filter)) {
+            failures += usize::from(!run(case, largest));
+        }
+    }
+    if failures > 0 {
+        eprintln!("{failures} cases did not give the expected verdict");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+/// Prints the row of `case`. Returns `true` if both verdicts are the expected ones.
+fn run(case: &Case, largest: usize) -> bool {
+    let small = spawn(case, largest / 10);
+    if small.seconds > TOO_SLOW {
+        println!("{:56} {:8.3}  too slow for 10 N  {}", case.name, small.seconds, small.remark);
+        return false;
+    }
+    let large = spawn(case, largest);
+    let wrong = small.wrong.or(large.wrong);
+    println!(
+        "{:56} {:8.3} {:8.3} {:6.1}x {:8.0} {:8.0} {:6.1}x  {}",
+        case.name,
+        small.seconds,
+        large.seconds,
+        large.seconds / small.seconds,
+        small.mebibytes,
+        large.mebibytes,
+        large.mebibytes / small.mebibytes,
+        wrong.as_ref().unwrap_or(&large.remark),
+    );
+    wrong.is_none()
+}
+
+/// Measures `case` in a new process, so that the peak memory is that of the check alone.
+fn spawn(case: &Case, operations: usize) -> Measurement {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    fs::write(&file, (case.generate)(operations)).expect("room for the history");
+    let mut command = Command::new(env::current_exe().expect("the path of this program"));
+    let output = command.args(["--measure", &case.name]).arg(file.path()).output();
+    let output = output.expect("a child process");
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| Measurement {
+        seconds: f64::NAN,
+        mebibytes: f64::NAN,
+        wrong: Some(format!("FAILED: {}", String::from_utf8_lossy(&output.stderr))),
+        remark: String::new(),
+    })
+}
+
+fn measure(case: &Case, file: &Path) -> Measurement {
+    let began = cpu_seconds();
+    let is_hard = case.name.starts_with(MAY_BE_UNDECIDED.0);
+    let limit = if is_hard { MAY_BE_UNDECIDED.1 } else { TIME_LIMIT };
+    let spec = case.spec.clone().limits(Options::within(limit));
+    let report = spec.check_file(file).unwrap_or_else(|error| panic!("{error}"));
+    let seconds = cpu_seconds() - began;
+    let verdict = if case.is_valid { VerdictWord::Valid } else { VerdictWord::Violation };
+    let is_named = |level: &str| report.proof.contains(&format!("breaks {level}\n"));
+    let is_undecided = is_hard && report.bound.is_some();
+    let is_right = is_undecided || report.verdict() == verdict && case.breaks.is_none_or(is_named);
+    let wrong =
+        (!is_right).then(|| format!("UNEXPECTED {:?}: {:.200}", report.verdict(), report.why()));
+    let undecided = report.proof.split_whitespace().filter(|it| matches!(*it, "-" | "unknown"));
+    let remark = match (undecided.count(), &report.counterexample) {
+        _ if is_undecided => "UNDECIDED".to_owned(),
+        (0, Some(found)) if !found.explanation.is_minimal => {
+            format!("counterexample of {} operations, not minimal", found.minimal.len())
+        }
+        (0, _) => String::new(),
+        (levels, _) => format!("{levels} levels undecided"),
+    };
+    Measurement { seconds, mebibytes: peak_mebibytes().unwrap_or(f64::NAN), wrong, remark }
+}
+
+fn cpu_seconds() -> f64 {
+    let time = clock_gettime(ClockId::ProcessCPUTime);
+    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
+}
+
+/// Returns the peak resident memory of this process, on Linux.
+fn peak_mebibytes() -> Option<f64> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
+    Some(line.trim_end_matches("kB").trim().parse::<f64>().ok()? / 1024.0)
+}

@@ -1,0 +1,206 @@
+//! Records operations that took effect in program order as a history of concurrent clients.
+
+use std::fmt::{Display, Write};
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+const CLIENTS: usize = 10;
+/// Nanoseconds between two operations taking effect.
+const TICK: u64 = 1_000;
+/// The distance between violations, and of a single violation from either end, in steps.
+const SPACING: usize = 100;
+
+/// Where violations are planted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Plant {
+    Valid,
+    Early,
+    Late,
+    Many,
+    /// Like `Late`, but a stale read returns a value from the start of the history.
+    LateOld,
+    /// Like `Many`, but stale reads return values from the start of the history.
+    ManyOld,
+}
+
+impl Plant {
+    pub(crate) fn name(self) -> &'static str {
+        ["valid", "early", "late", "many", "late-old", "many-old"][self as usize]
+    }
+}
+
+/// A history under construction.
+pub(crate) struct Script {
+    pub(crate) steps: usize,
+    pub(crate) step: usize,
+    pub(crate) plant: Plant,
+    /// Whether 1% of the concurrent operations are indeterminate. Each ends its process.
+    pub(crate) crashes: bool,
+    /// How long an operation may be pending before and after it takes effect, in nanoseconds.
+    pub(crate) overlap: (u64, u64),
+    rng: ChaCha8Rng,
+    /// The time, whether it is a completion, and the line.
+    events: Vec<(u64, bool, String)>,
+    now: u64,
+    /// For each client, its process and the earliest time of its next invocation.
+    clients: [(usize, u64); CLIENTS],
+    last_value: u64,
+}
+
+impl Script {
+    pub(crate) fn new(steps: usize, plant: Plant) -> Self {
+        Script {
+            steps,
+            step: 0,
+            plant,
+            crashes: false,
+            overlap: (6 * TICK, 6 * TICK),
+            rng: ChaCha8Rng::seed_from_u64(1),
+            events: Vec::new(),
+            now: 0,
+            clients: std::array::from_fn(|client| (client, 0)),
+            last_value: 0,
+        }
+    }
+
+    /// Starts the next step, and returns whether it is to be a violation. `None` at the end.
+    pub(crate) fn advance(&mut self) -> Option<bool> {
+        self.step += 1;
+        (self.step <= self.steps).then_some(match self.plant {
+            Plant::Valid => false,
+            Plant::Early => self.step == SPACING,
+            Plant::Late | Plant::LateOld => self.step + SPACING == self.steps,
+            Plant::Many | Plant::ManyOld => self.step.is_multiple_of(SPACING),
+        })
+    }
+
+    /// Returns what a stale read sees: the `first` value or a `recent` one.
+    pub(crate) fn stale<T>(&self, first: T, recent: T) -> T {
+        if matches!(self.plant, Plant::LateOld | Plant::ManyOld) { first } else { recent }
+    }
+
+    pub(crate) fn below(&mut self, end: usize) -> usize {
+        self.rng.random_range(0..end)
+    }
+
+    /// Returns a value greater than all before it.
+    pub(crate) fn fresh(&mut self) -> u64 {
+        self.last_value += 1;
+        self.last_value
+    }
+
+    /// Returns a random idle client, or else the one that is idle soonest.
+    pub(crate) fn client(&mut self) -> usize {
+        let first = self.below(CLIENTS);
+        let clients = (0..CLIENTS).map(|offset| (first + offset) % CLIENTS);
+        clients.min_by_key(|client| self.clients[*client].1.max(self.now)).unwrap_or(first)
+    }
+
+    /// Records an operation of any client. Arguments and results are JSON.
+    pub(crate) fn any(&mut self, op: Op) {
+        let client = self.client();
+        self.by(client, op);
+    }
+
+    /// Records an operation that may overlap with others.
+    pub(crate) fn by(&mut self, client: usize, op: Op) {
+        let crashes = self.crashes && self.below(100) == 0;
+        self.record(client, op, crashes);
+    }
+
+    /// Records an operation that overlaps with no other, so that a violation is certain.
+    pub(crate) fn alone(&mut self, client: usize, op: Op) {
+        self.wait();
+        self.record(client, op, false);
+        self.wait();
+    }
+
+    /// Like [`alone`](Self::alone), by a process that does nothing else.
+    pub(crate) fn stranger(&mut self, op: Op) {
+        let process = std::mem::replace(&mut self.clients[0].0, 100_000_000 + self.step);
+        self.alone(0, op);
+        self.clients[0].0 = process;
+    }
+
+    /// Marks the start of the final reads.
+    pub(crate) fn final_reads(&mut self) {
+        self.wait();
+        let fields = r#""process":"monitor","type":"info","f":"final-reads""#;
+        self.events.push((self.now, false, fields.to_owned()));
+    }
+
+    pub(crate) fn finish(mut self) -> String {
+        self.events.sort_by_key(|(time, is_completion, _)| (*time, *is_completion));
+        let mut text = String::new();
+        for (time, _, fields) in self.events {
+            let _ = writeln!(text, r#"{{"time":{time},{fields}}}"#);
+        }
+        text
+    }
+
+    fn wait(&mut self) {
+        self.now = self.clients.iter().map(|(_, idle)| *idle).fold(self.now, u64::max);
+        self.clients.iter_mut().for_each(|(_, idle)| *idle = self.now);
+    }
+
+    fn record(&mut self, client: usize, Op { head, input, output }: Op, crashes: bool) {
+        let (process, idle) = self.clients[client];
+        self.now = idle.max(self.now + TICK);
+        let call = idle.max(self.now.saturating_sub(self.rng.random_range(0..=self.overlap.0)));
+        let ret = self.now + self.rng.random_range(0..=self.overlap.1);
+        let line =
+            |kind, value| format!(r#""process":{process},"type":"{kind}",{head},"value":{value}"#);
+        self.events.push((call, false, line("invoke", &input)));
+        self.events.push((
+            ret,
+            true,
+            if crashes { line("info", &input) } else { line("ok", &output) },
+        ));
+        self.clients[client] = (if crashes { process + CLIENTS } else { process }, ret + 1);
+    }
+}
+
+/// An operation, as parts of its two lines of JSON.
+pub(crate) struct Op {
+    head: String,
+    input: String,
+    output: String,
+}
+
+impl Op {
+    pub(crate) fn new(f: &str, input: impl Display, output: impl Display) -> Self {
+        Op { head: format!(r#""f":"{f}""#), input: input.to_string(), output: output.to_string() }
+    }
+
+    /// Returns an operation whose result repeats its argument.
+    pub(crate) fn update(f: &str, input: impl Display) -> Self {
+        Op::new(f, &input, &input)
+    }
+
+    /// Returns an operation without an argument.
+    pub(crate) fn query(f: &str, output: impl Display) -> Self {
+        Op::new(f, "null", output)
+    }
+
+    pub(crate) fn key(mut self, key: impl Display) -> Self {
+        let _ = write!(self.head, r#","key":{key}"#);
+        self
+    }
+
+    pub(crate) fn node(mut self, node: usize) -> Self {
+        let _ = write!(self.head, r#","node":"n{node}""#);
+        self
+    }
+}
+
+/// Formats a JSON array.
+pub(crate) fn list<T: Display>(items: impl IntoIterator<Item = T>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    format!("[{}]", items.join(","))
+}
+
+/// Formats a value, or `null`.
+pub(crate) fn nullable(value: Option<impl Display>) -> String {
+    value.map_or("null".to_owned(), |value| value.to_string())
+}

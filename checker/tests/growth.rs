@@ -1,0 +1,75 @@
+//! Long histories stay cheap: they are decided and explained within limits on memory and steps that an algorithm
+//! with quadratic cost would exceed. The benchmark `growth` measures the same workloads.
+
+#![allow(dead_code, reason = "the benchmark uses more of its workloads")]
+
+#[path = "../benches/growth/models.rs"]
+mod models;
+#[path = "../benches/growth/script.rs"]
+mod script;
+#[path = "../benches/growth/transactions.rs"]
+mod workloads;
+
+use rashomon_checker::Spec;
+use rashomon_checker::transactions::{self, Answer, Isolation, Options, Report};
+use rashomon_checker::verdict::ModelChoice;
+
+use script::{Plant, Script};
+use workloads::Anomaly;
+
+/// Checks 1,000 transactions on registers with 500 bytes for each, and replays the orders from prefix consistency up.
+fn check(plant: Plant, anomaly: Anomaly, crashes: bool, up_to: Isolation) -> Report {
+    let mut script = Script::new(1_000, plant);
+    script.crashes = crashes;
+    workloads::store(&mut script, false, anomaly);
+    let history = transactions::read_bytes(script.finish().as_bytes(), "history").unwrap();
+    let report =
+        transactions::check(&history, &Options { up_to, memory: 500_000, ..Options::default() });
+    for witness in report.witnesses.iter().filter(|it| it.level.isolation > Isolation::Causal) {
+        transactions::verify(&history, witness).unwrap();
+    }
+    report
+}
+
+fn answer(report: &Report, level: &str) -> Answer {
+    report.answer(level.parse().unwrap())
+}
+
+#[test]
+fn stale_reads_leave_plain_serializability_decided() {
+    for (plant, crashes) in [(Plant::Many, true), (Plant::ManyOld, false)] {
+        let stale = Anomaly::StaleRead { in_session: true };
+        let report = check(plant, stale, crashes, Isolation::Serializable);
+        assert_eq!(answer(&report, "serializable"), Answer::Valid, "{report}");
+        assert_eq!(report.violations[0].level.to_string(), "session-read-atomic");
+    }
+}
+
+#[test]
+fn plain_causal_consistency_needs_no_vector_clocks() {
+    let violation = Anomaly::Transactions(&["w x 1", "r x 1, w y 1", "r y 1, r x"]);
+    let report = check(Plant::Late, violation, false, Isolation::Causal);
+    assert_eq!(answer(&report, "strict-read-uncommitted"), Answer::Valid);
+    assert_eq!(answer(&report, "read-atomic"), Answer::Valid);
+    let violation = report.violation("causal".parse().unwrap()).unwrap();
+    assert_eq!(
+        (violation.anomaly.as_str(), violation.transactions.len()),
+        ("causality violation", 3)
+    );
+}
+
+#[test]
+fn a_late_violation_of_a_lock_has_a_short_counterexample() {
+    let mut script = Script::new(2_000, Plant::Late);
+    models::lock(&mut script);
+    let history = script.finish();
+    for model in ["mutex", "owner-lock"] {
+        let spec = Spec::new().model(model.parse::<ModelChoice>().unwrap());
+        let report = spec.check_reader(history.as_bytes(), "history").unwrap();
+        let explanation = report.counterexample.unwrap().explanation;
+        assert!(
+            explanation.is_minimal && explanation.minimal.len() <= 2,
+            "{model}: {explanation:?}"
+        );
+    }
+}
