@@ -44,8 +44,8 @@ fn load_file(bencher: Bencher<'_, '_>, operations: usize, file: &[u8]) {
         .bench(|| black_box(load()));
 }
 
-/// The same lines as other recorders write them: with blanks, and the fields in the order of elle-cli's.
-#[divan::bench(args = OPERATIONS, sample_count = 20)]
+/// Lines as Python writes them, with blanks after colons and commas, and the fields in elle-cli's order.
+#[divan::bench(args = [2_000, 50_000, 1_000_000], sample_count = 10)]
 fn load_jsonl_in_another_order(bencher: Bencher<'_, '_>, operations: usize) {
     let line = |event: Event| {
         let value = serde_json::to_string(&event.value).expect("a value has a text");

@@ -14,9 +14,9 @@ use super::syntax::{Fault, text};
 use crate::threads;
 
 /// Small enough to spread over threads, large enough that a thread's start does not show.
-const BLOCK_BYTES: usize = 1 << 19;
-/// Enough to keep all threads busy, and little beside a large history.
-const PIECE_BYTES: usize = 32 * BLOCK_BYTES;
+const BLOCK_BYTES: usize = 1 << 18;
+/// Enough to keep all threads busy, and small enough to stay in the processor's cache.
+const PIECE_BYTES: usize = 16 * BLOCK_BYTES;
 
 /// A part of a file that holds whole events.
 #[derive(Clone, Debug)]
@@ -49,7 +49,7 @@ impl Block {
     }
 }
 
-/// Splits a file, from `start` on, into blocks of about half a megabyte; each but the first begins
+/// Splits a file, from `start` on, into blocks of about a quarter of a megabyte; each but the first begins
 /// after a newline with a rest that `begins_event`.
 pub(super) fn split(file: &[u8], start: usize, begins_event: impl Fn(&[u8]) -> bool) -> Vec<Block> {
     let mut blocks = Vec::new();
@@ -93,7 +93,7 @@ pub(super) struct Piece {
     pub(super) blocks: Vec<Block>,
 }
 
-/// A stream in pieces of about sixteen megabytes.
+/// A stream in pieces of about four megabytes.
 #[derive(Debug)]
 pub(super) struct Pieces<R> {
     reader: R,

@@ -66,17 +66,17 @@ fn read_block(piece: &Piece, block: &Block) -> Result<Batch, Fault> {
     let mut number = block.line.saturating_add(piece.line - 1);
     let mut start = 0;
     while start < bytes.len() {
+        if let Some(length) = plain.read(&bytes[start..], number, &mut batch) {
+            number = number.saturating_add(1);
+            start += length;
+            continue;
+        }
         let newline = memchr::memchr(b'\n', &bytes[start..]);
         let end = newline.map_or(bytes.len(), |length| start + length);
         let line = &bytes[start..end];
         // A newline ends what cannot be cut off.
         let may_be_cut = newline.is_none();
-        if let Some((row, has_index)) =
-            plain.row(line, number, &mut batch.tables, &mut batch.unused)
-        {
-            batch.lacks_index |= !has_index;
-            batch.rows.push(row);
-        } else if !line.trim_ascii_start().is_empty() {
+        if !line.trim_ascii_start().is_empty() {
             match read_line(line, may_be_cut, number, &mut scratch, &mut batch) {
                 Ok(()) => {}
                 Err(fault) if may_be_cut && fault.kind == FaultKind::End => {
@@ -136,4 +136,106 @@ pub(super) fn read_array(text: &str) -> Result<Batch, Fault> {
     })?;
     json.end()?;
     Ok(batch)
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::seq::{IndexedRandom, SliceRandom};
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+    use crate::thorough::cases;
+
+    const WORDS: [&str; 10] = [
+        r#""read""#,
+        r#""Write""#,
+        r#""""#,
+        r#""13 characters""#,
+        r#""fourteen bytes""#,
+        r#""fourteen bytes!""#,
+        r#""fourteen bytes!?""#,
+        r#""fourteen bytes!!""#,
+        r#""a\"b""#,
+        r#""é""#,
+    ];
+    const OTHERS: [&str; 10] = [
+        "null",
+        "true",
+        "-1",
+        "007",
+        "1.0",
+        "1e3",
+        "[]",
+        "[1, [2,\"x\"]]",
+        "{}",
+        "9223372036854775808",
+    ];
+    const NAMES: [&str; 8] =
+        ["index", "time", "key", "value", "node", "error", "extra", "a_very_long_name_1"];
+    const RARE_NAMES: [&str; 5] = ["a_very_long_name_2", "Value", "f", "final?", "final"];
+
+    /// Returns a line with its fields in a random order, which is sometimes damaged.
+    fn random_line(rng: &mut ChaCha8Rng) -> Vec<u8> {
+        let mut names = vec!["type", "f", "process"];
+        names.extend(NAMES.into_iter().filter(|_| rng.random_bool(0.5)));
+        names.extend(RARE_NAMES.into_iter().filter(|_| rng.random_bool(0.05)));
+        names.shuffle(rng);
+        let blank = if rng.random() { " " } else { "" };
+        let field = |name: &str| {
+            let number = (rng.random::<u64>() >> rng.random_range(0..64)).to_string();
+            let value = match name {
+                _ if rng.random_bool(0.03) => OTHERS.choose(rng),
+                "type" => [r#""invoke""#, r#""ok""#, r#""fail""#, r#""info""#].choose(rng),
+                "index" | "time" | "process" => None,
+                "f" | "node" => WORDS.choose(rng),
+                _ => [&WORDS[..], &OTHERS, &[]].choose(rng).and_then(|it| it.choose(rng)),
+            };
+            format!("\"{name}\":{blank}{}", value.copied().unwrap_or(&number))
+        };
+        let fields: Vec<String> = names.into_iter().map(field).collect();
+        let mut line = format!("{{{}}}", fields.join(&format!(",{blank}"))).into_bytes();
+        if rng.random_bool(0.3) {
+            let at = rng.random_range(0..line.len());
+            let bytes = b"{}[],:\" 0/\\\0\xff\xb0";
+            let byte = bytes.choose(rng).copied().filter(|_| rng.random_bool(0.8));
+            line.splice(at..at + rng.random_range(0..2), byte);
+        }
+        line.extend_from_slice(if rng.random_bool(0.1) { b"\r\n" } else { b"\n" });
+        line
+    }
+
+    #[test]
+    fn the_fast_reader_agrees_with_the_general_one() {
+        let (mut accepted, blocks) = (0, cases(10_000));
+        for seed in 0..blocks {
+            let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+            let lines: Vec<Vec<u8>> = (0..12).map(|_| random_line(rng)).collect();
+            let (mut plain, mut scratch) = (PlainLines::new(), Scratch::new());
+            let (mut fast, mut general) = (Batch::with_capacity(0), Batch::with_capacity(0));
+            let mut rest = &lines.concat()[..];
+            for (number, line) in (1..).zip(&lines) {
+                if let Some(length) = plain.read(rest, number, &mut fast) {
+                    let shown = String::from_utf8_lossy(line);
+                    assert_eq!(length, line.len(), "{shown}");
+                    let read =
+                        read_line(&line[..length - 1], false, number, &mut scratch, &mut general);
+                    assert!(read.is_ok(), "{shown}");
+                    let summary = |batch: &Batch| {
+                        let event = batch.rows.last().map(|row| batch.tables.event(row));
+                        (
+                            event,
+                            batch.lacks_index,
+                            batch.finals.clone(),
+                            format!("{:?}", batch.unused),
+                        )
+                    };
+                    assert_eq!(summary(&fast), summary(&general), "{shown}");
+                    accepted += 1;
+                }
+                rest = &rest[line.len()..];
+            }
+        }
+        assert!(accepted > blocks, "only {accepted} lines were plain");
+    }
 }

@@ -1,138 +1,234 @@
-//! The short way for lines that are plain.
+//! The fast reader for plain lines of JSON.
 //!
-//! Nearly every line of a large recording has nothing in it but digits, short plain words and short lists of
-//! them, so that it can be compared rather than parsed. Fields may come in any order: the one that came next
-//! on the line before is tried first. Any other line goes the long way, through
-//! [`Json`](super::json::Json); what both understand, they understand alike.
+//! Nearly every line of a large recording has nothing in it but digits, short words and short lists of them, so it
+//! can be compared, 16 bytes at a time, rather than parsed. Fields may come in any order: the one that came next on
+//! the line before is tried first. Any other line is left to [`Json`](super::json::Json), and both must agree on
+//! every line that this reader accepts.
 
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::batch::{Actor, Row, Tables};
+use super::batch::{Actor, Batch, Row, Tables};
 use super::draft::known_function;
 use super::event::EventType;
 use super::intern::{NameId, ValueId};
 use super::mapping::Field;
 use super::syntax::MAX_ITEMS;
-use super::unused::Unused;
 use super::value::Value;
 
-/// The fields of an event, as they stand on a line.
-const FIELDS: [&[u8]; 9] = [
-    b"\"index\":",
-    b"\"time\":",
-    b"\"process\":",
-    b"\"type\":",
-    b"\"f\":",
-    b"\"key\":",
-    b"\"value\":",
-    b"\"node\":",
-    b"\"error\":",
-];
-const INDEX: usize = 0;
-const TIME: usize = 1;
-const PROCESS: usize = 2;
-const TYPE: usize = 3;
-const F: usize = 4;
-const KEY: usize = 5;
-const VALUE: usize = 6;
-const NODE: usize = 7;
-const ERROR: usize = 8;
-/// A field that no event needs; and what stands before the first one.
-const OTHER: usize = 9;
+/// What follows a [`Label`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Slot {
+    Index,
+    Time,
+    Process,
+    Type,
+    F,
+    Key,
+    Value,
+    Node,
+    Error,
+    /// A field that no event needs, and whether it was reported as unused.
+    Other(bool),
+    /// The next line.
+    End,
+}
 
-/// Reads plain lines, and remembers the texts in them.
+/// The text between two values, such as `, "time":`, or before the first, or after the last.
+#[derive(Debug)]
+struct Label {
+    /// The first 16 bytes of `text`, and the bits that they occupy.
+    head: u128,
+    mask: u128,
+    text: Box<[u8]>,
+    slot: Slot,
+    /// A bit of its own for each field that must not come twice, and for the opening brace.
+    bits: u16,
+    /// The label that followed last time.
+    next: usize,
+}
+
+/// The bit of labels that begin a line.
+const OPENS: u16 = 1 << 15;
+
+impl Label {
+    /// Parses the label at the beginning of `rest`.
+    fn parse(rest: &[u8]) -> Option<Label> {
+        let after = &mut { rest };
+        let is_end = literal(after, b"}\n").or_else(|| literal(after, b"}\r\n")).is_some();
+        let (slot, bits) = if is_end { (Slot::End, 0) } else { Label::field(after)? };
+        let text = &rest[..rest.len() - after.len()];
+        let mask = u128::MAX >> (8 * 16_usize.saturating_sub(text.len()));
+        Some(Label { head: head(text), mask, text: text.into(), slot, bits, next: 0 })
+    }
+
+    /// Takes a brace or a comma, and the name of a field with its colon.
+    fn field(rest: &mut &[u8]) -> Option<(Slot, u16)> {
+        let opens =
+            literal(rest, b"{").map(|()| OPENS).or_else(|| literal(rest, b",").map(|()| 0))?;
+        blank(rest);
+        let name = word(rest)?;
+        literal(rest, b":")?;
+        let (slot, bit) = match name {
+            b"index" => (Slot::Index, 1),
+            b"time" => (Slot::Time, 1 << 1),
+            b"process" => (Slot::Process, 1 << 2),
+            b"type" => (Slot::Type, 1 << 3),
+            b"f" => (Slot::F, 1 << 4),
+            b"key" => (Slot::Key, 1 << 5),
+            b"value" => (Slot::Value, 1 << 6),
+            b"node" => (Slot::Node, 1 << 7),
+            b"error" => (Slot::Error, 1 << 8),
+            b"final?" => return None,
+            // The general reader also knows these names in another case.
+            _ if Field::of_event(str::from_utf8(name).ok()?).is_some() => return None,
+            _ => (Slot::Other(false), 0),
+        };
+        Some((slot, bit | opens))
+    }
+
+    /// Whether `rest`, whose [`head`] is given, begins with this label.
+    #[inline]
+    fn begins(&self, rest: &[u8], head: u128) -> bool {
+        head & self.mask == self.head && (self.text.len() <= 16 || rest.starts_with(&self.text))
+    }
+
+    /// Returns the name of the field.
+    fn name(&self) -> &[u8] {
+        self.text.split(|byte| *byte == b'"').nth(1).unwrap_or_default()
+    }
+}
+
+/// The meanings of the words that were met in one role.
+#[derive(Debug)]
+struct Words<T> {
+    /// Words of at most 14 bytes with their quotes, each at a position given by its hash.
+    recent: [Option<(u128, T)>; 64],
+    all: FxHashMap<Box<[u8]>, T>,
+}
+
+impl<T: Copy> Words<T> {
+    fn new() -> Self {
+        Words { recent: [None; 64], all: FxHashMap::default() }
+    }
+
+    /// Takes a quoted word and returns its meaning, which `new` gives for a word that was not met before.
+    #[inline]
+    fn take(&mut self, rest: &mut &[u8], mut new: impl FnMut(&[u8]) -> Option<T>) -> Option<T> {
+        const ONES: u128 = u128::MAX / 0xff;
+        let head = head(rest);
+        // Quotes become zero bytes, except in the first position. The lowest bit of `quotes` marks the first of them.
+        let zeroed = (head ^ (ONES * u128::from(b'"'))) | 1;
+        let quotes = zeroed.wrapping_sub(ONES) & !zeroed & (ONES << 7);
+        let quoted = head & (quotes ^ quotes.wrapping_sub(1));
+        let hash = (quoted as u64 ^ (quoted >> 64) as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        let position = (hash >> 58) as usize;
+        if let Some((known, meaning)) = self.recent[position]
+            && known == quoted
+        {
+            *rest = &rest[quotes.trailing_zeros() as usize / 8 + 1..];
+            return Some(meaning);
+        }
+        let meaning = self.look_up(word(rest)?, &mut new)?;
+        if quotes != 0 {
+            self.recent[position] = Some((quoted, meaning));
+        }
+        Some(meaning)
+    }
+
+    fn look_up(&mut self, word: &[u8], new: &mut dyn FnMut(&[u8]) -> Option<T>) -> Option<T> {
+        if let Some(known) = self.all.get(word) {
+            return Some(*known);
+        }
+        let meaning = new(word)?;
+        self.all.insert(word.into(), meaning);
+        Some(meaning)
+    }
+}
+
+/// Reads plain lines, and remembers the labels and words in them.
 #[derive(Debug)]
 pub(super) struct PlainLines {
-    texts: FxHashMap<Box<[u8]>, ValueId>,
-    names: FxHashMap<Box<[u8]>, NameId>,
-    /// Which field came last behind each.
-    next: [usize; OTHER + 1],
-    /// Names of other fields that have been reported as unused.
-    others: Vec<Box<[u8]>>,
+    labels: Vec<Label>,
+    /// The label that began the last line.
+    first: usize,
+    kinds: Words<EventType>,
+    functions: Words<NameId>,
+    nodes: Words<NameId>,
+    texts: Words<ValueId>,
 }
 
 /// Longer texts are rarely met twice.
 const LONGEST: usize = 32;
-/// A number of so many digits fits.
-const MOST_DIGITS: usize = 18;
-/// How many names of other fields are remembered.
-const MAX_OTHERS: usize = 16;
+/// Every number of this many digits fits a `u64`.
+const MOST_DIGITS: usize = 19;
+/// Lines with further labels are not plain.
+const MAX_LABELS: usize = 64;
 /// Deeper lists are not plain.
 const DEEPEST: usize = 3;
 
 impl PlainLines {
     pub(super) fn new() -> Self {
-        // Our own order.
-        let next = [TIME, PROCESS, TYPE, F, KEY, VALUE, NODE, ERROR, OTHER, INDEX];
         PlainLines {
-            texts: FxHashMap::default(),
-            names: FxHashMap::default(),
-            next,
-            others: Vec::new(),
+            labels: Vec::new(),
+            first: 0,
+            kinds: Words::new(),
+            functions: Words::new(),
+            nodes: Words::new(),
+            texts: Words::new(),
         }
     }
 
-    /// The row of a line, if it is plain, and whether it has an index.
+    /// Adds the first line of `lines`, which has the line number `number`, to `batch` if it is plain. Returns its
+    /// length with the newline.
     #[inline]
-    pub(super) fn row(
-        &mut self,
-        line: &[u8],
-        number: u32,
-        tables: &mut Tables,
-        unused: &mut Unused,
-    ) -> Option<(Row, bool)> {
-        let rest = &mut { line };
-        literal(rest, b"{")?;
+    pub(super) fn read(&mut self, lines: &[u8], number: u32, batch: &mut Batch) -> Option<usize> {
+        let (rest, tables) = (&mut { lines }, &mut batch.tables);
         let (mut index, mut time, mut client) = (None, None, None);
         let (mut type_, mut f, mut node) = (None, None, None);
         let [mut key, mut value, mut error] = [ValueId::NIL; 3];
-        let (mut met, mut last) = (0u16, OTHER);
-        let mut fresh = Vec::new();
+        let mut unreported = Vec::new();
+        let mut at = self.label(rest, self.first)?;
+        self.first = at;
+        let mut met = self.labels[at].bits;
+        if met & OPENS == 0 {
+            return None;
+        }
         loop {
-            let mut start = *rest;
-            let field = self.field(rest, last)?;
-            let bit = 1 << field;
-            if met & bit != 0 {
-                return None;
+            let Label { slot, next, .. } = self.labels[at];
+            if slot == Slot::End {
+                break;
             }
-            match field {
-                INDEX => index = Some(digits(rest)?),
-                TIME => time = Some(digits(rest)?),
-                PROCESS => client = Some(digits(rest)?),
-                TYPE => type_ = Some(kind(word(rest)?)?),
-                F => f = Some(self.function(word(rest)?, tables)),
-                KEY => key = self.value(rest, tables, 0)?,
-                VALUE => value = self.value(rest, tables, 0)?,
-                NODE => node = Some(self.name(word(rest)?, tables)),
-                ERROR => error = self.value(rest, tables, 0)?,
-                _ => {
-                    let name = word(&mut start)?;
-                    if !self.others.iter().any(|known| **known == *name) {
-                        // The long way knows names in another case.
-                        if Field::of_event(str::from_utf8(name).ok()?).is_some() {
-                            return None;
-                        }
-                        if !rest.starts_with(b"null") {
-                            fresh.push(name);
-                        }
+            blank(rest);
+            match slot {
+                Slot::Index => index = Some(digits(rest)?),
+                Slot::Time => time = Some(digits(rest)?),
+                Slot::Process => client = Some(digits(rest)?),
+                Slot::Type => type_ = Some(self.kinds.take(rest, kind)?),
+                Slot::F => f = Some(self.functions.take(rest, |it| Some(function(it, tables)))?),
+                Slot::Key => key = self.value(rest, tables, 0)?,
+                Slot::Value => value = self.value(rest, tables, 0)?,
+                Slot::Node => {
+                    node = Some(self.nodes.take(rest, |it| Some(tables.names.intern(&text(it))))?);
+                }
+                Slot::Error => error = self.value(rest, tables, 0)?,
+                Slot::Other(_) | Slot::End => {
+                    if slot == Slot::Other(false) && !rest.starts_with(b"null") {
+                        unreported.push(at);
                     }
                     skip(rest)?;
                 }
             }
-            // There may be many others.
-            met |= bit & !(1 << OTHER);
-            last = field;
-            let (after, left) = rest.split_first()?;
-            *rest = left;
-            match after {
-                b',' => blank(rest),
-                b'}' if rest.is_empty() => break,
-                _ => return None,
+            let following = self.label(rest, next)?;
+            self.labels[at].next = following;
+            at = following;
+            if met & self.labels[at].bits != 0 {
+                return None;
             }
+            met |= self.labels[at].bits;
         }
-        let row = Row {
+        batch.rows.push(Row {
             index: index.unwrap_or(0),
             time,
             actor: Actor::Client(client?),
@@ -143,67 +239,40 @@ impl PlainLines {
             value,
             error,
             line: number,
-        };
-        for name in fresh {
-            unused.add(&text(name), number);
-            if self.others.len() < MAX_OTHERS {
-                self.others.push(name.into());
-            }
+        });
+        batch.lacks_index |= index.is_none();
+        for at in unreported {
+            batch.unused.add(&text(self.labels[at].name()), number);
+            self.labels[at].slot = Slot::Other(true);
         }
-        Some((row, index.is_some()))
+        Some(lines.len() - rest.len())
     }
 
-    /// Takes the name of a field that follows this one.
-    #[inline]
-    fn field(&mut self, rest: &mut &[u8], last: usize) -> Option<usize> {
-        let guess = self.next[last];
-        let field = if FIELDS.get(guess).is_some_and(|name| literal(rest, name).is_some()) {
-            guess
-        } else if let Some(field) = FIELDS.iter().position(|name| rest.starts_with(name)) {
-            literal(rest, FIELDS[field])?;
-            self.next[last] = field;
-            field
-        } else {
-            word(rest)?;
-            literal(rest, b":")?;
-            OTHER
-        };
-        blank(rest);
-        Some(field)
+    /// Takes a label, probably the one at `guess`, and returns its position.
+    #[inline(always)]
+    fn label(&mut self, rest: &mut &[u8], guess: usize) -> Option<usize> {
+        let is_right = self.labels.get(guess).is_some_and(|label| label.begins(rest, head(rest)));
+        let at = if is_right { guess } else { self.find_label(rest)? };
+        *rest = &rest[self.labels[at].text.len()..];
+        Some(at)
     }
 
-    fn function(&mut self, word: &[u8], tables: &mut Tables) -> NameId {
-        if word.iter().any(u8::is_ascii_uppercase)
-            && let Some(known) = known_function(&text(word))
-        {
-            return self.name(known.as_bytes(), tables);
+    fn find_label(&mut self, rest: &[u8]) -> Option<usize> {
+        let head = head(rest);
+        let known = self.labels.iter().position(|label| label.begins(rest, head));
+        if known.is_some() || self.labels.len() == MAX_LABELS {
+            return known;
         }
-        self.name(word, tables)
-    }
-
-    fn name(&mut self, word: &[u8], tables: &mut Tables) -> NameId {
-        if let Some(known) = self.names.get(word) {
-            return *known;
-        }
-        let id = tables.names.intern(&text(word));
-        self.names.insert(word.into(), id);
-        id
+        self.labels.push(Label::parse(rest)?);
+        Some(self.labels.len() - 1)
     }
 
     /// A small value at the beginning, which is taken.
-    #[inline]
+    #[inline(always)]
     fn value(&mut self, rest: &mut &[u8], tables: &mut Tables, depth: usize) -> Option<ValueId> {
         match rest.first()? {
             b'0'..=b'9' => Some(tables.values.intern_int(digits(rest)? as i64)),
-            b'"' => {
-                let word = word(rest)?;
-                if let Some(known) = self.texts.get(word) {
-                    return Some(*known);
-                }
-                let id = tables.values.intern(&Value::Text(text(word)));
-                self.texts.insert(word.into(), id);
-                Some(id)
-            }
+            b'"' => self.texts.take(rest, |it| Some(tables.values.intern(&Value::Text(text(it))))),
             b'n' => literal(rest, b"null").map(|()| ValueId::NIL),
             b't' => literal(rest, b"true").map(|()| tables.values.intern(&Value::Bool(true))),
             b'f' => literal(rest, b"false").map(|()| tables.values.intern(&Value::Bool(false))),
@@ -229,6 +298,27 @@ impl PlainLines {
         }
         Some(tables.values.intern_items(items))
     }
+}
+
+/// Returns the name of a function, in its usual spelling if it is a known one.
+fn function(word: &[u8], tables: &mut Tables) -> NameId {
+    let name = text(word);
+    let known = word.iter().any(u8::is_ascii_uppercase).then(|| known_function(&name)).flatten();
+    tables.names.intern(&known.map_or_else(|| Arc::clone(&name), Arc::from))
+}
+
+/// Returns the first 16 bytes as a little-endian number, padded with zeros.
+#[inline]
+fn head(bytes: &[u8]) -> u128 {
+    match bytes.first_chunk() {
+        Some(chunk) => u128::from_le_bytes(*chunk),
+        None => short_head(bytes),
+    }
+}
+
+#[cold]
+fn short_head(bytes: &[u8]) -> u128 {
+    bytes.iter().rev().fold(0, |head, byte| head << 8 | u128::from(*byte))
 }
 
 /// Takes a value that nobody needs.
@@ -262,19 +352,38 @@ fn literal(rest: &mut &[u8], expected: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// Takes a whole number that is surely one: it has few digits, no zero before others, and ends
-/// where a field does.
-#[inline]
+/// Takes the digits of a whole number that fits an `i64` and has no leading zero. The caller must check what follows.
+#[inline(always)]
 fn digits(rest: &mut &[u8]) -> Option<u64> {
-    let (mut number, mut length) = (0u64, 0);
-    while let Some(digit @ b'0'..=b'9') = rest.get(length).copied() {
-        number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
-        length += 1;
+    const POWERS: [u64; 9] =
+        [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
+    let (mut number, mut length) = leading_digits(rest);
+    let mut count = length;
+    while count == 8 && length <= MOST_DIGITS {
+        let more;
+        (more, count) = leading_digits(&rest[length..]);
+        number = number.wrapping_mul(POWERS[count]).wrapping_add(more);
+        length += count;
     }
     let has_leading_zero = length > 1 && rest[0] == b'0';
-    let ends = matches!(rest.get(length), Some(b',' | b'}' | b']'));
     *rest = &rest[length..];
-    (ends && (1..=MOST_DIGITS).contains(&length) && !has_leading_zero).then_some(number)
+    let fits = (1..=MOST_DIGITS).contains(&length) && i64::try_from(number).is_ok();
+    (fits && !has_leading_zero).then_some(number)
+}
+
+/// Returns the value and the count of the digits, at most eight, with which `bytes` begin.
+#[inline(always)]
+fn leading_digits(bytes: &[u8]) -> (u64, usize) {
+    const ONES: u64 = u64::MAX / 0xff;
+    let values = head(bytes) as u64 ^ (ONES * u64::from(b'0'));
+    // Adding 118 sets the top bit of a byte above 9.
+    let others = (values.wrapping_add(ONES * 118) | values) & (ONES << 7);
+    let count = others.trailing_zeros() / 8;
+    let ones = values.checked_shl(64 - 8 * count).unwrap_or(0);
+    // Each line joins neighbours: to numbers of two, four and eight digits.
+    let twos = (ones.wrapping_mul(10 << 8 | 1) >> 8) & 0x00ff_00ff_00ff_00ff;
+    let fours = (twos.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
+    (fours.wrapping_mul(10_000 << 32 | 1) >> 32, count as usize)
 }
 
 /// Takes a short text in quotes, of printable ASCII without escapes.
