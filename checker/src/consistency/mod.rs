@@ -330,6 +330,9 @@ pub(crate) fn judge_within(
     options: &Options,
     budget: &Budget,
 ) -> Vec<Row> {
+    if promises.is_empty() {
+        return Vec::new();
+    }
     let objects = Objects::of(history, options);
     let initial = history.values().find(&options.initial);
     let case = Case { objects: &objects, options, initial, ladder: OnceCell::new() };
