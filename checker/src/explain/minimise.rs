@@ -82,6 +82,9 @@ pub(super) fn minimise<S: Specification>(
     {
         return smallest;
     }
+    // A late beginning needs every order of what is before it, and may have used up the budget.
+    let extended = budget.is_over().then(|| budget.extended());
+    let whole = Shrinking { budget: extended.as_ref().unwrap_or(budget), ..whole };
     let smallest = whole.seeded(seed).finish();
     let is_long = smallest.calls.len() > LEGIBLE;
     let later = is_long.then(late).flatten();
@@ -189,7 +192,9 @@ impl<'a, S: Specification> Shrinking<'a, S> {
             let separators = Separators::new(self.specification, staying.map(|i| &self.calls[i]));
             let stuck = (self.stuck < gone.len()).then_some(self.stuck);
             // The stuck operation first: mostly it is what cannot go.
-            for (count, observer) in stuck.into_iter().chain(self.kept()).enumerate() {
+            let observers: Vec<usize> = self.kept().filter(|&index| !gone[index]).collect();
+            self.budget.spend(self.calls.len() / CALLS_PER_STEP);
+            for (count, observer) in stuck.into_iter().chain(observers).enumerate() {
                 self.budget.spend(1 + self.calls.len() / CALLS_PER_STEP);
                 if count.is_multiple_of(LOOKS) && self.budget.is_over() {
                     return None;
@@ -319,7 +324,8 @@ impl<'a, S: Specification> Shrinking<'a, S> {
     /// Begins at the latest instant, not after `latest`, at which it is certain how things stand,
     /// in the state that the object has then.
     fn begin_late(&mut self, latest: u32) -> bool {
-        self.instants(latest).into_iter().any(|rank| {
+        let budget = self.budget;
+        self.instants(latest).into_iter().take_while(|_| !budget.is_over()).any(|rank| {
             let calls = self.kept_calls(&self.gone);
             let Some(base) = self.base(rank, &calls) else { return false };
             let before = base.order.iter().map(|&index| calls[index as usize].id).collect();

@@ -248,9 +248,11 @@ fn records<S: Specification>(
     proof: &[Evidence],
 ) -> Vec<OperationRecord> {
     let mentioned = mentioned(history, minimal, proof);
+    let calls: FxHashMap<OpId, &Call<S::Operation>> =
+        part.calls.iter().map(|call| (call.id, call)).collect();
     let record = |&id: &OpId| {
         let mut record = OperationRecord::new(history.operation(id));
-        if let Some(call) = part.calls.iter().find(|call| call.id == id) {
+        if let Some(call) = calls.get(&id) {
             part.specification.tell(&call.operation, &mut record);
         }
         record
