@@ -9,6 +9,7 @@
 //! The layout is columnar and private, and takes 37 bytes an operation where nothing is odd;
 //! [`Operation`] is a view of one row.
 
+use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
@@ -156,10 +157,17 @@ impl History {
     ///
     /// [`HistoryError`] if a process does what no process can; the error names the line.
     pub fn from_events(events: &[Event]) -> Result<Self, HistoryError> {
+        History::from_stream(&mut events.iter())
+    }
+
+    /// Pairs events as [`from_events`](Self::from_events) does, without holding all of them.
+    pub(crate) fn from_stream<E: Borrow<Event>>(
+        events: &mut dyn Iterator<Item = E>,
+    ) -> Result<Self, HistoryError> {
         let mut tables = Tables::new();
         let mut pairing = Pairing::default();
         for event in events {
-            let row = tables.row(event);
+            let row = tables.row(event.borrow());
             pairing.row(&row, &tables)?;
         }
         Ok(pairing.finish(tables))

@@ -124,7 +124,7 @@ impl Budget {
 
     /// An account of its own with so many steps, for something that may be worth a try.
     pub(crate) fn short(&self, steps: u64) -> Self {
-        Budget { most: steps, ..self.for_object(0) }
+        Budget { most: steps, extra: self.extra, ..self.for_object(0) }
     }
 
     /// What one engine does on this account; what it holds is given back when the meter drops.

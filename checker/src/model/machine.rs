@@ -6,7 +6,7 @@
 //! if that set is never empty.
 //!
 //! Numbers also let all models share one compiled search: it is compiled in this crate, with the
-//! optimisation that its user chose for it, and every step of a model is taken once.
+//! optimisation that its user chose for it.
 
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +18,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use super::{SequentialModel, Specification};
 use crate::explain::OperationRecord;
 use crate::history::History;
+use crate::recorder::debug_text;
 
 /// No set of states.
 const NONE: u32 = u32::MAX;
@@ -56,7 +57,6 @@ impl<'a> Machine<'a> {
             reads: reads.clone(),
             states: IndexSet::from_iter([start.clone()]),
             sets: IndexSet::default(),
-            known: FxHashMap::default(),
             one_state,
             several: Arc::clone(several),
         };
@@ -104,6 +104,13 @@ impl Specification for Machine<'_> {
 
     fn is_past(&self, &state: &u32, &operation: &u32) -> bool {
         self.states().is_past(state, operation)
+    }
+
+    fn values(&self, &operation: &u32, arguments: &mut Vec<u64>, results: &mut Vec<u64>) {
+        // Operations that are shown as recorded have no meaningful `Debug` text.
+        if !self.shows_recorded_operations {
+            self.states().values(operation, arguments, results);
+        }
     }
 
     fn size(&self, &state: &u32) -> usize {
@@ -154,6 +161,7 @@ trait States: Debug + Send {
     fn step(&mut self, set: u32, operation: u32) -> Option<u32>;
     fn effect(&mut self, operation: u32) -> Effect;
     fn is_past(&self, set: u32, operation: u32) -> bool;
+    fn values(&self, operation: u32, arguments: &mut Vec<u64>, results: &mut Vec<u64>);
     fn size(&self, set: u32) -> usize;
     /// All states of these sets, in words.
     fn describe(&self, sets: &[u32]) -> Vec<String>;
@@ -172,8 +180,6 @@ struct Table<M: SequentialModel> {
     states: IndexSet<M, FxBuildHasher>,
     /// Sets of several states, their numbers ascending.
     sets: IndexSet<Box<[u32]>, FxBuildHasher>,
-    /// The set after a set and an operation.
-    known: FxHashMap<(u32, u32), u32>,
     one_state: bool,
     several: Arc<AtomicBool>,
 }
@@ -194,6 +200,15 @@ impl<M: SequentialModel> Table<M> {
             !self.reads[operation as usize] || after.iter().all(|after| after == before),
             "the model says that {op:?} is a read, but it leads from {before:?} to {after:?}"
         );
+        if M::overwrites(op) {
+            let (start, expected) = (&self.states[0], self.states[0].step(op, ret.as_ref()));
+            assert!(
+                after.iter().all(|it| expected.contains(it))
+                    && expected.iter().all(|it| after.contains(it)),
+                "the model says that {op:?} overwrites the state, but it leads from {start:?} to \
+                 {expected:?}, and from {before:?} to {after:?}"
+            );
+        }
         after.into_iter().map(|state| self.states.insert_full(state).0 as u32)
     }
 
@@ -241,8 +256,10 @@ impl<M: SequentialModel> Table<M> {
     /// Finds the effects of all operations by exploring all states; where these are too many, the most is
     /// assumed.
     fn explore(&mut self) -> Vec<Effect> {
-        let unknown =
-            |is_read: &bool| Effect { changes: !is_read, depends: true, overwrites: false };
+        let unknown = |(op, _): &Deed<M>| {
+            let overwrites = M::overwrites(op);
+            Effect { changes: !M::is_read(op), depends: !overwrites, overwrites }
+        };
         let mut effects: Vec<Effect> = Vec::with_capacity(self.deeds.len());
         let mut after: Vec<Option<u32>> = vec![None; self.deeds.len()];
         effects
@@ -250,7 +267,7 @@ impl<M: SequentialModel> Table<M> {
         let mut state = 0;
         while state < self.states.len() {
             if self.states.len() > MAX_EXPLORED || state * self.deeds.len() > MAX_STEPS {
-                return self.reads.iter().map(unknown).collect();
+                return self.deeds.iter().map(unknown).collect();
             }
             for operation in 0..self.deeds.len() {
                 let next = self.after(state as u32, operation as u32);
@@ -277,15 +294,11 @@ impl<M: SequentialModel> Table<M> {
 
 impl<M: SequentialModel> States for Table<M> {
     fn step(&mut self, set: u32, operation: u32) -> Option<u32> {
-        if let Some(&known) = self.known.get(&(set, operation)) {
-            return (known != NONE).then_some(known);
-        }
         let mut next = self.after(set, operation);
         if next != NONE && next & SEVERAL != 0 {
             self.several.store(true, Ordering::Relaxed);
             next = if self.one_state { NONE } else { next };
         }
-        self.known.insert((set, operation), next);
         (next != NONE).then_some(next)
     }
 
@@ -298,7 +311,18 @@ impl<M: SequentialModel> States for Table<M> {
 
     fn is_past(&self, set: u32, operation: u32) -> bool {
         let (op, ret) = &self.deeds[operation as usize];
-        ret.as_ref().is_some_and(|ret| self.all(&[set]).all(|state| state.is_past(op, ret)))
+        let mut states = self.members(&set).iter().map(|&state| &self.states[state as usize]);
+        ret.as_ref().is_some_and(|ret| states.all(|state| state.is_past(op, ret)))
+    }
+
+    fn values(&self, operation: u32, arguments: &mut Vec<u64>, results: &mut Vec<u64>) {
+        let (op, ret) = &self.deeds[operation as usize];
+        if !self.reads[operation as usize] {
+            debug_text::values(op, arguments);
+        }
+        if let Some(ret) = ret {
+            debug_text::values(ret, results);
+        }
     }
 
     fn size(&self, set: u32) -> usize {

@@ -130,6 +130,16 @@ pub trait Specification: Debug + Send + Sync + Sized {
         0
     }
 
+    /// Appends a hash of each value that the operation may write to `arguments`, and of each value in its result to
+    /// `results`, in order. A search first tries writes in the order in which results show their values.
+    fn values(
+        &self,
+        _operation: &Self::Operation,
+        _arguments: &mut Vec<u64>,
+        _results: &mut Vec<u64>,
+    ) {
+    }
+
     /// Marks the crashed operations that no completed operation can depend on: if any order
     /// explains the part, then so does one without them.
     fn unneeded(&self, calls: &[Call<Self::Operation>]) -> Vec<bool> {

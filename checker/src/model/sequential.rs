@@ -74,4 +74,12 @@ pub trait SequentialModel: Clone + Eq + Hash + Debug + Send {
     fn is_read(_op: &Self::Op) -> bool {
         false
     }
+
+    /// Whether the operation replaces the whole state, as a put does: [`step`](Self::step) gives the same answer
+    /// for it in every state. A check panics if it meets a state in which that is not so.
+    ///
+    /// A violation can then be proved from the operations since a recent overwrite, however long the history is.
+    fn overwrites(_op: &Self::Op) -> bool {
+        false
+    }
 }

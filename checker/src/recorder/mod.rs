@@ -7,6 +7,7 @@
 //! The classic mistake is to take a timeout for a failure: the write may still happen. Here an
 //! operation that nobody ended is *unknown*, and so is one whose future was dropped.
 
+pub(crate) mod debug_text;
 mod evidence;
 mod finished;
 mod guarantees;

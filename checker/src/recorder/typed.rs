@@ -9,7 +9,7 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::evidence::{Replay, Tested};
-use super::{End, Recorded};
+use super::{End, Recorded, debug_text};
 use crate::explain::Explanation;
 use crate::history::{Event, EventType, History, NEVER, OpId, Outcome, Process, Value};
 use crate::linearizability::{
@@ -85,8 +85,8 @@ impl<Op: Clone, Ret: Clone> TypedHistory<Op, Ret> {
         let event = |(index, (_, kind, process))| {
             event(index, Process::Client(process), kind, &f, Value::Nil)
         };
-        let events: Vec<Event> = (0..).zip(moments).map(event).collect();
-        let history = History::from_events(&events).expect("processes do one thing at a time");
+        let mut events = (0..).zip(moments).map(event);
+        let history = History::from_stream(&mut events).expect("processes do one thing at a time");
         TypedHistory { history, operations }
     }
 }
@@ -250,9 +250,9 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
 /// The operations on one object, equal ones under one number.
 struct Object<M: SequentialModel> {
     deeds: Vec<Deed<M>>,
-    /// Numbers by what [`Debug`](fmt::Debug) shows: values that look alike are compared, and no hash
-    /// of them is needed.
-    numbers: FxHashMap<String, Vec<u32>>,
+    /// The numbers from [`COMPARED`] on, by a hash of the [`Debug`](fmt::Debug) text. Unequal operations with one
+    /// hash take the next free key.
+    numbers: FxHashMap<u64, u32>,
     calls: Vec<Call<u32>>,
 }
 
@@ -264,20 +264,28 @@ impl<M: SequentialModel> Default for Object<M> {
 
 impl<M: SequentialModel> Object<M> {
     fn number(&mut self, op: &M::Op, ret: Option<&M::Ret>) -> u32 {
-        let alike = self.numbers.entry(format!("{op:?} {ret:?}")).or_default();
-        let is_equal = |number: &&u32| {
-            let (known_op, known_ret) = &self.deeds[**number as usize];
-            known_op == op && known_ret.as_ref() == ret
-        };
-        if let Some(number) = alike.iter().find(is_equal) {
-            return *number;
+        let is_equal = |known: &Deed<M>| known.0 == *op && known.1.as_ref() == ret;
+        if let Some(number) = self.deeds.iter().take(COMPARED).position(is_equal) {
+            return number as u32;
         }
-        let number = self.deeds.len() as u32;
+        let new = self.deeds.len() as u32;
+        if self.deeds.len() >= COMPARED {
+            let mut key = debug_text::hash(&(op, ret));
+            while let Some(&number) = self.numbers.get(&key) {
+                if is_equal(&self.deeds[number as usize]) {
+                    return number;
+                }
+                key = key.wrapping_add(1);
+            }
+            self.numbers.insert(key, new);
+        }
         self.deeds.push((op.clone(), ret.cloned()));
-        alike.push(number);
-        number
+        new
     }
 }
+
+/// How many of the first distinct operations are found by comparison, which is faster than formatting one.
+const COMPARED: usize = 16;
 
 /// The name of a type without the modules that it is in.
 fn name<M>() -> String {
@@ -298,8 +306,36 @@ pub(super) fn index(id: OpId) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::machines;
     use crate::thorough::cases;
+
+    #[test]
+    fn equal_operations_share_a_number_even_if_all_print_alike() {
+        #[derive(Clone, PartialEq, Eq, Hash)]
+        struct Opaque(u32);
+
+        impl fmt::Debug for Opaque {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("..")
+            }
+        }
+
+        impl SequentialModel for Opaque {
+            type Op = Opaque;
+            type Ret = ();
+
+            fn step(&self, op: &Opaque, _: Option<&()>) -> Vec<Opaque> {
+                vec![op.clone()]
+            }
+        }
+
+        let mut object = Object::<Opaque>::default();
+        for value in (0..40).chain(0..40) {
+            assert_eq!(object.number(&Opaque(value), Some(&())), value);
+        }
+        assert_eq!(object.number(&Opaque(39), None), 40);
+    }
 
     /// The example `fuzz` tries as many as one likes.
     #[test]

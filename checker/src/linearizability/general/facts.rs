@@ -57,6 +57,26 @@ impl Facts {
         (facts, classes.into_keys().collect())
     }
 
+    /// Returns the operations that overlap the time from the invocation of `first` to the rank `end`, with `class` as
+    /// the class of `first`. Those that return after `end` count as crashed.
+    pub(super) fn between(&self, first: u32, class: u32, end: u32) -> Facts {
+        let begun = (0..self.len() as u32).take_while(|&op| self.call(op) < end);
+        let ops: Vec<u32> = begun.filter(|&op| self.ret(op) > self.call(first)).collect();
+        let ret = |op: u32| if self.ret(op) > end { NEVER } else { self.ret(op) };
+        let skip = |&op: &u32| self.skip[op as usize] || ret(op) == NEVER && self.is_read(op);
+        Facts {
+            times: ops.iter().map(|&op| (self.call(op), ret(op))).collect(),
+            classes: ops
+                .iter()
+                .map(|&op| if op == first { class } else { self.class(op) })
+                .collect(),
+            reads: ops.iter().map(|&op| self.is_read(op)).collect(),
+            prune: self.prune,
+            skip: ops.iter().map(skip).collect(),
+            places: None,
+        }
+    }
+
     /// How many operations there are.
     pub(super) fn len(&self) -> usize {
         self.times.len()

@@ -361,10 +361,10 @@ mod tests {
     use super::*;
     use crate::linearizability::general::search;
     use crate::linearizability::general::steps::States;
-    use crate::linearizability::{Limit, Outcome, Problem, general, verify};
+    use crate::linearizability::{Limit, Outcome, Problem, Witness, general, verify};
     use crate::model::Specification;
     use crate::recorder::Invocation;
-    use crate::{Options, Recorder, SequentialModel, Verdict, machines};
+    use crate::{Options, Recorder, SequentialModel, machines};
 
     /// Random histories of random models, with operations of unknown outcome.
     #[test]
@@ -446,9 +446,14 @@ mod tests {
             }
         }
         let history = recorder.history();
-        let verdict = history.check(&Queue::default(), &Options::default());
-        let Verdict::Valid(witness) = verdict else { panic!("{verdict:?}") };
-        assert_eq!(history.certify(&Queue::default(), &witness), Ok(()));
+        let parts = history.parts(&Queue::default(), false, &Arc::default());
+        let (specification, calls) = (&parts[0].specification, &parts[0].calls[..]);
+        let problem = Problem { specification, start: &specification.init(), calls };
+        let (facts, operations) = Facts::of(&problem, true);
+        let budget = Budget::new(Options::default().limit, usize::MAX);
+        let found = order(&facts, &mut States::new(&problem, &operations), &budget);
+        let order = found.expect("an order").iter().map(|&op| calls[op as usize].id).collect();
+        assert_eq!(history.certify(&Queue::default(), &Witness { order }), Ok(()));
     }
 
     /// Seven elements are added at once, then one is taken that nobody added. The steps that the search needs to
@@ -465,7 +470,7 @@ mod tests {
         let problem = Problem { specification, start: &specification.init(), calls };
         let alone = Budget::new(Limit::Steps(u64::MAX), usize::MAX);
         let (facts, operations) = Facts::of(&problem, true);
-        let outcome = search::decide(&facts, &mut States::new(&problem, &operations), &alone);
+        let outcome = search::decide(&facts, &mut States::new(&problem, &operations), None, &alone);
         assert!(matches!(outcome, Outcome::Violation { .. }), "{outcome:?}");
         assert!(alone.spent() > 5_000, "{} steps are too few to try a guess", alone.spent());
         let budget = Budget::new(Limit::Steps(alone.spent()), usize::MAX);

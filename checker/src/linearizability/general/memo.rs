@@ -141,8 +141,9 @@ impl Memo {
                 return slot;
             }
             let base = entry as usize * self.stride();
-            if self.entries[base] == head && self.entries[base + 2..base + 2 + self.words] == *exact
-            {
+            // For one or two words, this loop is much faster than the `memcmp` behind `==`.
+            let mut words = self.entries[base + 2..].iter().zip(exact);
+            if self.entries[base] == head && words.all(|(known, word)| known == word) {
                 return slot;
             }
             slot = (slot + 1) & mask;

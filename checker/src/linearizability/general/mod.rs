@@ -21,48 +21,83 @@
 //! - *Nothing too late*, where the model knows that a result is impossible from some state on.
 //! - *Nothing unrelated*, where the model says which parts of the state its operations touch: neither
 //!   before a return, nor on the way back from a dead end ([`places`]).
+//!
+//! A search that goes wrong early takes too long to recover, so [`decide`] first makes a few short attempts: in the
+//! order that the results suggest ([`guide`]), on the operations since a recent overwrite ([`suffix`]), and by
+//! repairing a likely order ([`guess`]).
 
 mod facts;
 mod guess;
+mod guide;
 mod memo;
 mod places;
 mod search;
 mod steps;
+mod suffix;
+#[cfg(test)]
+mod tests;
 mod timeline;
 
+use std::cmp::max_by_key;
+
 use facts::Facts;
-use steps::States;
+use guide::Guide;
+use steps::{Numbered, States};
 
 use super::{Budget, Outcome, Problem, Resource};
 use crate::model::Specification;
 
 /// Decides whether one legal order explains these operations.
 ///
-/// The states of a violation are complete if `complete` is set. Without, one way is all that counts, and the
-/// specification may name crashed operations that make no difference.
+/// If `complete` is set, a violation lists every state. Otherwise it may list none, and the specification may name
+/// crashed operations that make no difference.
 pub(crate) fn decide<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,
     complete: bool,
 ) -> Outcome<S::State> {
     let (facts, operations) = Facts::of(problem, !complete);
-    let search = |budget: &Budget| {
-        let mut states = States::new(problem, &operations);
-        search::decide(&facts, &mut states, budget).map_states(|state| states.get(state))
+    let mut states = States::new(problem, &operations);
+    let outcome = match complete {
+        true => search::decide(&facts, &mut states, None, budget),
+        false => decide_in_stages(&facts, &mut states, budget),
     };
-    if complete {
-        return search(budget);
+    outcome.map_states(|state| states.get(state))
+}
+
+/// Tries the ways to a verdict that are usually quick, and then the full search. Each attempt has steps of its own, so
+/// that the full search has all that were allowed.
+fn decide_in_stages(facts: &Facts, states: &mut dyn Numbered, budget: &Budget) -> Outcome<u32> {
+    let account = || budget.for_object(facts.len());
+    let short = || account().short(STEPS_PER_CALL * facts.len() as u64 + STEPS);
+    let place = |reached: &Option<u32>| reached.map(|op| facts.ret(op));
+    let guide = Guide::new(facts, states);
+    let mut furthest = None;
+    for guide in guide.iter().map(Some).chain([None]) {
+        let reached = match search::decide(facts, states, guide, &short()) {
+            Outcome::Exhausted { reached, .. } => reached,
+            decided => return decided,
+        };
+        if let Some(stuck) = reached.filter(|_| place(&reached) > place(&furthest)) {
+            if suffix::refutes(facts, states, stuck, &short()) {
+                return Outcome::Violation { stuck, states: Vec::new() };
+            }
+            furthest = reached;
+        }
     }
-    // Mostly the search goes straight to the end. Where it does not, there may be another way.
-    match search(&budget.short(STEPS_PER_CALL * problem.calls.len() as u64 + STEPS)) {
-        Outcome::Exhausted { .. } => {}
-        decided => return decided,
+    if let Some(order) = guess::order(facts, states, &account()) {
+        return Outcome::Linearizable(order);
     }
-    // On an account of its own: the search that follows has all that was allowed.
-    let account = budget.for_object(problem.calls.len());
-    match guess::order(&facts, &mut States::new(problem, &operations), &account) {
-        Some(order) => Outcome::Linearizable(order),
-        None => search(budget),
+    if let Some(stuck) = furthest
+        && suffix::refutes(facts, states, stuck, &account().short(SUFFIX_STEPS))
+    {
+        return Outcome::Violation { stuck, states: Vec::new() };
+    }
+    match search::decide(facts, states, None, budget) {
+        Outcome::Exhausted { resource, reached } => {
+            Outcome::Exhausted { resource, reached: max_by_key(reached, furthest, place) }
+        }
+        decided => decided,
     }
 }
 
@@ -100,3 +135,5 @@ pub(crate) fn standings<S: Specification>(
 /// How many steps the search may take at first, and how many more for each operation.
 const STEPS: u64 = 1_000;
 const STEPS_PER_CALL: u64 = 10;
+/// How many steps the last attempt on a suffix may take.
+const SUFFIX_STEPS: u64 = 2_000_000;

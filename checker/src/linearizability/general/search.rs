@@ -2,6 +2,7 @@
 
 use super::Standing;
 use super::facts::Facts;
+use super::guide::Guide;
 use super::memo::{Configuration, Inserted, Memo};
 use super::places::{ALL, Groups};
 use super::steps::{Numbered, START, Steps};
@@ -10,11 +11,17 @@ use crate::linearizability::Outcome;
 use crate::linearizability::budget::{Budget, Meter, Resource};
 
 /// Decides whether one legal order explains these operations; states are numbers.
-pub(super) fn decide(facts: &Facts, states: &mut dyn Numbered, budget: &Budget) -> Outcome<u32> {
+pub(super) fn decide(
+    facts: &Facts,
+    states: &mut dyn Numbered,
+    guide: Option<&Guide>,
+    budget: &Budget,
+) -> Outcome<u32> {
     if budget.is_over() {
         return Outcome::Exhausted { resource: budget.exhausted(), reached: None };
     }
     let mut search = Search::new(facts, states, budget);
+    search.guide = guide;
     match search.run() {
         Ok(true) => Outcome::Linearizable(search.order),
         Ok(false) => search.violation(),
@@ -68,8 +75,10 @@ struct Frame {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The returning operation itself comes first.
+    /// The returning operation itself comes first, unless the guide prefers another.
     Returning,
+    /// The guide's choice was tried, but not the returning operation.
+    Guided,
     /// Then the others that are pending; they are not listed yet.
     Unlisted,
     /// They are listed on the stack of candidates.
@@ -78,6 +87,7 @@ enum Stage {
 
 struct Search<'a> {
     facts: &'a Facts,
+    guide: Option<&'a Guide>,
     timeline: Timeline,
     window: Window,
     steps: Steps<'a>,
@@ -101,7 +111,9 @@ struct Search<'a> {
     collect: bool,
     ends: Vec<Standing<u32>>,
     scratch: [Vec<u64>; 2],
-    /// Where in the order each operation stood last.
+    /// Scratch space for the pending operations that the guide chooses from.
+    open: Vec<u32>,
+    /// Where in the order each operation stood last; empty unless operations have places.
     habits: Vec<u32>,
 }
 
@@ -111,6 +123,7 @@ impl<'a> Search<'a> {
         let words = timeline.words();
         Search {
             facts,
+            guide: None,
             window: Window::new(&timeline),
             steps: Steps::new(facts, states),
             memo: Memo::new(words),
@@ -127,7 +140,8 @@ impl<'a> Search<'a> {
             collect: false,
             ends: Vec::new(),
             scratch: [vec![0; words], vec![0; words]],
-            habits: vec![NONE; facts.len()],
+            open: Vec::new(),
+            habits: vec![NONE; facts.places.as_ref().map_or(0, |_| facts.len())],
             timeline,
         }
     }
@@ -301,8 +315,15 @@ impl<'a> Search<'a> {
     fn next_candidate(&mut self) -> Result<Option<u32>, Resource> {
         let Some(frame) = self.frames.last_mut() else { return Ok(None) };
         let op = frame.returning;
-        if frame.stage == Stage::Returning {
-            frame.stage = Stage::Unlisted;
+        if frame.stage == Stage::Guided {
+            self.restore();
+            self.list_candidates(true)?;
+        } else if frame.stage == Stage::Returning {
+            if let Some(first) = self.guided(op)?.filter(|&first| first != op) {
+                self.set_stage(Stage::Guided);
+                return Ok(Some(first));
+            }
+            self.set_stage(Stage::Unlisted);
             if self.stood_before(op) || self.is_lost_after(op)? {
                 self.restore();
                 self.list_candidates(true)?;
@@ -317,6 +338,32 @@ impl<'a> Search<'a> {
         let Some(frame) = self.frames.last() else { return Ok(None) };
         let listed = self.candidates.len() > frame.candidates as usize;
         Ok(listed.then(|| self.candidates.pop()).flatten())
+    }
+
+    fn set_stage(&mut self, stage: Stage) {
+        if let Some(frame) = self.frames.last_mut() {
+            frame.stage = stage;
+        }
+    }
+
+    /// Returns the pending operation that should take effect next according to the guide, if there is a guide.
+    fn guided(&mut self, returning: u32) -> Result<Option<u32>, Resource> {
+        let Some(guide) = self.guide else { return Ok(None) };
+        self.open.clear();
+        for word in 0..self.mask.len() {
+            let open = self.window.pending[word] & !self.window.reads[word] & !self.mask[word];
+            self.open.extend(ones(open, word).map(|slot| self.window.owner(slot)));
+        }
+        let step = &mut |state, op| self.steps.step(state, op, &mut self.meter);
+        guide.choose(self.facts, returning, &self.open, self.state, step).map(Some)
+    }
+
+    /// Returns where `op` probably stands in the order, for sorting candidates.
+    fn position(&self, op: u32) -> u32 {
+        match self.guide {
+            Some(guide) => guide.rank(op),
+            None => self.habits.get(op as usize).copied().unwrap_or(NONE),
+        }
     }
 
     /// Goes back to the configuration of the last frame.
@@ -335,7 +382,8 @@ impl<'a> Search<'a> {
         let Some(frame) = self.frames.last() else { return Ok(false) };
         let (state, via, before) = (frame.state, frame.via, frame.before);
         let Some(after) = self.steps.step(state, op, &mut self.meter)? else { return Ok(false) };
-        if via == NONE {
+        // An equivalent order elsewhere is no reason to leave the one that the guide chose.
+        if via == NONE || self.guide.is_some() {
             return Ok(true);
         }
         let Some(without) = self.steps.step(before, op, &mut self.meter)? else { return Ok(true) };
@@ -365,7 +413,8 @@ impl<'a> Search<'a> {
         let mut ranked = Vec::new();
         if with_returning && self.is_worth_returning(returning)? {
             let lost = self.lost_after(state, returning)?;
-            ranked.push((self.habits[returning as usize], lost, false, 0, returning));
+            let position = if self.guide.is_some() { 0 } else { self.position(returning) };
+            ranked.push((position, lost, false, 0, returning));
         }
         let returning_class = self.facts.class(returning);
         for (class, ret, op, after) in self.possible()? {
@@ -373,7 +422,7 @@ impl<'a> Search<'a> {
             if class != returning_class {
                 let follows = self.steps.step(after, returning, &mut self.meter)?.is_some();
                 let lost = self.steps.lost(after);
-                ranked.push((self.habits[op as usize], lost, !follows, ret, op));
+                ranked.push((self.position(op), lost, !follows, ret, op));
             }
         }
         ranked.sort_unstable();

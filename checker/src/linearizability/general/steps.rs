@@ -13,11 +13,16 @@ use crate::model::Specification;
 
 const IMPOSSIBLE: u32 = u32::MAX;
 
+/// Room for the states and steps of a short search, which would otherwise spend much of its time growing tables.
+const FIRST_CAPACITY: usize = 28;
+
 /// The number of the state to start from.
 pub(super) const START: u32 = 0;
 
 /// A specification whose states and operations are numbers.
 pub(super) trait Numbered: Debug {
+    /// Forgets all states but the first.
+    fn reset(&mut self);
     /// The state after an operation of this class, if it is possible.
     fn step(&mut self, state: u32, class: u32) -> Option<u32>;
     /// [`Specification::is_past`].
@@ -26,6 +31,12 @@ pub(super) trait Numbered: Debug {
     fn lost(&self, state: u32) -> usize;
     /// [`Specification::size`].
     fn size(&self, state: u32) -> usize;
+    /// [`Specification::overwrites`].
+    fn overwrites(&self, _class: u32) -> bool {
+        false
+    }
+    /// [`Specification::values`].
+    fn values(&self, _class: u32, _arguments: &mut Vec<u64>, _results: &mut Vec<u64>) {}
 }
 
 /// The states of a specification that were met, by number.
@@ -39,7 +50,8 @@ pub(super) struct States<'a, S: Specification> {
 
 impl<'a, S: Specification> States<'a, S> {
     pub(super) fn new(problem: &Problem<'a, S>, operations: &'a [&'a S::Operation]) -> Self {
-        let states = IndexSet::from_iter([problem.start.clone()]);
+        let mut states = IndexSet::with_capacity_and_hasher(FIRST_CAPACITY, FxBuildHasher);
+        states.insert(problem.start.clone());
         States { specification: problem.specification, operations, states }
     }
 
@@ -50,13 +62,15 @@ impl<'a, S: Specification> States<'a, S> {
 }
 
 impl<S: Specification> Numbered for States<'_, S> {
+    fn reset(&mut self) {
+        self.states.truncate(1);
+        self.states.shrink_to(FIRST_CAPACITY);
+    }
+
     fn step(&mut self, state: u32, class: u32) -> Option<u32> {
         let operation = self.operations[class as usize];
         let next = self.specification.step(&self.states[state as usize], operation)?;
-        Some(match self.states.get_index_of(&next) {
-            Some(number) => number as u32,
-            None => self.states.insert_full(next).0 as u32,
-        })
+        Some(self.states.insert_full(next).0 as u32)
     }
 
     fn is_past(&self, state: u32, class: u32) -> bool {
@@ -69,6 +83,14 @@ impl<S: Specification> Numbered for States<'_, S> {
 
     fn size(&self, state: u32) -> usize {
         self.specification.size(&self.states[state as usize])
+    }
+
+    fn overwrites(&self, class: u32) -> bool {
+        self.specification.overwrites(self.operations[class as usize])
+    }
+
+    fn values(&self, class: u32, arguments: &mut Vec<u64>, results: &mut Vec<u64>) {
+        self.specification.values(self.operations[class as usize], arguments, results);
     }
 }
 
@@ -83,9 +105,11 @@ pub(super) struct Steps<'a> {
 }
 
 impl<'a> Steps<'a> {
-    /// No steps yet; there must be no state but the first.
+    /// Resets `states`, and begins without any steps.
     pub(super) fn new(facts: &'a Facts, states: &'a mut dyn Numbered) -> Self {
-        Steps { facts, states, count: START + 1, known: FxHashMap::default() }
+        states.reset();
+        let known = FxHashMap::with_capacity_and_hasher(FIRST_CAPACITY, FxBuildHasher);
+        Steps { facts, states, count: START + 1, known }
     }
 
     /// The state after an operation, if it is possible.
@@ -100,10 +124,10 @@ impl<'a> Steps<'a> {
             Some(&next) => next,
             None => {
                 let next = self.states.step(state, class).unwrap_or(IMPOSSIBLE);
-                if next == self.count {
+                if next != IMPOSSIBLE && next >= self.count {
                     // The state, its hash and its index.
                     meter.draw(self.states.size(next) + 2 * size_of::<usize>())?;
-                    self.count += 1;
+                    self.count = next + 1;
                 }
                 // A hash table entry of 12 bytes with its control byte, at its average load.
                 meter.draw(24)?;

@@ -1,0 +1,267 @@
+//! Tests of the guided search and of proofs from a suffix.
+
+use std::sync::Arc;
+
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::*;
+use crate::history::OpId;
+use crate::linearizability::{Limit, Witness, brute};
+use crate::model::{Model, Part, Visitor};
+use crate::structures::{STRUCTURES, structure};
+use crate::support::{WORKLOADS, history};
+use crate::thorough::cases;
+use crate::{Options, Recorder, SequentialModel, TypedHistory, Verdict, machines};
+
+/// A list that is also a queue.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct List(Vec<u32>);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Op {
+    Put(u32),
+    Append(u32),
+    Get,
+    Take,
+    /// An append that claims to overwrite the list.
+    FalsePut(u32),
+}
+
+impl List {
+    fn apply(&self, op: Op) -> (List, Vec<u32>) {
+        let (first, rest) = self.0.split_at(self.0.len().min(1));
+        match op {
+            Op::Put(value) => (List(vec![value]), vec![]),
+            Op::Append(value) | Op::FalsePut(value) => {
+                (List([first, rest, &[value]].concat()), vec![])
+            }
+            Op::Get => (self.clone(), self.0.clone()),
+            Op::Take => (List(rest.to_vec()), first.to_vec()),
+        }
+    }
+}
+
+impl SequentialModel for List {
+    type Op = Op;
+    type Ret = Vec<u32>;
+
+    fn step(&self, op: &Op, ret: Option<&Vec<u32>>) -> Vec<List> {
+        let (next, returned) = self.apply(*op);
+        if ret.is_none_or(|ret| *ret == returned) { vec![next] } else { vec![] }
+    }
+
+    fn is_read(op: &Op) -> bool {
+        *op == Op::Get
+    }
+
+    fn overwrites(op: &Op) -> bool {
+        matches!(op, Op::Put(_) | Op::FalsePut(_))
+    }
+}
+
+type Mix = [fn(u32) -> Op];
+
+const LIST: &Mix = &[Op::Put, Op::Append, Op::Append, Op::Append, |_| Op::Get];
+const QUEUE: &Mix = &[Op::Append, |_| Op::Take];
+const BOTH: &Mix = &[Op::Put, Op::Append, Op::Append, |_| Op::Get, |_| Op::Get, |_| Op::Take];
+
+/// Operations with their results, if known, in the order in which they take effect.
+type Run = Vec<(Op, Option<Vec<u32>>)>;
+
+fn run(mix: &Mix, count: u32, rng: &mut ChaCha8Rng) -> Run {
+    let mut list = List::default();
+    let apply = |value| {
+        let op = mix.choose(rng).expect("an operation")(value);
+        let returned;
+        (list, returned) = list.apply(op);
+        (op, Some(returned))
+    };
+    (0..count).map(apply).collect()
+}
+
+/// Records `run` with about `overlap` operations pending at a time. Also returns the id of each operation.
+fn record(
+    run: &Run,
+    overlap: usize,
+    rng: &mut ChaCha8Rng,
+) -> (TypedHistory<Op, Vec<u32>>, Vec<OpId>) {
+    let mut events = Vec::new();
+    for index in 0..run.len() {
+        let at = 100 * (overlap + index);
+        events.push((at - rng.random_range(1..100 * overlap), index));
+        events.push((at + rng.random_range(1..100 * overlap), index));
+    }
+    events.sort_unstable();
+    let (recorder, mut ids, mut invoked) = (Recorder::new(), vec![OpId(0); run.len()], 0);
+    let mut calls: Vec<_> = run.iter().map(|_| None).collect();
+    for (_, index) in events {
+        match (calls[index].take(), &run[index]) {
+            (None, (op, _)) => {
+                calls[index] = Some(recorder.client(index as u64).invoke(*op));
+                (ids[index], invoked) = (OpId(invoked), invoked + 1);
+            }
+            (Some(call), (_, Some(ret))) => call.ok(ret.clone()),
+            (Some(call), (_, None)) => call.unknown(),
+        }
+    }
+    (recorder.history(), ids)
+}
+
+/// Returns a history that the oracle can decide, with unknown outcomes and often with a wrong result.
+fn short_history(seed: u64) -> TypedHistory<Op, Vec<u32>> {
+    let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+    let mut run = run(BOTH, brute::LIMIT as u32, rng);
+    for (op, ret) in &mut run {
+        if rng.random_bool(0.1) {
+            *ret = None;
+        } else if matches!(op, Op::Get | Op::Take) && rng.random_bool(0.25) {
+            *ret = Some((0..rng.random_range(0..3)).map(|_| rng.random_range(0..7)).collect());
+        }
+    }
+    record(&run, rng.random_range(1..4), rng).0
+}
+
+#[test]
+fn a_guided_search_agrees_with_the_oracle() {
+    let (mut valid, mut invalid) = (0, 0);
+    for seed in 0..cases(15_000) {
+        let history = short_history(seed);
+        for part in history.parts(&List::default(), true, &Arc::default()) {
+            let (specification, calls) = (&part.specification, &part.calls[..]);
+            let problem = Problem { specification, start: &specification.init(), calls };
+            let (facts, operations) = Facts::of(&problem, true);
+            let states = &mut States::new(&problem, &operations);
+            let Some(guide) = Guide::new(&facts, states) else { continue };
+            let budget = &Budget::unlimited();
+            match search::decide(&facts, states, Some(&guide), budget) {
+                Outcome::Linearizable(order) => {
+                    let order = order.iter().map(|&op| calls[op as usize].id).collect();
+                    let certified = history.certify(&List::default(), &Witness { order });
+                    assert_eq!(certified, Ok(()), "seed {seed}");
+                    valid += 1;
+                }
+                Outcome::Violation { stuck, .. } => {
+                    assert_eq!(
+                        brute::linearizable(specification, calls),
+                        Some(false),
+                        "seed {seed}"
+                    );
+                    let plain = search::decide(&facts, states, None, budget);
+                    let is_same =
+                        matches!(plain, Outcome::Violation { stuck: it, .. } if it == stuck);
+                    assert!(is_same, "seed {seed}: {stuck} is not {plain:?}");
+                    invalid += 1;
+                }
+                exhausted => panic!("seed {seed}: {exhausted:?}"),
+            }
+        }
+    }
+    assert!(valid > 200 && invalid > 200, "{valid} valid and {invalid} invalid histories");
+}
+
+/// Tries a suffix for every operation, checks each refutation with the oracle, and counts them.
+struct Refutations(u64);
+
+impl Visitor for Refutations {
+    type Output = usize;
+
+    fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> usize {
+        let mut count = 0;
+        for Part { specification, calls, .. } in &parts {
+            let problem = Problem { specification, start: &specification.init(), calls };
+            let (facts, operations) = Facts::of(&problem, true);
+            let states = &mut States::new(&problem, &operations);
+            let mut completed = (0..facts.len() as u32).filter(|&op| !facts.is_crashed(op));
+            if completed.any(|op| suffix::refutes(&facts, states, op, &Budget::unlimited())) {
+                let verdict = brute::linearizable(specification, calls);
+                assert_eq!(verdict, Some(false), "seed {}: {specification:?} {calls:#?}", self.0);
+                count += 1;
+            }
+        }
+        count
+    }
+}
+
+#[test]
+fn a_suffix_refutes_only_violations_of_own_models() {
+    let (mut lists, mut random) = (0, 0);
+    for seed in 0..cases(6_000) {
+        let parts = short_history(seed).parts(&List::default(), true, &Arc::default());
+        lists += Refutations(seed).visit(parts);
+        let (start, history) = machines::draw(seed);
+        random += Refutations(seed).visit(history.parts(&start, false, &Arc::default()));
+    }
+    assert!(lists > 30 && random > 0, "{lists} lists and {random} random models were refuted");
+}
+
+#[test]
+fn a_suffix_refutes_only_violations_of_built_in_models() {
+    let mut count = 0;
+    for seed in 0..cases(3_000) {
+        for workload in WORKLOADS {
+            let (history, mut rng) = history(workload, seed, brute::LIMIT);
+            let model: Model = workload.model(&mut rng).parse().expect("a model");
+            count += model.decode(&history, Refutations(seed)).expect("decodes");
+        }
+        for of in STRUCTURES {
+            let (history, name) = structure(of, seed, brute::LIMIT);
+            let model: Model = name.parse().expect("a model");
+            count += model.decode(&history, Refutations(seed)).expect("decodes");
+        }
+    }
+    assert!(count > 50, "only {count} histories were refuted");
+}
+
+#[test]
+fn lists_and_queues_take_a_few_steps_for_each_operation() {
+    for (seed, mix, unknown) in [(1, LIST, 0.0), (2, QUEUE, 0.0), (3, LIST, 0.02)] {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut run = run(mix, 2_000, rng);
+        run.iter_mut().filter(|_| rng.random_bool(unknown)).for_each(|(_, ret)| *ret = None);
+        let (history, _) = record(&run, 12, rng);
+        // Only the allowance of ten steps for each operation is left.
+        let options = Options { limit: Limit::Steps(0), ..Options::default() };
+        let verdict = history.check(&List::default(), &options);
+        let Verdict::Valid(witness) = verdict else { panic!("seed {seed}: {verdict:?}") };
+        assert_eq!(history.certify(&List::default(), &witness), Ok(()));
+    }
+}
+
+#[test]
+fn a_late_violation_is_proved_and_minimised_from_a_recent_overwrite() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    let mut run = run(LIST, 2_000, rng);
+    // A read of the first list, after enough puts to be stale in any order.
+    let stale = run.iter().find(|(op, _)| *op == Op::Get).expect("a read").clone();
+    run.extend((2_000..2_008).map(|value| (Op::Put(value), Some(vec![]))).chain([stale]));
+    let (history, ids) = record(&run, 4, rng);
+    let (limit, explanation_limit) = (Limit::Steps(0), Limit::Steps(40_000));
+    let options = Options { limit, explanation_limit, ..Options::default() };
+    let verdict = history.check(&List::default(), &options);
+    let Verdict::Invalid(explanation) = verdict else { panic!("{verdict:?}") };
+    assert_eq!(Some(&explanation.operation), ids.last());
+    assert!(explanation.is_minimal && explanation.minimal.len() <= 10, "{:?}", explanation.minimal);
+}
+
+#[test]
+fn an_undecided_check_reports_how_far_the_guided_search_got() {
+    let rng = &mut ChaCha8Rng::seed_from_u64(1);
+    let mut run = run(QUEUE, 400, rng);
+    run.extend((400..420).map(|value| (Op::Append(value), Some(vec![]))));
+    run.push((Op::Take, Some(vec![999])));
+    let options = Options { limit: Limit::Steps(0), ..Options::default() };
+    let verdict = record(&run, 4, rng).0.check(&List::default(), &options);
+    let Verdict::Unknown(bound) = verdict else { panic!("{verdict:?}") };
+    assert_eq!(bound.reached, run.len());
+}
+
+#[test]
+#[should_panic(expected = "the model says that FalsePut(2) overwrites the state")]
+fn a_false_claim_to_overwrite_is_noticed() {
+    let recorder = Recorder::new();
+    recorder.client(0).invoke(Op::Append(1)).ok(vec![]);
+    recorder.client(0).invoke(Op::FalsePut(2)).ok(vec![]);
+    recorder.history().check(&List::default(), &Options::default());
+}

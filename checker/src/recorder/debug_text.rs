@@ -1,0 +1,95 @@
+//! Hashes of the [`Debug`] text of operations and results, whose types need not implement `Hash`.
+//!
+//! These hashes only find candidates for a comparison, or guide a search. No verdict depends on them.
+
+use std::fmt::{self, Debug, Write};
+
+/// Adds a byte to a hash, as FNV-1a does.
+fn mix(hash: u64, byte: u8) -> u64 {
+    (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+}
+
+const EMPTY: u64 = 0xcbf2_9ce4_8422_2325;
+
+/// Returns a hash of the text of `item`.
+pub(crate) fn hash(item: &dyn Debug) -> u64 {
+    struct Whole(u64);
+
+    impl Write for Whole {
+        fn write_str(&mut self, text: &str) -> fmt::Result {
+            self.0 = text.bytes().fold(self.0, mix);
+            Ok(())
+        }
+    }
+
+    let mut whole = Whole(EMPTY);
+    // If `Debug` fails, the text up to there will do.
+    let _ = write!(whole, "{item:?}");
+    whole.0
+}
+
+/// Appends a hash of each value in the text of `item`: each word that contains a digit, and each quoted string.
+pub(crate) fn values(item: &dyn Debug, hashes: &mut Vec<u64>) {
+    let mut scanner =
+        Scanner { hashes, word: EMPTY, has_digit: false, string: None, is_escaped: false };
+    let _ = write!(scanner, "{item:?} ");
+}
+
+struct Scanner<'a> {
+    hashes: &'a mut Vec<u64>,
+    /// The hash of the current word.
+    word: u64,
+    has_digit: bool,
+    /// The hash of the current string, if the text is inside quotes.
+    string: Option<u64>,
+    /// Whether the last byte was a backslash in a string.
+    is_escaped: bool,
+}
+
+impl Write for Scanner<'_> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        let Scanner { mut word, mut has_digit, mut string, mut is_escaped, .. } = *self;
+        for byte in text.bytes() {
+            if byte.is_ascii_alphanumeric() && !is_escaped {
+                word = mix(word, byte);
+                has_digit |= byte.is_ascii_digit();
+            } else {
+                if has_digit {
+                    self.hashes.push(word);
+                }
+                (word, has_digit) = (EMPTY, false);
+            }
+            if byte == b'"' && !is_escaped {
+                self.hashes.extend(string);
+                string = string.xor(Some(mix(EMPTY, byte)));
+            } else if let Some(hash) = string {
+                string = Some(mix(hash, byte));
+                is_escaped = byte == b'\\' && !is_escaped;
+            }
+        }
+        (self.word, self.has_digit) = (word, has_digit);
+        (self.string, self.is_escaped) = (string, is_escaped);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn values_of(item: &dyn Debug) -> Vec<u64> {
+        let mut hashes = Vec::new();
+        values(item, &mut hashes);
+        hashes
+    }
+
+    #[test]
+    fn numbers_and_strings_are_values_wherever_they_stand() {
+        let (number, text) = (values_of(&17)[0], values_of(&"a \"b\"")[0]);
+        assert_ne!(number, text);
+        assert_eq!(values_of(&(Some(17), None::<u8>, ["a \"b\""], 17)), [number, text, number]);
+        assert_eq!(values_of(&"17\n17,")[..2], [number, number]);
+        assert_ne!(values_of(&171), [number]);
+        assert_eq!(values_of(&Ok::<(), ()>(())), [0; 0]);
+    }
+}
