@@ -162,6 +162,8 @@ func resident(name string) (bytes uint64) {
 func main() {
 	models := map[string]porcupine.Model{"register": register, "kv": kv, "queue": queue, "stream": stream}
 	model, history := models[os.Args[1]], load(os.Args[2])
+	// Resets the peak, which would otherwise be that of loading the history.
+	check(os.WriteFile("/proc/self/clear_refs", []byte("5"), 0))
 	before, began := resident("VmRSS:"), cpu()
 	valid := porcupine.CheckOperations(model, history)
 	seconds, most := cpu()-began, resident("VmHWM:")

@@ -19,10 +19,10 @@ use clap::Parser;
 use cpu_time::ProcessTime;
 use models::{Kv, Object, Op, Ours, Queue, Register, Ret, Stream, Theirs};
 use rashomon_checker::linearizability::Limit;
-use rashomon_checker::{Options, Recorder, TypedHistory, Verdict};
+use rashomon_checker::{Options, Recorder, Verdict};
 use serde::{Deserialize, Serialize};
 use wait_timeout::ChildExt;
-use workload::{Record, Workload};
+use workload::{Record, Violations, Workload};
 
 /// Compares checkers on users' own models, and prints a table
 #[derive(Debug, Parser)]
@@ -42,6 +42,18 @@ struct Arguments {
     /// Only this workload
     #[arg(long)]
     workload: Option<Workload>,
+    /// Plant violations; Rashomon's times then include the counterexample
+    #[arg(long, conflicts_with = "page")]
+    violations: Option<Violations>,
+    /// Operations in a history, a row for each
+    #[arg(long, value_delimiter = ',', default_values_t = SIZES)]
+    sizes: Vec<usize>,
+    /// Leave out the other checkers
+    #[arg(long, conflicts_with = "porcupine")]
+    alone: bool,
+    /// Keep the histories in this folder, for a profiler
+    #[arg(long)]
+    keep: Option<PathBuf>,
     /// Measure one checker on one file, and print what it cost
     #[arg(long, hide = true, num_args = 3, value_names = ["TOOL", "WORKLOAD", "FILE"])]
     measure: Option<Vec<String>>,
@@ -57,7 +69,23 @@ struct Cost {
     is_valid: Option<bool>,
 }
 
-const TOOLS: [&str; 3] = ["rashomon", "porcupine", "porcupine-rs"];
+const SIZES: [usize; 9] = [100, 300, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000];
+
+/// Rashomon with a model that implements `overwrites`, which only matters for violations.
+const HINTED: &str = "rashomon with `overwrites`";
+
+impl Arguments {
+    /// Returns the checkers to compare, Rashomon first.
+    fn tools(&self) -> Vec<&'static str> {
+        let tools = [
+            ("rashomon", true),
+            (HINTED, self.violations.is_some()),
+            ("porcupine", self.porcupine.is_some()),
+            ("porcupine-rs", !self.alone),
+        ];
+        tools.into_iter().filter_map(|(tool, is_wanted)| is_wanted.then_some(tool)).collect()
+    }
+}
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments = Arguments::parse();
@@ -88,22 +116,24 @@ const END: &str = "<!-- end of own models -->";
 /// A row for each size, until nobody is left.
 fn compare(workload: Workload, arguments: &Arguments) -> Result<String, Box<dyn Error>> {
     let folder = tempfile::tempdir()?;
-    let mut rows = format!("| operations | {} |\n|---:{}|\n", TOOLS.join(" | "), "|---:".repeat(3));
-    let mut is_left = [true, arguments.porcupine.is_some(), true];
-    let sizes = (2..7).flat_map(|power| [1, 3].map(|first| first * 10_usize.pow(power)));
-    for operations in sizes {
+    let folder = arguments.keep.as_deref().unwrap_or(folder.path());
+    let tools = arguments.tools();
+    let rule = "|---:".repeat(1 + tools.len());
+    let mut rows = format!("| operations | {} |\n{rule}|\n", tools.join(" | "));
+    let mut is_left = vec![true; tools.len()];
+    for &operations in &arguments.sizes {
         if !is_left.contains(&true) {
             break;
         }
         let mut files = Vec::new();
         for seed in 0..arguments.histories {
-            let file = folder.path().join(format!("{seed}.jsonl"));
-            workload.write(operations, seed, &file)?;
+            let file = folder.join(format!("{}-{operations}-{seed}.jsonl", workload.name()));
+            workload.write(operations, seed, arguments.violations, &file)?;
             files.push(file);
         }
         let mut ours = None;
         let mut cells = Vec::new();
-        for (place, tool) in TOOLS.into_iter().enumerate() {
+        for (place, tool) in tools.iter().enumerate() {
             if !is_left[place] {
                 cells.push("–".to_owned());
                 continue;
@@ -172,8 +202,8 @@ fn run(
         return Err(format!("{tool} ended with {status} on {}", workload.name()).into());
     }
     let cost: Cost = serde_json::from_str(&told)?;
-    if cost.is_valid == Some(false) {
-        return Err(format!("{tool} rejects a valid {}", workload.name()).into());
+    if cost.is_valid == Some(arguments.violations.is_some()) {
+        return Err(format!("{tool} gives a wrong verdict on {}", file.display()).into());
     }
     Ok(Some(cost).filter(|cost| cost.is_valid.is_some() && cost.seconds <= arguments.limit))
 }
@@ -192,17 +222,8 @@ fn measure(tool: &str, workload: &str, file: &Path) -> Result<Cost, Box<dyn Erro
 
 fn measure_with<O: Object>(tool: &str, records: Vec<Record>) -> Result<Cost, Box<dyn Error>> {
     match tool {
-        "rashomon" => {
-            let history = recorded(&records);
-            drop(records);
-            // The time limit is set from outside, by the process that started this one.
-            let options = Options { limit: Limit::Steps(u64::MAX), ..Options::default() };
-            time(|| match history.check(&Ours::<O>::default(), &options) {
-                Verdict::Valid(_) => Some(true),
-                Verdict::Invalid(_) => Some(false),
-                Verdict::Unknown(_) => None,
-            })
-        }
+        "rashomon" => measure_rashomon::<O, false>(&records),
+        HINTED => measure_rashomon::<O, true>(&records),
         _ => {
             let keys = records.iter().map(|record| record.op.key).max().unwrap_or(0);
             let mut parts: Vec<Vec<porcupine_rs::Operation<Theirs<O>>>> = Vec::new();
@@ -221,8 +242,26 @@ fn measure_with<O: Object>(tool: &str, records: Vec<Record>) -> Result<Cost, Box
     }
 }
 
+fn measure_rashomon<O: Object, const HINTS: bool>(
+    records: &[Record],
+) -> Result<Cost, Box<dyn Error>> {
+    // The recorder stays, as in a test, and so the check cannot reuse its memory.
+    let recorder = recorded(records);
+    let history = recorder.history();
+    // The time limit is set from outside, by the process that started this one.
+    let options = Options { limit: Limit::Steps(u64::MAX), ..Options::default() };
+    time(|| match history.check(&Ours::<O, HINTS>::default(), &options) {
+        Verdict::Valid(_) => Some(true),
+        Verdict::Invalid(explanation) => {
+            eprintln!("the counterexample has {} operations", explanation.minimal.len());
+            Some(false)
+        }
+        Verdict::Unknown(_) => None,
+    })
+}
+
 /// The history as a test would record it. At equal times calls come first: they overlap.
-fn recorded(records: &[Record]) -> TypedHistory<Op, Ret> {
+fn recorded(records: &[Record]) -> Recorder<Op, Ret> {
     let recorder: Recorder<Op, Ret> = Recorder::new();
     let mut events: Vec<(i64, bool, usize)> = Vec::with_capacity(2 * records.len());
     for (place, record) in records.iter().enumerate() {
@@ -239,10 +278,12 @@ fn recorded(records: &[Record]) -> TypedHistory<Op, Ret> {
             call.ok(out.clone());
         }
     }
-    recorder.history()
+    recorder
 }
 
 fn time(check: impl FnOnce() -> Option<bool>) -> Result<Cost, Box<dyn Error>> {
+    // Resets the peak, which would otherwise be that of loading the history.
+    fs::write("/proc/self/clear_refs", "5")?;
     let before = resident("VmRSS:")?;
     let started = ProcessTime::now();
     let is_valid = check();

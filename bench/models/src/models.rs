@@ -38,6 +38,9 @@ pub(crate) type Ret = Vec<u64>;
 pub(crate) trait Object:
     Clone + Debug + Default + Eq + Hash + Send + Sync + 'static
 {
+    /// Whether a put replaces the whole state.
+    const PUT_OVERWRITES: bool = false;
+
     fn apply(&self, op: &Op) -> (Self, Ret);
 
     fn is_past(&self, _ret: &Ret) -> bool {
@@ -50,6 +53,8 @@ pub(crate) trait Object:
 pub(crate) struct Register(u64);
 
 impl Object for Register {
+    const PUT_OVERWRITES: bool = true;
+
     fn apply(&self, op: &Op) -> (Self, Ret) {
         match op.f {
             F::Get => (self.clone(), vec![self.0]),
@@ -63,6 +68,8 @@ impl Object for Register {
 pub(crate) struct Kv(Vec<u64>);
 
 impl Object for Kv {
+    const PUT_OVERWRITES: bool = true;
+
     fn apply(&self, op: &Op) -> (Self, Ret) {
         match op.f {
             F::Put => (Kv(vec![op.value]), vec![]),
@@ -114,11 +121,11 @@ impl Object for Stream {
 /// That of the hash function FNV-1a.
 const PRIME: u64 = 0x0100_0000_01b3;
 
-/// An object for Rashomon's library.
+/// An object for Rashomon's library, which with `HINTS` implements `overwrites`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Ours<O>(O);
+pub(crate) struct Ours<O, const HINTS: bool>(O);
 
-impl<O: Object> SequentialModel for Ours<O> {
+impl<O: Object, const HINTS: bool> SequentialModel for Ours<O, HINTS> {
     type Op = Op;
     type Ret = Ret;
 
@@ -133,6 +140,10 @@ impl<O: Object> SequentialModel for Ours<O> {
 
     fn is_read(op: &Op) -> bool {
         op.f == F::Get
+    }
+
+    fn overwrites(op: &Op) -> bool {
+        HINTS && O::PUT_OVERWRITES && op.f == F::Put
     }
 
     fn is_past(&self, _: &Op, ret: &Ret) -> bool {

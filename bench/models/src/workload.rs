@@ -29,6 +29,37 @@ pub(crate) enum Workload {
     Stream,
 }
 
+/// Where a history has results that no order explains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Violations {
+    /// One, after 5 % of the operations
+    Early,
+    /// One, after 95 % of the operations
+    Late,
+    /// One after every 5 % of the operations
+    Many,
+}
+
+impl Violations {
+    /// Replaces the last value in the results of some reads by a value that nobody wrote.
+    fn plant(self, records: &mut [Record]) {
+        let twentieths = match self {
+            Violations::Early => 1..=1,
+            Violations::Late => 19..=19,
+            Violations::Many => 1..=19,
+        };
+        for start in twentieths.map(|twentieth| records.len() * twentieth / 20).collect::<Vec<_>>()
+        {
+            let (before, after) = records.split_at_mut(start);
+            let reads = after.iter_mut().chain(before.iter_mut().rev());
+            let mut reads = reads.filter(|record| matches!(record.op.f, F::Get | F::Take));
+            if let Some(value) = reads.find_map(|read| read.out.as_mut()?.last_mut()) {
+                *value = u64::MAX;
+            }
+        }
+    }
+}
+
 impl Workload {
     pub(crate) const ALL: [Workload; 4] =
         [Workload::Register, Workload::Kv, Workload::Queue, Workload::Stream];
@@ -65,13 +96,22 @@ impl Workload {
     }
 
     /// Writes a history to a file.
-    pub(crate) fn write(self, operations: usize, seed: u64, file: &Path) -> std::io::Result<()> {
-        let records = match self {
+    pub(crate) fn write(
+        self,
+        operations: usize,
+        seed: u64,
+        violations: Option<Violations>,
+        file: &Path,
+    ) -> std::io::Result<()> {
+        let mut records = match self {
             Workload::Register => self.simulate::<Register>(operations, seed),
             Workload::Kv => self.simulate::<Kv>(operations, seed),
             Workload::Queue => self.simulate::<Queue>(operations, seed),
             Workload::Stream => self.simulate::<Stream>(operations, seed),
         };
+        if let Some(violations) = violations {
+            violations.plant(&mut records);
+        }
         let mut out = std::io::BufWriter::new(std::fs::File::create(file)?);
         for record in records {
             serde_json::to_writer(&mut out, &record)?;
