@@ -236,7 +236,9 @@ impl<'a, S: Specification> Shrinking<'a, S> {
             let separators = Separators::new(self.specification, staying.map(|i| &self.calls[i]));
             let stuck = (self.stuck < gone.len()).then_some(self.stuck);
             // The stuck operation first: mostly it is what cannot go.
-            for (count, observer) in stuck.into_iter().chain(self.kept()).enumerate() {
+            let observers: Vec<usize> = self.kept().filter(|&index| !gone[index]).collect();
+            self.budget.spend(self.calls.len() / CALLS_PER_STEP);
+            for (count, observer) in stuck.into_iter().chain(observers).enumerate() {
                 self.budget.spend(1 + self.calls.len() / CALLS_PER_STEP);
                 if count.is_multiple_of(LOOKS) && self.budget.is_over() {
                     return None;
@@ -366,7 +368,8 @@ impl<'a, S: Specification> Shrinking<'a, S> {
     /// Begins at the latest instant, not after `latest`, at which it is certain how things stand,
     /// in the state that the object has then.
     fn begin_late(&mut self, latest: u32) -> bool {
-        self.instants(latest).into_iter().any(|rank| {
+        let budget = self.budget;
+        self.instants(latest).into_iter().take_while(|_| !budget.is_over()).any(|rank| {
             let calls = self.kept_calls(&self.gone);
             let Some(base) = self.base(rank, &calls) else { return false };
             let before = base.order.iter().map(|&index| calls[index as usize].id).collect();
