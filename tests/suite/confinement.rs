@@ -93,6 +93,7 @@ fn galera_cannot_write_outside_the_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nats_cannot_write_outside_the_run() {
     let config = "pid_file: @/run/server.pid\nports_file_dir: @/run\ninclude ./included.conf\n";
     let included = "log_file: \"@/log/server.log\"\njetstream {\n  store_dir: \"@/data\"\n}\n";

@@ -20,7 +20,7 @@ body = "{value}"
 "#;
 
 /// The seed decides which unsynced data a power loss keeps. With this one the first keeps none.
-const SEED: &str = "1";
+const SEED: &str = "3";
 
 /// Runs the store once. Returns `None` if this machine cannot.
 fn run(storage: &str, bug: &str, schedule: &str) -> Option<Finished> {

@@ -17,7 +17,7 @@ fn galera_with_sync_wait_is_linearizable() {
     Bench::new().assert_valid_without_faults(
         "galera:wsrep_sync_wait=1",
         "register",
-        "are linearizable",
+        "linearizable",
     );
 }
 

@@ -4,6 +4,7 @@ use crate::support::Bench;
 
 /// Partitions that last until there is another leader are left to docs/findings/nats.md.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn writes_of_nats_last_when_nodes_are_killed() {
     let bench = Bench::new();
     let schedule = "at 1s kill random 1 for 1s; at 4s kill random 1 for 1s";
@@ -48,7 +49,6 @@ fn nats_is_tested_as_the_user_configures_it() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_stream_of_nats_is_a_log() {
     let arguments = ["--workload", "log", "--time-limit", "2s", "--nemesis", "none", "-v"];
     let Some(run) = Bench::new().test_installed("nats", &arguments) else { return };

@@ -17,7 +17,7 @@ fn has_two_leaders(run: &Finished) -> bool {
 
 #[test]
 fn patroni_is_serializable_without_a_failover() {
-    Bench::new().assert_valid_without_faults("patroni", "list-append", "keep every guarantee");
+    Bench::new().assert_valid_without_faults("patroni", "list-append", "serializable");
 }
 
 #[test]

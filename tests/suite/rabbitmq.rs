@@ -5,7 +5,7 @@ use crate::support::Bench;
 
 #[test]
 fn a_quorum_queue_delivers_every_confirmed_message() {
-    Bench::new().assert_valid_without_faults("rabbitmq", "queue", "no-lost-messages");
+    Bench::new().assert_valid_without_faults("rabbitmq", "queue", "no-lost-writes");
 }
 
 #[test]

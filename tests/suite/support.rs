@@ -108,12 +108,13 @@ impl Bench {
         None
     }
 
-    /// The short test of a database: its cluster starts, serves `workload`, and gets a verdict with these `words`.
-    pub(crate) fn assert_valid_without_faults(&self, store: &str, workload: &str, words: &str) {
-        let arguments = ["--workload", workload, "--nemesis", "none", "--time-limit", "2s"];
-        let arguments = [&arguments[..], &["--rate", "50", "--operation-timeout", "10s"]].concat();
+    /// The short test of a database: its cluster starts, and serves `workload` with the `expected` guarantee.
+    pub(crate) fn assert_valid_without_faults(&self, store: &str, workload: &str, expected: &str) {
+        let options = "--nemesis none --time-limit 2s --rate 50 --operation-timeout 10s --seed 1";
+        let arguments = ["--workload", workload, "--expect", expected];
+        let arguments: Vec<&str> = arguments.into_iter().chain(options.split(' ')).collect();
         let Some(run) = self.test_installed(store, &arguments) else { return };
-        assert!(run.code() == Some(0) && run.stdout.contains(words), "{}", run.everything());
+        assert_eq!(run.code(), Some(0), "{}", run.everything());
     }
 
     pub(crate) fn start<A: AsRef<std::ffi::OsStr>>(&self, arguments: &[A]) -> Running {

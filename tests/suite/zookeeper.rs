@@ -11,7 +11,7 @@ fn test(bench: &Bench, store: &str, arguments: &[&str]) -> Option<Finished> {
 
 #[test]
 fn zookeeper_with_sync_is_linearizable() {
-    Bench::new().assert_valid_without_faults("zookeeper:sync=true", "register", "are linearizable");
+    Bench::new().assert_valid_without_faults("zookeeper:sync=true", "register", "linearizable");
 }
 
 /// One after the other: three Java programs at a time are enough for a small machine.
