@@ -268,18 +268,17 @@ impl<'a> Guess<'a> {
     fn replace(&mut self, first: usize, last: usize, instead: Vec<u32>) -> Result<bool, Resource> {
         let failed = self.states.len() - 1;
         let mut states = vec![self.states[first]];
-        let changed = instead.iter().enumerate().map(|(place, &op)| {
-            // The state after all of them stood before the next one.
-            (op, (place + 1 == instead.len()).then_some(last + 1))
-        });
-        let changed: Vec<(u32, Option<usize>)> = changed.collect();
-        let rest = (last + 1..=failed).map(|place| (self.order[place], Some(place + 1)));
-        for (op, next) in changed.into_iter().chain(rest.collect::<Vec<_>>()) {
+        for &op in &instead {
             let Some(after) = self.step(states[states.len() - 1], op)? else { return Ok(false) };
-            // From here on all is as it was, and so is the failure.
-            if next.is_some_and(|next| self.states.get(next) == Some(&after)) {
+            states.push(after);
+        }
+        for place in last + 1..=failed {
+            let state = states[states.len() - 1];
+            // The same state at the same place leads to the same failure.
+            if state == self.states[place] {
                 return Ok(false);
             }
+            let Some(after) = self.step(state, self.order[place])? else { return Ok(false) };
             states.push(after);
         }
         self.states.truncate(first);
