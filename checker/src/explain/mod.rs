@@ -18,7 +18,10 @@ mod register;
 mod sentence;
 mod set;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use std::hash::Hash;
+
+use indexmap::IndexSet;
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 use crate::history::{History, NEVER, OpId, Place, Value};
@@ -47,6 +50,12 @@ pub(crate) fn key_name(key: &Value) -> String {
 
 /// How many states an explanation lists.
 const MAX_STATES: usize = 32;
+
+/// Listing the states takes time exponential in [`repeated_crashes`]. With more of them than this, the search rarely
+/// ends, so it gets only [`BRIEF_STEPS`] instead of its share of the time limit.
+const MAX_REPEATED_CRASHES: usize = 8;
+/// As many steps as the default limit allows for listing the states.
+const BRIEF_STEPS: u64 = 250_000;
 
 /// Why no order explains a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,7 +148,12 @@ pub(crate) fn explain<S: Specification>(
     let (history, part) = (subject.history, subject.part);
     let stuck = &part.calls[stuck as usize];
     let calls = until(&part.calls, stuck.ret, &part.specification);
-    let budget = Budget::new(limit.quarters(1), memory / 16);
+    let mut budget = Budget::new(limit.quarters(1), memory / 16);
+    if matches!(limit, Limit::Time(_))
+        && repeated_crashes(&part.calls, stuck.ret) > MAX_REPEATED_CRASHES
+    {
+        budget = budget.short(BRIEF_STEPS);
+    }
     // An operation that completes during a read may replace a state that the read could still have seen.
     let is_overtaken = part.specification.is_read(&stuck.operation)
         && calls.iter().any(|call| stuck.call < call.ret && call.ret < stuck.ret);
@@ -207,6 +221,17 @@ pub(crate) fn explain<S: Specification>(
     };
     explanation.sentence = sentence::sentence(&explanation);
     explanation
+}
+
+/// Counts the distinct indeterminate operations invoked before `rank` that equal a completed one. A search for all
+/// states must try each of them wherever the completed one could stand.
+fn repeated_crashes<O: Eq + Hash>(calls: &[Call<O>], rank: u32) -> usize {
+    let begun = || calls.iter().take_while(|call| call.call < rank);
+    let mut unmatched: IndexSet<&O, FxBuildHasher> = IndexSet::default();
+    for call in begun().filter(|call| call.ret == NEVER) {
+        unmatched.insert(&call.operation);
+    }
+    begun().filter(|call| call.ret != NEVER && unmatched.swap_remove(&&call.operation)).count()
 }
 
 /// The states right before the stuck operation completes, also those that only operations make
