@@ -11,6 +11,8 @@ mod script;
 mod workloads;
 
 use rashomon_checker::Spec;
+use rashomon_checker::explain::Cause;
+use rashomon_checker::linearizability::{self, Limit};
 use rashomon_checker::transactions::{self, Answer, Isolation, Options, Report};
 use rashomon_checker::verdict::ModelChoice;
 
@@ -72,4 +74,21 @@ fn a_late_violation_of_a_lock_has_a_short_counterexample() {
             "{model}: {explanation:?}"
         );
     }
+}
+
+#[test]
+fn a_late_stale_read_among_crashes_has_a_short_counterexample() {
+    let mut script = Script::new(8_000, Plant::Late);
+    script.crashes = true;
+    models::register(&mut script, true);
+    let limits = linearizability::Options {
+        limit: Limit::Steps(100_000),
+        explanation_limit: Limit::Steps(40_000),
+        ..linearizability::Options::default()
+    };
+    let spec = Spec::new().model("cas-register".parse::<ModelChoice>().unwrap()).limits(limits);
+    let report = spec.check_reader(script.finish().as_bytes(), "history").unwrap();
+    let explanation = report.counterexample.expect("a violation").explanation;
+    assert_eq!(explanation.cause, Cause::StaleRead);
+    assert!(explanation.is_minimal && explanation.minimal.len() == 3, "{explanation:?}");
 }

@@ -27,10 +27,6 @@ use cases::Case;
 
 /// The time limit of `rashomon check`.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
-/// The cases that are known to reach the time limit, and a shorter one for them. To refute a late read, the search
-/// tries the subsets of all indeterminate operations before it.
-const MAY_BE_UNDECIDED: (&str, Duration) =
-    ("model/cas-register+crashes/late", Duration::from_secs(3));
 /// If N operations take longer than this many seconds, 10 N are not tried.
 const TOO_SLOW: f64 = 3.0;
 
@@ -115,20 +111,16 @@ fn spawn(case: &Case, operations: usize) -> Measurement {
 
 fn measure(case: &Case, file: &Path) -> Measurement {
     let began = cpu_seconds();
-    let is_hard = case.name.starts_with(MAY_BE_UNDECIDED.0);
-    let limit = if is_hard { MAY_BE_UNDECIDED.1 } else { TIME_LIMIT };
-    let spec = case.spec.clone().limits(Options::within(limit));
+    let spec = case.spec.clone().limits(Options::within(TIME_LIMIT));
     let report = spec.check_file(file).unwrap_or_else(|error| panic!("{error}"));
     let seconds = cpu_seconds() - began;
     let verdict = if case.is_valid { VerdictWord::Valid } else { VerdictWord::Violation };
     let is_named = |level: &str| report.proof.contains(&format!("breaks {level}\n"));
-    let is_undecided = is_hard && report.bound.is_some();
-    let is_right = is_undecided || report.verdict() == verdict && case.breaks.is_none_or(is_named);
+    let is_right = report.verdict() == verdict && case.breaks.is_none_or(is_named);
     let wrong =
         (!is_right).then(|| format!("UNEXPECTED {:?}: {:.200}", report.verdict(), report.why()));
     let undecided = report.proof.split_whitespace().filter(|it| matches!(*it, "-" | "unknown"));
     let remark = match (undecided.count(), &report.counterexample) {
-        _ if is_undecided => "UNDECIDED".to_owned(),
         (0, Some(found)) if !found.explanation.is_minimal => {
             format!("counterexample of {} operations, not minimal", found.minimal.len())
         }

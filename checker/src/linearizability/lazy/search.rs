@@ -40,6 +40,15 @@ pub(super) enum Progress {
     Paused,
 }
 
+/// How often a crashed operation may take effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Crashed {
+    /// At most once, as linearizability requires.
+    Once,
+    /// Any number of times after its invocation. This allows more orders, so it can only prove violations.
+    Repeatedly,
+}
+
 /// A configuration on the way from the root to where the search is.
 #[derive(Debug)]
 struct Frame {
@@ -93,6 +102,7 @@ pub(super) struct Search<'a> {
     from: usize,
     roots: Vec<u32>,
     root: Vec<u64>,
+    crashed: Crashed,
     frames: Vec<Frame>,
     /// The configurations of the frames, one after the other.
     saved: Vec<u64>,
@@ -120,13 +130,19 @@ pub(super) struct Root {
     pub(super) values: Vec<u32>,
     /// The rest of the configuration.
     pub(super) configuration: Vec<u64>,
+    pub(super) crashed: Crashed,
 }
 
 impl Root {
     /// The beginning of the line.
     pub(super) fn beginning(plan: &Plan) -> Self {
         let configuration = vec![0; plan.widths.total()];
-        Root { window: Window::new(plan), values: vec![START], configuration }
+        Root {
+            window: Window::new(plan),
+            values: vec![START],
+            configuration,
+            crashed: Crashed::Once,
+        }
     }
 }
 
@@ -140,7 +156,7 @@ impl<'a> Search<'a> {
     ) -> Result<Self, Resource> {
         let mut meter = budget.meter();
         meter.draw(Window::size(plan) + plan.events.len() * size_of::<[u32; 2]>())?;
-        let Root { window, values, configuration } = root(plan);
+        let Root { window, values, configuration, crashed } = root(plan);
         Ok(Search {
             plan,
             horizon,
@@ -151,6 +167,7 @@ impl<'a> Search<'a> {
             roots: values,
             here: configuration.clone(),
             root: configuration,
+            crashed,
             frames: Vec::new(),
             saved: Vec::new(),
             blames: Vec::new(),
@@ -446,12 +463,12 @@ impl<'a> Search<'a> {
         let action = self.plan.actions[op as usize];
         let Some(value) = action.apply(self.value) else { return };
         let (slots, place) = (self.plan.widths.slots, self.plan.places[op as usize]);
-        if self.plan.is_crashed(op) {
-            self.plan.kinds[place as usize].counter.increment(&mut self.here[2 * slots..]);
-        } else {
+        if !self.plan.is_crashed(op) {
             let (word, bit) = bit(place);
             self.here[word] |= bit;
             self.here[slots + word] |= bit;
+        } else if self.crashed == Crashed::Once {
+            self.plan.kinds[place as usize].counter.increment(&mut self.here[2 * slots..]);
         }
         let absorbs = matches!(action, Action::Write(_));
         for word in 0..slots {

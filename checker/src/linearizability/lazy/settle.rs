@@ -7,16 +7,22 @@
 //! matter, and with everything pending there free to return and to take effect as it likes. If not
 //! even that leads past some return, then no story does.
 //!
+//! Even a short stretch has exponentially many ways to use up the crashed operations invoked before it. So it is first
+//! searched with crashed operations that may take effect any number of times, which leaves nothing to count. Only a
+//! violation that depends on their number needs the exact search.
+//!
 //! Both kinds of search only bound the first return at which no story is left: it is no earlier
 //! than the furthest that was reached, and no later than the furthest of those at which ways
 //! ended. Searches for stories up to somewhere between narrow that down.
+
+use std::iter::successors;
 
 use rustc_hash::FxHashSet;
 
 use super::action::Action;
 use super::bit;
 use super::plan::{Event, Plan};
-use super::search::{Progress, Root, Search};
+use super::search::{Crashed, Progress, Root, Search};
 use super::story::story;
 use super::window::Window;
 use crate::history::{NEVER, ValueId};
@@ -91,6 +97,8 @@ fn find(
     let unstarted = |resource| Exhausted { resource, reached: 0 };
     let mut search = Search::new(plan, horizon, Root::beginning, budget).map_err(unstarted)?;
     let mut effort = patience.steps * plan.events.len() as u64;
+    // With repeated crashed operations, searches from this event on are known to reach the horizon, or add nothing.
+    let mut passes_from = if plan.kinds.is_empty() { 0 } else { usize::MAX };
     loop {
         let progress = search.run(effort);
         let (at, sound) = search.reached();
@@ -100,21 +108,46 @@ fn find(
             Progress::Nothing => return Ok(Found::None { sound, broken: search.end() }),
             Progress::Paused => {}
         }
-        let mut reach = patience.reach;
-        while let Some(from) = at.checked_sub(reach) {
-            let root = |plan: &Plan| relaxed(plan, from);
-            let mut nearby = Search::new(plan, horizon, root, budget).map_err(exhausted)?;
-            if nearby.run(effort).map_err(exhausted)? == Progress::Nothing {
-                return Ok(Found::None { sound, broken: nearby.end() });
+        let search_from = |from, crashed| {
+            search_suffix(plan, from, horizon, crashed, effort, budget).map_err(exhausted)
+        };
+        let reaches = successors(Some(patience.reach), |reach| reach.checked_mul(4));
+        let starts = reaches.map_while(|reach| at.checked_sub(reach));
+        for from in starts.clone() {
+            if from < passes_from {
+                match search_from(from, Crashed::Repeatedly)? {
+                    (Progress::Nothing, broken) => return Ok(Found::None { sound, broken }),
+                    (Progress::Way, _) => passes_from = from,
+                    // An earlier start would take longer still.
+                    (Progress::Paused, _) => break,
+                }
             }
-            reach *= 4;
+        }
+        for from in starts {
+            if let (Progress::Nothing, broken) = search_from(from, Crashed::Once)? {
+                return Ok(Found::None { sound, broken });
+            }
         }
         effort *= 2;
     }
 }
 
+/// Searches from the event `from` to `horizon`, for about `effort` steps. If the result is [`Progress::Nothing`], no
+/// order of the whole history passes the return whose rank comes with it.
+pub(super) fn search_suffix(
+    plan: &Plan,
+    from: usize,
+    horizon: u32,
+    crashed: Crashed,
+    effort: u64,
+    budget: &Budget,
+) -> Result<(Progress, u32), Resource> {
+    let mut search = Search::new(plan, horizon, |plan| relaxed(plan, from, crashed), budget)?;
+    Ok((search.run(effort)?, search.end()))
+}
+
 /// A root in the middle from which there is at least every way that begins at the beginning.
-fn relaxed(plan: &Plan, from: usize) -> Root {
+fn relaxed(plan: &Plan, from: usize, crashed: Crashed) -> Root {
     let mut window = Window::new(plan);
     let mut pending = FxHashSet::default();
     for event in &plan.events[..from] {
@@ -135,7 +168,7 @@ fn relaxed(plan: &Plan, from: usize) -> Root {
         configuration[word] |= bit;
     }
     let values = values_that_matter(plan, from, pending.into_iter());
-    Root { window, values, configuration }
+    Root { window, values, configuration, crashed }
 }
 
 /// The values that somebody pending or begun soon could tell apart, and one that stands for all

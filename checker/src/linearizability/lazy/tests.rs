@@ -6,10 +6,11 @@ use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashSet;
 
 use super::plan::Plan;
-use super::settle::{Patience, settle};
+use super::search::{Crashed, Progress};
+use super::settle::{Patience, search_suffix, settle};
 use crate::history::{NEVER, OpId, ValueId};
-use crate::linearizability::{Budget, Limit, Outcome};
-use crate::model::{Call, RegisterOperation};
+use crate::linearizability::{Budget, Limit, Outcome, brute};
+use crate::model::{Call, CasRegister, RegisterOperation};
 use crate::thorough::cases;
 
 use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
@@ -183,9 +184,7 @@ fn shown(calls: &Calls) -> String {
 
 fn judge(calls: &Calls, patience: Patience, context: &str) -> bool {
     let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
-    let plan = Plan::new(START, calls, |&operation| Some(operation), &mut budget.meter());
-    let plan = plan.expect("in budget").expect("a register");
-    match settle(&plan, patience, &budget).expect("in budget") {
+    match settle(&plan(calls), patience, &budget).expect("in budget") {
         Outcome::Linearizable(order) => {
             replay(calls, &order).unwrap_or_else(|wrong| {
                 panic!("{context}: {wrong}: {order:?} of {}", shown(calls))
@@ -224,10 +223,50 @@ fn the_search_agrees_with_the_definition() {
         let calls = draw(shape, &mut rng);
         let patience = match rng.random_bool(0.5) {
             true => Patience::default(),
-            false => Patience { steps: 0, reach: rng.random_range(1..4) },
+            false => Patience { steps: seed % 2, reach: rng.random_range(1..4) },
         };
         let context = format!("seed {seed} of {shape:?} with {patience:?}");
         valid += u64::from(judge(&calls, patience, &context));
     }
     assert!(valid > CASES / 10 && valid < CASES - CASES / 10, "one-sided: {valid} of {CASES}");
+}
+
+fn plan(calls: &Calls) -> Plan {
+    let plan = Plan::new(START, calls, |&it| Some(it), &mut Budget::unlimited().meter());
+    plan.expect("in budget").expect("a register")
+}
+
+#[test]
+fn a_suffix_refutes_only_what_the_definition_refutes() {
+    let (mut refuted, mut only_by_counting) = (0, 0);
+    for seed in 0..CASES / 2 {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let shape = Shape { operations: rng.random_range(5..=11), crashed: 30, ..shape(&mut rng) };
+        let calls = draw(Shape { reach: rng.random_range(2..=8), ..shape }, &mut rng);
+        let plan = plan(&calls);
+        if plan.kinds.is_empty() {
+            continue;
+        }
+        let first_bad = first_bad(&calls).map_or(NEVER, |op| calls[op as usize].ret);
+        let oracle = brute::linearizable_from(&CasRegister::plain(), &START, &calls);
+        for from in 0..plan.events.len() {
+            let refutes = |crashed| {
+                let found =
+                    search_suffix(&plan, from, NEVER, crashed, 1 << 40, &Budget::unlimited());
+                let (progress, broken) = found.expect("in budget");
+                let refutes = progress == Progress::Nothing;
+                assert!(
+                    !refutes || first_bad <= broken && oracle != Some(true),
+                    "seed {seed}, {crashed:?} from event {from}: {}",
+                    shown(&calls)
+                );
+                refutes
+            };
+            let (repeatedly, once) = (refutes(Crashed::Repeatedly), refutes(Crashed::Once));
+            assert!(once || !repeatedly, "seed {seed} from event {from}: {}", shown(&calls));
+            refuted += u64::from(repeatedly);
+            only_by_counting += u64::from(once && !repeatedly);
+        }
+    }
+    assert!(refuted > CASES / 10 && only_by_counting > 0, "{refuted}, {only_by_counting}");
 }
