@@ -122,6 +122,7 @@ pub mod online;
 #[cfg(feature = "program")]
 pub mod program;
 pub mod recorder;
+mod sort;
 pub mod text;
 mod threads;
 pub mod transactions;

@@ -38,8 +38,8 @@ pub(super) fn judge(history: &History, session: bool) -> Result<Vec<Property>, C
             last.insert(operation.process(), (operation, answer));
         }
         let mut ended = answers.clone();
-        ended.sort_by_key(|(operation, _)| operation.ret());
-        answers.sort_by_key(|(operation, _)| operation.call());
+        crate::sort::by_key(&mut ended, |(operation, _)| operation.ret());
+        crate::sort::by_key(&mut answers, |(operation, _)| operation.call());
         let mut ended = ended.into_iter().peekable();
         let mut highest: Option<(Operation<'_>, i128)> = None;
         for answer in answers {

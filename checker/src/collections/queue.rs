@@ -151,8 +151,8 @@ fn gather<'h>(history: &History, operations: &[Operation<'h>]) -> Result<All<'h>
         }
     }
     for messages in all.values_mut() {
-        messages.attempted.sort_by_key(|put| put.call());
-        messages.taken.sort_by_key(|take| take.ret());
+        crate::sort::by_key(&mut messages.attempted, |put| put.call());
+        crate::sort::by_key(&mut messages.taken, |take| take.ret());
     }
     Ok(all)
 }

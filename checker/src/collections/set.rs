@@ -46,7 +46,7 @@ pub(super) fn judge(
         for read in operations.iter().filter(|it| it.f() == "read" && happened(it)) {
             reads.push((*read, elements(history, *read)?));
         }
-        reads.sort_by_key(|(read, _)| read.call());
+        crate::sort::by_key(&mut reads, |(read, _)| read.call());
         for (read, elements) in &reads {
             twice.tested += 1;
             if let Some(element) = doubled(elements) {

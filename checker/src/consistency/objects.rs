@@ -214,8 +214,8 @@ impl<'h> Object<'h> {
                 object.take(history, operation, options, is_final(operation));
             }
         }
-        object.writes.sort_by_key(|write| write.span.call);
-        object.reads.sort_by_key(|read| read.span.call);
+        crate::sort::by_key(&mut object.writes, |write| write.span.call);
+        crate::sort::by_key(&mut object.reads, |read| read.span.call);
         for (place, write) in object.writes.iter().enumerate() {
             object.writers.entry(write.value).or_default().push(place);
         }

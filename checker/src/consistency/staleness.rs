@@ -48,7 +48,7 @@ pub fn staleness(history: &History, options: &Options) -> Staleness {
     for object in objects.all.iter().filter(|object| object.kind == Kind::Register) {
         measure(history, object, &mut all);
     }
-    all.stale.sort_by_key(|stale| history.operation(stale.op).call());
+    crate::sort::by_key(&mut all.stale, |stale| history.operation(stale.op).call());
     let answered = history.operations().filter(|it| is_read(it.f()) && it.outcome() == Outcome::Ok);
     all.unjudged = answered.count() as u64 - all.reads;
     all

@@ -290,7 +290,7 @@ fn records<S: Specification>(
 fn mentioned(history: &History, minimal: &[OpId], proof: &[Evidence]) -> Vec<OpId> {
     let mut mentioned: Vec<OpId> = minimal.to_vec();
     mentioned.extend(proof.iter().map(|evidence| evidence.operation));
-    mentioned.sort_by_key(|&id| history.operation(id).call());
+    crate::sort::by_key(&mut mentioned, |&id| history.operation(id).call());
     mentioned.dedup();
     mentioned
 }

@@ -104,7 +104,7 @@ impl<S: Specification> Search<'_, S> {
         let first_return = (0..calls.len()).filter(is_left).map(|index| calls[index].ret).min();
         let may_come = |&index: &usize| first_return.is_some_and(|ret| calls[index].call < ret);
         let mut next: Vec<usize> = (0..calls.len()).filter(is_left).filter(may_come).collect();
-        next.sort_by_key(|&index| calls[index].ret == NEVER);
+        crate::sort::by_key(&mut next, |&index| calls[index].ret == NEVER);
         next.into_iter().map(|index| self.then(left, state, index)).collect()
     }
 

@@ -311,7 +311,7 @@ fn assemble<S: Sink>(
     }
     warnings.append(&mut assembled.warnings);
     // Skipped lines come first.
-    warnings.sort_by_key(|warning| !matches!(warning, Warning::Skipped { .. }));
+    crate::sort::by_key(&mut warnings, |warning| !matches!(warning, Warning::Skipped { .. }));
     assembled.warnings = warnings;
     let format = match (options.format, format) {
         (None, Format::Edn) if assembled.is_keyed => Format::PorcupineKv,

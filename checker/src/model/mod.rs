@@ -375,7 +375,7 @@ impl<S: Specification> Part<S> {
 
     /// Puts the operations in the order of their invocations.
     fn sort(&mut self) {
-        self.calls.sort_by_key(|call| call.call);
+        crate::sort::by_key(&mut self.calls, |call| call.call);
     }
 }
 

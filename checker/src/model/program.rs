@@ -327,7 +327,7 @@ impl<'a> ProgramCheck<'a> {
             let Some(step) = self.steps[id.0 as usize] else { continue };
             calls.push(Call { id, operation: steps.insert_full(step).0 as u32, call, ret });
         }
-        calls.sort_by_key(|call| call.call);
+        crate::sort::by_key(&mut calls, |call| call.call);
         let batched = |(place, step): (usize, &Step)| {
             let near = place.saturating_sub(BATCH.0)..steps.len().min(place + BATCH.1 + 1);
             (Batched(*step, near.map(|it| steps[it].number).collect()), None)

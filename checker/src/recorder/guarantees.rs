@@ -38,7 +38,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
                 push(over.event, kind, told);
             }
         }
-        events.sort_by_key(|event| event.index);
+        crate::sort::by_key(&mut events, |event| event.index);
         History::from_events(&events).expect("processes do one thing at a time")
     }
 

@@ -68,7 +68,7 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
                 events.push(event(over.event, process(), kind, &f, output));
             }
         }
-        events.sort_by_key(|event| event.index);
+        crate::sort::by_key(&mut events, |event| event.index);
         for (index, event) in (0..).zip(&mut events) {
             event.index = index;
         }

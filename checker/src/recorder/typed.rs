@@ -239,7 +239,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         }
         let part = |(key, object): (Option<String>, Object<M>)| {
             let mut calls = object.calls;
-            calls.sort_by_key(|call| call.call);
+            crate::sort::by_key(&mut calls, |call| call.call);
             let specification = Machine::new(start, object.deeds, one_state, several);
             Part { key: key.map(Value::text), specification, calls, failed: Vec::new() }
         };

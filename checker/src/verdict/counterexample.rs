@@ -33,7 +33,7 @@ impl Counterexample {
     /// All operations to show, by invocation.
     pub fn shown(&self) -> Vec<&OperationLine> {
         let mut lines: Vec<&OperationLine> = self.minimal.iter().chain(&self.beside).collect();
-        lines.sort_by_key(|line| line.call);
+        crate::sort::by_key(&mut lines, |line| line.call);
         lines
     }
 

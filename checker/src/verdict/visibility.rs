@@ -77,7 +77,7 @@ fn comments(history: &History) -> Result<Finding, CollectionError> {
         }
     }
     for writes in acknowledged.values_mut() {
-        writes.sort_by_key(|write| write.ret());
+        crate::sort::by_key(writes, |write| write.ret());
         let mut ids = FxHashSet::default();
         writes.retain(|write| ids.insert(write.input_id()));
     }

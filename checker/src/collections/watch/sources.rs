@@ -35,7 +35,7 @@ pub(super) fn check<'h>(
     }
     let mut indeterminate: Vec<_> =
         puts.iter().filter(|it| it.outcome() == Outcome::Info).collect();
-    indeterminate.sort_by_key(|put| put.call());
+    crate::sort::by_key(&mut indeterminate, |put| put.call());
     for put in indeterminate.into_iter().rev() {
         if let Some(key) = put.key() {
             sources.entry((key.name(), put.input())).or_default().unused.push(*put);
@@ -44,7 +44,7 @@ pub(super) fn check<'h>(
 
     // The watch that ends first has the fewest puts to choose from, so it chooses first.
     let mut watches: Vec<_> = watches.iter().collect();
-    watches.sort_by_key(|watch| watch.operation.ret());
+    crate::sort::by_key(&mut watches, |watch| watch.operation.ret());
     let mut tally = Tally::new("no-events-from-nowhere", true);
     for watch in watches {
         let reader = watch.operation;

@@ -53,7 +53,7 @@ pub(super) fn visit(
 ) -> Result<(), Resource> {
     let mut held = 0;
     let mut by_end: Vec<Forced> = forced.to_vec();
-    by_end.sort_by_key(|edge| edge.to);
+    crate::sort::by_key(&mut by_end, |edge| edge.to);
     let into = |node: u32| {
         let from = by_end.partition_point(|edge| edge.to < node);
         by_end[from..].iter().take_while(move |edge| edge.to == node).map(|edge| edge.from)

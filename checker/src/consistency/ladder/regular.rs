@@ -67,7 +67,7 @@ fn looks(object: &Object<'_>) -> Vec<Look> {
             looks.push(Look { span: write.span, value, own: Some(at) });
         }
     }
-    looks.sort_by_key(|look| look.span.call);
+    crate::sort::by_key(&mut looks, |look| look.span.call);
     looks
 }
 

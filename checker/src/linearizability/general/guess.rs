@@ -69,7 +69,7 @@ impl<'a> Guess<'a> {
         let all = 0..facts.len() as u32;
         let (mut lost, mut order): (Vec<u32>, Vec<u32>) = all.partition(|&op| facts.is_crashed(op));
         // If one returned before another was called, its middle is earlier, too.
-        order.sort_by_key(|&op| u64::from(facts.call(op)) + u64::from(facts.ret(op)));
+        crate::sort::by_key(&mut order, |&op| u64::from(facts.call(op)) + u64::from(facts.ret(op)));
         lost.retain(|&op| !facts.is_read(op));
         Guess {
             facts,

@@ -1,0 +1,52 @@
+//! A stable sort by integer keys that is compiled only once.
+//!
+//! Every call of `sort_by_key` instantiates a whole sorting algorithm. Those copies were a sixth of this crate's
+//! optimised code.
+
+/// Sorts `items` by `key`. Items with equal keys stay in their order.
+pub(crate) fn by_key<T, K: Into<u64>>(items: &mut [T], key: impl Fn(&T) -> K) {
+    if !items.is_sorted_by_key(|item| key(item).into()) {
+        let mut keys = Vec::with_capacity(items.len());
+        for (index, item) in items.iter().enumerate() {
+            keys.push((key(item).into(), index));
+        }
+        permute(keys, &mut |one, other| items.swap(one, other));
+    }
+}
+
+/// Calls `swap` until the items are in the order of their `keys`, each of which is paired with its item's index.
+fn permute(mut keys: Vec<(u64, usize)>, swap: &mut dyn FnMut(usize, usize)) {
+    keys.sort_unstable();
+    for start in 0..keys.len() {
+        // Follows one cycle of the permutation. A finished position names itself as its source.
+        let mut position = start;
+        loop {
+            let source = std::mem::replace(&mut keys[position].1, position);
+            if source == start {
+                break;
+            }
+            swap(position, source);
+            position = source;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    #[test]
+    fn it_agrees_with_the_standard_stable_sort() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        for length in 0..200 {
+            let most = rng.random_range(1..=length + 1);
+            let mut items: Vec<(u32, u32)> =
+                (0..length).map(|index| (rng.random_range(0..most), index)).collect();
+            let mut expected = items.clone();
+            expected.sort_by_key(|item| item.0);
+            super::by_key(&mut items, |item| item.0);
+            assert_eq!(items, expected);
+        }
+    }
+}
