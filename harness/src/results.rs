@@ -2,6 +2,7 @@
 //! added, but what a field means changes only with [`Results::SCHEMA`].
 
 use std::path::PathBuf;
+use std::{fs, io};
 
 use rashomon_checker::verdict::{self, FindingKind, Findings};
 pub use rashomon_checker::verdict::{Counterexample as Finding, OperationLine, VerdictWord};
@@ -70,6 +71,19 @@ pub struct Results {
 impl Results {
     /// The current version of the schema.
     pub const SCHEMA: u32 = 2;
+
+    /// Reads the results of a run. Returns `None` if it has none, as after it was killed.
+    ///
+    /// # Errors
+    /// If the file cannot be read or parsed. The error names it.
+    pub fn read(run: &RunDir) -> io::Result<Option<Self>> {
+        let results = match fs::read(run.results()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            json => json.and_then(|json| Ok(Self::from_json(&json)?)),
+        };
+        let named = |error| format!("cannot read {}: {error}", run.results().display());
+        results.map(Some).map_err(|error| io::Error::other(named(error)))
+    }
 
     /// Parses a `results.json` of any release. Unknown fields are ignored.
     ///

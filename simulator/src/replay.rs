@@ -6,6 +6,7 @@
 
 use std::fs;
 use std::io;
+use std::path::Path;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::campaign::Signature;
@@ -49,29 +50,38 @@ impl Stored {
     /// # Errors
     /// If one of them exists and cannot be read.
     pub fn of_run(run: &RunDir) -> io::Result<Self> {
-        let named = |path: &std::path::Path, error: &dyn std::fmt::Display| {
-            io::Error::other(format!("cannot read {}: {error}", path.display()))
+        let results = Results::read(run)?;
+        let history = match fs::read(run.history()) {
+            Ok(history) => Some(history),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => {
+                let path = run.history();
+                return Err(io::Error::other(format!("cannot read {}: {error}", path.display())));
+            }
         };
-        let read = |path: std::path::PathBuf| match fs::read(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(|error| named(&path, &error)),
-        };
-        let results = read(run.results())?.map(|json| Results::from_json(&json)).transpose();
-        let results = results.map_err(|error| named(&run.results(), &error))?;
         Ok(Stored {
-            history: read(run.history())?,
+            history,
             violation: results.as_ref().and_then(violation),
             version: results.map(|results| results.plan.version),
         })
     }
 
-    /// Takes the violation from the key `expect`, if another version wrote the file and its planted bug is still
-    /// there. Any other scenario may have been edited or fixed in order to pass.
-    pub fn of_file(file: &ScenarioFile) -> Self {
+    /// Returns what is known about the scenario `file` at `path`: the violation in its key `expect`, or the results of
+    /// the run that it belongs to.
+    ///
+    /// That applies only if another version wrote the file and its planted bug is still there. Any other scenario may
+    /// have been edited or fixed in order to pass.
+    pub fn of_file(file: &ScenarioFile, path: &Path) -> Self {
         let is_current = file.version.as_deref() == Some(rashomon_harness::version::current());
-        let applies = !is_current && file.scenario.bug.is_some();
-        let violation = file.scenario.expect.clone().filter(|it| applies && it != "valid");
-        Stored { version: file.version.clone(), history: None, violation }
+        if is_current || file.scenario.bug.is_none() {
+            return Stored::default();
+        }
+        let run = path.parent().filter(|_| path.ends_with("scenario.toml")).map(RunDir::open);
+        let mut stored = run.and_then(|run| Stored::of_run(&run).ok()).unwrap_or_default();
+        if let Some(expected) = &file.scenario.expect {
+            stored.violation = (expected != "valid").then(|| expected.clone());
+        }
+        stored
     }
 
     /// Returns the version that ran the stored simulation, if that was recorded.
@@ -155,8 +165,6 @@ fn violation(results: &Results) -> Option<String> {
         Some(row) if row.transactions.is_some() => row.guarantee.to_string(),
         Some(row) => results.cause_of(row),
         None if results.recovery.missing.is_some() => Symptom::Stuck.to_string(),
-        // Earlier releases stored only a sentence, which begins with the name of the invariant.
-        None if results.findings().is_empty() => results.why.split(':').next()?.to_owned(),
         None => signature.cause,
     })
 }

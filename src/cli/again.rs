@@ -7,9 +7,11 @@ use std::{env, fs};
 use clap::Args;
 use rashomon_harness::comparison::standing::Round;
 use rashomon_harness::plan::PlanFile;
+use rashomon_harness::results::Results;
 use rashomon_harness::run::inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::replay::Stored;
+use rashomon_systems::UnknownSystem;
 
 use super::live::{Output, carry_out};
 use super::system::Chosen;
@@ -24,7 +26,7 @@ const COMPARISON: &str = "comparison.json";
 /// Repeat a run with every choice that it was made with
 #[derive(Debug, Args)]
 pub(super) struct AgainArguments {
-    /// The run's directory, such as runs/latest, or its plan.toml
+    /// The run's directory, such as runs/latest; or a plan.toml, which always runs on real processes
     #[arg(value_name = "RUN")]
     run: PathBuf,
     #[command(flatten)]
@@ -58,7 +60,8 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     let (store, stored, warnings) = match read_plan(&file, saved, &mut output.out) {
         Ok(read) => read,
         Err(error) => {
-            complain(&*error, Some("name the directory of a run, such as runs/latest"));
+            let hint = "name the directory of a run, such as runs/latest";
+            complain(&*error, (!error.is::<UnknownSystem>()).then_some(hint));
             return Exit::Usage;
         }
     };
@@ -66,12 +69,24 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     // In a sandbox the command begins again, so nothing is printed before.
     store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
         warnings.iter().for_each(|warning| tell!("warning: {}", printable(warning)));
+        if was_simulated(&directory) {
+            tell!(
+                "warning: this run was simulated, but its plan now runs on real processes, so the verdict may differ; \
+                 to repeat the simulation, name a directory that has its {SCENARIO}"
+            );
+        }
         announce_commands(&store);
         output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
         let profile = store.0.profile(plan.nodes).ok().filter(|_| is_compared);
         let waiver = profile.and_then(|profile| Round::waiver(plan, &profile));
         carry_out(&*store.0, plan, &output, |runner| runner.waive(waiver))
     })
+}
+
+fn was_simulated(run: &RunDir) -> bool {
+    let results = || Results::read(run).ok().flatten();
+    run.path().join(SCENARIO).is_file()
+        || results().is_some_and(|it| it.reproduce.starts_with("rashomon sim "))
 }
 
 /// Prints the commands or programs that the run is about to execute: its directory may be someone else's.

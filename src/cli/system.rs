@@ -74,6 +74,11 @@ impl Chosen {
         let reads = reads.map(|mode| ("reads", mode.to_string()));
         let election = election.map(|range| ("election", range.to_string()));
         reads.into_iter().chain(election).try_fold(self.clone(), |store, (name, value)| {
+            if self.0.name().contains(&format!("{name}=")) {
+                return Err(format!(
+                    "--{name}: {self} has that setting already; remove one of them"
+                ));
+            }
             store.with(&format!("{name}={value}")).map_err(|error| format!("--{name}: {error}"))
         })
     }

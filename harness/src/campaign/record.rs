@@ -80,8 +80,10 @@ impl Signature {
                 of("recovery", "not-recovered".into())
             }
             (Some(kind), _) => of(kind.as_str(), name.unwrap_or_else(|| kind.to_string())),
-            // Releases without findings stored only a sentence.
-            (None, _) => Signature::invariant("unnamed"),
+            // Releases without findings stored only a sentence, which begins with the name of the invariant.
+            (None, _) => {
+                Signature::invariant(results.why.split_once(':').map_or("unnamed", |it| it.0))
+            }
         })
     }
 

@@ -8,6 +8,8 @@ use rashomon_checker::verdict::{self, JudgeError, Report, Spec};
 use rashomon_harness::cause::{Case, Cause};
 use rashomon_harness::judge::coverage;
 use rashomon_harness::plan::{Claims, PlanFileError};
+use rashomon_harness::results::Results;
+use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::workload::Custom;
 use serde::{Deserialize, Serialize};
 
@@ -113,7 +115,23 @@ impl<'a> Task<'a> {
             Some(path) => self.spec.check_file(path),
             None => self.spec.check_reader(io::stdin(), &self.source.name()),
         };
-        Ok(self.explain(report.map_err(|error| self.identify(error))?))
+        let mut report = report.map_err(|error| self.identify(error))?;
+        if report.verdict() == verdict::VerdictWord::Valid {
+            report.warnings.extend(self.unrecorded_violation());
+        }
+        Ok(self.explain(report))
+    }
+
+    /// Returns a warning if the history's run had a violation that only its results record. Earlier releases did not
+    /// write broken invariants or a failed recovery into the history.
+    fn unrecorded_violation(&self) -> Option<String> {
+        let path = self.source.path().filter(|_| !self.system.is_empty())?;
+        let results = Results::read(&RunDir::open(path.parent()?)).ok()??;
+        let is_unrecorded =
+            results.verdict == verdict::VerdictWord::Violation && results.findings().is_empty();
+        is_unrecorded.then(|| {
+            format!("its run had a violation that the history does not show: {}", results.why)
+        })
     }
 
     /// Prints a report's warnings, and adds the cause of its violation.

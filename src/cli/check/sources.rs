@@ -195,11 +195,14 @@ impl Sources {
     }
 }
 
-/// Whether `path` is a part of a run that may look like a history: its messages, its crash points, or a node's data.
+/// Whether `path` is a part of a run that may look like a history: its messages, its crash points, its cleanup journal,
+/// or a node's data.
 fn is_other_record(path: &Path) -> bool {
     let run = |depth| path.ancestors().nth(depth).map(RunDir::open);
     let node = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
-    let of_run = run(1).filter(|run| path == run.messages() || path == run.crash_points());
+    let of_run = run(1).filter(|run| {
+        [run.messages(), run.crash_points(), run.leases()].iter().any(|it| it == path)
+    });
     let of_node = || run(3).filter(|run| path == run.node(&node).join("data"));
     of_run.or_else(of_node).is_some_and(|run| run.plan().is_file())
 }

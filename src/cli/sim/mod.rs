@@ -140,11 +140,11 @@ pub(super) fn again(scenario: &Path, json: bool, again: Again) -> Exit {
 }
 
 fn task(arguments: &SimArguments) -> Result<Task, Box<dyn std::error::Error>> {
-    if let Some(file) = &arguments.scenario {
-        let command = scenario_command(file);
-        let file = read_scenario(file)?;
+    if let Some(path) = &arguments.scenario {
+        let (command, file) = (scenario_command(path), read_scenario(path)?);
         let again = arguments.again.as_ref();
-        let stored = again.map_or_else(|| Stored::of_file(&file), |again| again.stored.clone());
+        let stored =
+            again.map_or_else(|| Stored::of_file(&file, path), |again| again.stored.clone());
         return Ok(Task::One(Box::new(file.scenario), command, stored));
     }
     let settings = arguments.settings.settings()?;
@@ -246,10 +246,15 @@ fn compare_with_stored(stored: &Stored, run: &mut Seed) -> Result<(), SeedError>
     }
     match stored.search(&Stores, run)? {
         None => {}
-        Some(Search { violation, found: true, .. }) => tell!(
-            "note: the stored violation ({violation}) no longer occurs with its own seed; the same scenario shows it with seed {}",
-            run.seed
-        ),
+        Some(Search { violation, found: true, .. }) => {
+            // The verdict names only the most important finding, which may be another one.
+            let breach = run.recorded.breach.as_ref().filter(|it| it.invariant == violation);
+            let breach = breach.map_or(String::new(), |it| format!(": {it}"));
+            tell!(
+                "note: the stored violation ({violation}) no longer occurs with its own seed; the same scenario shows it with seed {}{breach}",
+                run.seed
+            );
+        }
         Some(Search { violation, seeds, .. }) => tell!(
             "note: the stored violation ({violation}) no longer occurs with its own seed, nor with {seeds} others"
         ),

@@ -164,6 +164,7 @@ fn flags_of_the_first_release_have_their_effect() {
             "",
         ),
         (&format!("{sim} --store paxos --reads lease"), "", "error: --reads: "),
+        (&format!("{sim} --store raft:reads=lease --reads local"), "", "has that setting already"),
         (&format!("{sim} --nemesis network"), "--nemesis link ", ""),
         (
             &format!("{sim} --nemesis guided"),

@@ -129,3 +129,28 @@ fn a_stored_violation_that_is_gone_is_never_valid() {
     // A scenario alone is a regression test, which passes without its bug.
     expect(&workspace, "rashomon sim --scenario old/latest/scenario.toml", 0, &[]);
 }
+
+#[test]
+fn no_command_passes_over_a_stored_violation_in_silence() {
+    let run = "92e839f/sim-vote-unchecked";
+    for (command, code, text) in [
+        (format!("sim --scenario {run}/scenario.toml"), 1, "shows it with seed"),
+        (format!("check {run}"), 0, "the history does not show: leader completeness"),
+        (format!("report {run}/history.jsonl -o page.html"), 0, "the history does not show"),
+        ("runs --out 92e839f".to_owned(), 0, "leader completeness (invariant)"),
+    ] {
+        expect(&Workspace::new(), &format!("rashomon {command}"), code, &[text]);
+    }
+    let live = Workspace::new().shell("rashomon again 92e839f/sim-eventual/plan.toml");
+    assert!(live.stderr.contains("this run was simulated"), "{}", live.everything());
+}
+
+#[test]
+fn the_directory_of_a_killed_run_can_be_checked() {
+    expect(
+        &Workspace::new(),
+        "rashomon check 92e839f/test-killed 41b64f6/test-killed",
+        0,
+        &["2 valid"],
+    );
+}
