@@ -71,6 +71,7 @@ fn no_bytes_confuse_a_reader() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn no_change_of_a_recorded_history_confuses_a_reader() {
     let Some(folder) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else { return };
     let index = std::fs::read_to_string(folder.join("index.tsv")).expect("index.tsv");

@@ -280,6 +280,7 @@ fn hostile() -> History {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_hostile_history_ends_within_its_bounds() {
     let history = hostile();
     let model: Model = "cas-register".parse().expect("a model");

@@ -65,6 +65,7 @@ fn check(spec: &Spec, text: &str) -> Report {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_stream_has_the_verdict_of_the_whole_file_wherever_it_pauses() {
     let directory = tempfile::tempdir().unwrap();
     let (path, spec) = (directory.path().join("history.jsonl"), spec("register"));

@@ -135,7 +135,7 @@ pub(crate) fn upgrade_plan(plan: &mut Value) -> bool {
     let guarantees = match asked {
         None => json!(own),
         Some(asked) => Guarantees::deserialize(&asked)
-            .map_or(asked.clone(), |asked| json!(Guarantees { clocks: own.clocks, ..asked })),
+            .map_or(asked, |asked| json!(Guarantees { clocks: own.clocks, ..asked })),
     };
     plan.insert("guarantees".into(), guarantees);
     move_settings_into_store(plan);

@@ -78,6 +78,7 @@ fn a_power_cut_keeps_what_was_synced_and_loses_what_was_not() {
 
 /// It would come back without power, because the system has it mounted there as well.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_disk_that_is_mounted_elsewhere_does_not_come_back() {
     let Some(mut disk) = Disk::new() else { return };
     // It must not hold the disks of other tests, too.

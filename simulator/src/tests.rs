@@ -91,6 +91,7 @@ fn a_seed_run_twice_leaves_the_same_bytes() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_store_without_a_leader_keeps_what_it_promises() {
     let kinds = "partition,kill,pause,link,disk,clock,cpu";
     let paxos =
@@ -157,6 +158,7 @@ fn a_scenario_says_everything_about_its_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_violation_shrinks_to_a_handful_of_operations_and_always_to_the_same() {
     let settings = settings(workload("register"), "partition,kill,link", Some("stale-read"));
     let settings = Settings { time_limit: Duration::from_secs(4), ..settings };
@@ -318,6 +320,7 @@ fn every_scenario_that_was_checked_in_comes_to_what_it_did() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn what_is_found_does_not_depend_on_how_many_threads_look() {
     let settings = settings(workload("append"), "all", Some("stale-read"));
     for keep_going in [false, true] {

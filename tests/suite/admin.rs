@@ -62,6 +62,7 @@ fn a_single_redis_is_administered() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_store_file_names_its_actions() {
     let bench = Bench::new();
     let init = bench.rashomon(&["init", "store.py", "store.toml"]);

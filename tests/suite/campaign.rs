@@ -30,6 +30,7 @@ fn json(run: &Finished) -> Value {
 
 /// Killed at any time it goes on, and says in the end what an undisturbed one says; so do shards together.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_killed_campaign_and_one_in_shards_say_what_one_process_says() {
     let bench = Bench::new();
     let whole = campaign(&bench, &["--out=whole", "--json", "--junit=whole.xml"]);

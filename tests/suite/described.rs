@@ -237,6 +237,7 @@ fn mistakes_are_told_with_what_to_write() {
 
 /// Whatever listens there and says nothing is given up.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_node_that_never_answers_hangs_no_run() {
     let bench = bench();
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");

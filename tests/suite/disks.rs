@@ -33,6 +33,7 @@ fn run(bench: &Bench, more: &[&str], steps: &str) -> crate::support::Finished {
 /// Many of the writes that are under way when the power goes have not been synced: they are lost, and the store,
 /// which has promised nothing about them, comes back without a violation.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn what_is_not_synced_is_lost_with_the_power_and_what_is_acknowledged_is_not() {
     let bench = Bench::new();
     let steps = "at 0.6s stall everyone by 80ms; every 1.1s until 4.4s unplug everyone for 400ms; \
@@ -95,6 +96,7 @@ fn a_node_whose_data_is_damaged_is_left_out_and_the_others_are_judged() {
 /// Most nodes get back what they had before, and nobody tells them: writes that were acknowledged are
 /// lost, which no store has to bear, and the tester says so, live and simulated.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_majority_that_forgets_is_seen_to_have_lost_writes() {
     let bench = Bench::new();
     let steps = "at 1s kill n1, n2; at 1.2s save n1, n2; at 1.3s restart; at 3s kill everyone; \

@@ -187,6 +187,7 @@ fn locks_leases_and_watches_of_etcd_outlast_the_crash_of_a_node() {
 /// Nothing but the lock keeps these writes from overwriting each other.
 /// Without a lost write, the caveat is not shown.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn locks_of_etcd_exclude_others_while_nothing_fails() {
     let arguments = ["--workload", "lock", "--time-limit", "1s", "--nemesis", "none", "-v"];
     let Some(run) = test(&Bench::new(), "etcd:fencing=off", &arguments) else { return };

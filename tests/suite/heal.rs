@@ -12,6 +12,7 @@ use crate::support::Bench;
 mod moments;
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn nothing_is_left_of_runs_whose_harness_is_killed_at_any_moment() {
     let mut seen = (0, 0);
     for seed in 1..=5 {

@@ -97,11 +97,13 @@ fn a_broadcast() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_set() {
     tells_right_from_wrong("g-set", "", "is missing at");
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn counters() {
     for workload in ["g-counter", "pn-counter"] {
         tells_right_from_wrong(workload, "--counts", "what was added comes to");
@@ -123,6 +125,7 @@ fn transactions() {
 /// Logs that a node keeps by itself, and logs that all nodes share: a right node passes, also when its commits go back,
 /// which costs only that messages are processed twice.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn logs() {
     let Some(bench) = bench_with(KAFKA) else { return };
     for (nodes, arguments) in [

@@ -153,6 +153,7 @@ fn an_unexpected_field_is_a_warning() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn an_answer_to_init_without_a_newline_is_explained() {
     let node = "def init(): print('{}', end='', flush=True)";
     let Some((_, run)) = run("echo", 1, node, 4, "does not end in a newline") else { return };

@@ -132,6 +132,7 @@ fn the_lock_example_is_valid_with_fencing() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn without_fencing_the_report_shows_the_violation_beside_the_logs() {
     let Some(bench) = lock_example() else { return };
     let service = fs::read_to_string(bench.path().join("service.py")).unwrap();
@@ -219,6 +220,7 @@ fn a_client_that_misnames_its_result_is_an_error() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_workload_that_ends_before_the_first_fault_has_tested_nothing() {
     let Some(bench) = lock_example() else { return };
     let workload = fs::read_to_string(bench.path().join("workload.py")).unwrap();

@@ -29,6 +29,7 @@ for line in sys.stdin:
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_smoke_test_leaves_nothing_that_makes_a_correct_store_look_wrong() {
     let bench = Bench::new();
     // The second watch also meets the events of the first.

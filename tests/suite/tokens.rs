@@ -33,6 +33,7 @@ fn no_token_is_lost_or_made_on_any_snapshot() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn every_wrong_way_of_taking_snapshots_is_found_out() {
     for bug in Bug::ALL {
         let (wrong, _) = audit::audit_all(1..=240, Some(bug), true).expect("they run");

@@ -81,6 +81,7 @@ fn roles_start_in_order_and_clients_use_only_theirs() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_fault_of_a_role_breaks_a_built_in_model() {
     let Some(bench) = ids() else { return };
     let arguments = [

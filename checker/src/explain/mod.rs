@@ -224,7 +224,7 @@ pub(crate) fn explain<S: Specification>(
 }
 
 /// Counts the distinct indeterminate operations invoked before `rank` that equal a completed one. A search for all
-/// states must try each of them wherever the completed one could stand.
+/// states must try each of them at every possible position of the completed one.
 fn repeated_crashes<O: Eq + Hash>(calls: &[Call<O>], rank: u32) -> usize {
     let begun = || calls.iter().take_while(|call| call.call < rank);
     let mut unmatched: IndexSet<&O, FxBuildHasher> = IndexSet::default();

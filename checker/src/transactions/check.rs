@@ -127,7 +127,7 @@ impl Check<'_> {
     }
 
     /// Decides `level`. Once some level is violated, read atomicity is decided first: that takes linear time, and
-    /// its violation spares the searches. `early` keeps that result for each order.
+    /// its violation spares the searches. `early` caches that result for each order.
     fn decide_after_read_atomic(
         &self,
         level: Level,

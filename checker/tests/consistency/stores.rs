@@ -288,6 +288,7 @@ fn right_stores_keep_their_promises() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn wrong_stores_are_found_out() {
     let cases = [
         (false, Flaw::Forgets, Guarantee::NoLostWrites),

@@ -43,6 +43,7 @@ fn check(events: &[Event], lines: &[u32]) {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn many_lines() {
     let (text, lines) = history("", json);
     let whole = read_bytes(text.as_bytes(), "h", None).unwrap();

@@ -62,6 +62,7 @@ fn sound_stores_are_never_blamed() {
 
 /// Nodes that have just started may all be alike, and yet have less than they will serve soon.
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn no_store_is_blamed_when_all_its_nodes_are_down_at_the_end() {
     for store in ["raft:reads=local", "raft:reads=lease", "paxos", "eventual"] {
         let settings = Settings {

@@ -21,6 +21,7 @@ fn eventual(store: &str, work: &str, nemesis: &str) -> Settings {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn every_kind_of_it_keeps_its_guarantees_and_converges() {
     let all = &["register", "delete", "set", "counter"][..];
     // Sets and counters have no siblings.

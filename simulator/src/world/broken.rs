@@ -233,6 +233,7 @@ mod tests {
 
     /// On slow links a storm takes its time, and is no livelock.
     #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
     fn a_run_that_takes_ever_more_memory_is_ended_as_unknown() {
         let scenario = "store = 'storm'\nworkload = 'register'\nnodes = 2\nseed = 1\ntime_limit = '60s'\n\
                         operation_timeout = '1s'\noperations = 'at 0s client 0 read x'\nclimate.latency = '1s..2s'";

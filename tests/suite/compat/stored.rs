@@ -94,11 +94,13 @@ fn stored_histories_scenarios_and_campaigns_give_the_same_results() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn stored_runs_of_built_in_stores_can_be_repeated() {
     assert_no_failures(&failures(&Group::Again));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn stored_runs_of_external_stores_can_be_repeated() {
     assert_no_failures(&failures(&Group::Python));
 }

@@ -135,6 +135,7 @@ fn assert_commands_agree(behaviour: Behaviour, faults: Faults, rng: &mut ChaCha8
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn commands_agree_on_valid_runs_and_violations() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
     assert_commands_agree(Behaviour::Correct, Faults::None, rng);
@@ -243,6 +244,7 @@ fn a_missing_shard_is_a_finding() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn a_comparison_waives_only_faults_that_a_store_cannot_have() {
     let bench = Bench::new();
     for (out, mode) in [("live", "--live"), ("sim", "--sim")] {

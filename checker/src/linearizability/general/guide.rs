@@ -91,7 +91,7 @@ impl Guide {
         shows_a_write.then_some(Guide { is_write, ranks, predecessors, last_calls })
     }
 
-    /// Returns the position of `op` in the likely order. An operation that writes no unique value stands where it
+    /// Returns the position of `op` in the likely order. An operation that writes no unique value is placed where it
     /// was invoked, and a write right before the first operation that shows it, or last if none does.
     pub(super) fn rank(&self, op: u32) -> u32 {
         self.ranks[op as usize]

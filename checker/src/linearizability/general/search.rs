@@ -358,7 +358,7 @@ impl<'a> Search<'a> {
         guide.choose(self.facts, returning, &self.open, self.state, step).map(Some)
     }
 
-    /// Returns where `op` probably stands in the order, for sorting candidates.
+    /// Returns the likely position of `op` in the order, for sorting candidates.
     fn position(&self, op: u32) -> u32 {
         match self.guide {
             Some(guide) => guide.rank(op),

@@ -132,6 +132,7 @@ async fn live(asked: Asked) -> (Result<Option<Recovery>, RunError>, u64, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 async fn a_run_ends_though_a_part_of_the_system_never_answers() {
     for asked in [Asked::Start, Asked::Action] {
         let (ended, ..) = live(asked).await;
