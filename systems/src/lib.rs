@@ -182,7 +182,7 @@ mod tests {
             match find(name) {
                 Ok(system) => assert_eq!(system.name(), name),
                 Err(error) => {
-                    assert_eq!(error.0, needs_feature(&format!("the store {name}"), feature))
+                    assert_eq!(error.0, needs_feature(&format!("the store {name}"), feature));
                 }
             }
         }
