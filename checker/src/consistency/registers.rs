@@ -43,27 +43,28 @@ fn source<'a>(object: &'a Object<'_>, versions: &Versions<'_, '_>, read: &Read<'
 
 /// What a session did to the key, in its order.
 #[derive(Clone, Copy, Debug)]
-enum Deed {
+enum Access {
     Wrote(usize),
     Read(usize),
 }
 
-fn sessions(object: &Object<'_>) -> Vec<Vec<Deed>> {
-    let mut sessions: FxHashMap<u64, Vec<(u32, Deed)>> = FxHashMap::default();
-    let mut take = |span: Span, deed| {
-        sessions.entry(span.process).or_default().push((span.call, deed));
+fn sessions(object: &Object<'_>) -> Vec<Vec<Access>> {
+    let mut sessions: FxHashMap<u64, Vec<(u32, Access)>> = FxHashMap::default();
+    let mut take = |span: Span, access| {
+        sessions.entry(span.process).or_default().push((span.call, access));
     };
     for (at, write) in object.writes.iter().enumerate() {
-        take(write.span, Deed::Wrote(at));
+        take(write.span, Access::Wrote(at));
     }
     for (at, read) in object.reads.iter().enumerate() {
-        take(read.span, Deed::Read(at));
+        take(read.span, Access::Read(at));
     }
-    let mut sessions: Vec<Vec<(u32, Deed)>> = sessions.into_values().collect();
-    sessions.iter_mut().for_each(|deeds| deeds.sort_unstable_by_key(|(call, _)| *call));
-    sessions.sort_unstable_by_key(|deeds| deeds[0].0);
-    let deeds = |deeds: Vec<(u32, Deed)>| deeds.into_iter().map(|(_, deed)| deed).collect();
-    sessions.into_iter().map(deeds).collect()
+    let mut sessions: Vec<Vec<(u32, Access)>> = sessions.into_values().collect();
+    sessions.iter_mut().for_each(|accesses| accesses.sort_unstable_by_key(|(call, _)| *call));
+    sessions.sort_unstable_by_key(|accesses| accesses[0].0);
+    let accesses =
+        |accesses: Vec<(u32, Access)>| accesses.into_iter().map(|(_, access)| access).collect();
+    sessions.into_iter().map(accesses).collect()
 }
 
 /// Judges one guarantee of a register.
@@ -93,8 +94,8 @@ pub(super) fn judge(
         // No order is left whatever sessions demand: another promise is broken, not this one.
         return None;
     }
-    for deeds in sessions(object) {
-        court.demand(guarantee, &deeds);
+    for accesses in sessions(object) {
+        court.demand(guarantee, &accesses);
     }
     gathering.tested += court.tested;
     if court.alone.is_some() {
@@ -125,24 +126,24 @@ struct Court<'a, 'h> {
 }
 
 impl<'a> Court<'a, '_> {
-    fn demand(&mut self, guarantee: SessionGuarantee, deeds: &[Deed]) {
+    fn demand(&mut self, guarantee: SessionGuarantee, accesses: &[Access]) {
         match guarantee {
-            SessionGuarantee::Ryw => self.read_your_writes(deeds),
-            SessionGuarantee::Mr => self.monotonic_reads(deeds),
-            SessionGuarantee::Mw => self.chained(deeds, true),
-            SessionGuarantee::Wfr => self.chained(deeds, false),
+            SessionGuarantee::Ryw => self.read_your_writes(accesses),
+            SessionGuarantee::Mr => self.monotonic_reads(accesses),
+            SessionGuarantee::Mw => self.chained(accesses, true),
+            SessionGuarantee::Wfr => self.chained(accesses, false),
         }
     }
 
     /// Every earlier write of one's own comes before what is read, unless it is what is read.
-    fn read_your_writes(&mut self, deeds: &[Deed]) {
+    fn read_your_writes(&mut self, accesses: &[Access]) {
         // The own writes so far, and after each of them a link that all of them lead to.
         let mut own: Vec<(usize, NodeIndex)> = Vec::new();
         // For each position in `own` that was read, how many own writes there were when it was read last.
         let mut demanded = FxHashMap::default();
-        for deed in deeds {
-            match *deed {
-                Deed::Wrote(write) if self.object.writes[write].span.is_acknowledged => {
+        for access in accesses {
+            match *access {
+                Access::Wrote(write) if self.object.writes[write].span.is_acknowledged => {
                     let link = self.versions.link();
                     let did = Why::Did(self.object.writes[write].span.id);
                     self.versions.connect(self.versions.node(write), link, did);
@@ -151,8 +152,10 @@ impl<'a> Court<'a, '_> {
                     }
                     own.push((write, link));
                 }
-                Deed::Wrote(_) => {}
-                Deed::Read(read) => self.read_after(&own, &mut demanded, &self.object.reads[read]),
+                Access::Wrote(_) => {}
+                Access::Read(read) => {
+                    self.read_after(&own, &mut demanded, &self.object.reads[read]);
+                }
             }
         }
     }
@@ -191,10 +194,10 @@ impl<'a> Court<'a, '_> {
     }
 
     /// What was read before comes before what is read.
-    fn monotonic_reads(&mut self, deeds: &[Deed]) {
+    fn monotonic_reads(&mut self, accesses: &[Access]) {
         let mut before: Option<(NodeIndex, OpId)> = None;
-        for deed in deeds {
-            let Deed::Read(read) = *deed else { continue };
+        for access in accesses {
+            let Access::Read(read) = *access else { continue };
             let read = &self.object.reads[read];
             let source = self.source(read);
             self.tested += u64::from(before.is_some());
@@ -215,11 +218,11 @@ impl<'a> Court<'a, '_> {
     }
 
     /// What was written, or read, before a write comes before it.
-    fn chained(&mut self, deeds: &[Deed], writes: bool) {
+    fn chained(&mut self, accesses: &[Access], writes: bool) {
         let mut before: Option<(NodeIndex, OpId)> = None;
-        for deed in deeds {
-            let earlier = match *deed {
-                Deed::Wrote(write) => {
+        for access in accesses {
+            let earlier = match *access {
+                Access::Wrote(write) => {
                     let (node, id) = (self.versions.node(write), self.object.writes[write].span.id);
                     if let Some((link, first)) = before {
                         self.tested += 1;
@@ -227,14 +230,14 @@ impl<'a> Court<'a, '_> {
                     }
                     (writes && self.object.writes[write].span.is_acknowledged).then_some((node, id))
                 }
-                Deed::Read(read) if !writes => {
+                Access::Read(read) if !writes => {
                     let read = &self.object.reads[read];
                     match self.source(read) {
                         Source::Known(node) => Some((node, read.span.id)),
                         Source::OneOf(_) | Source::Nowhere => None,
                     }
                 }
-                Deed::Read(_) => None,
+                Access::Read(_) => None,
             };
             if let Some((node, id)) = earlier {
                 let link = self.versions.link();

@@ -26,7 +26,7 @@ const NONE: u32 = u32::MAX;
 const SEVERAL: u32 = 1 << 31;
 
 /// An operation with its result, if it is known.
-pub(crate) type Deed<M> = (<M as SequentialModel>::Op, Option<<M as SequentialModel>::Ret>);
+pub(crate) type OpWithResult<M> = (<M as SequentialModel>::Op, Option<<M as SequentialModel>::Ret>);
 
 /// A model of one's own as a specification.
 #[derive(Debug)]
@@ -46,14 +46,14 @@ impl<'a> Machine<'a> {
     /// `several` tells if it has, and then nothing that was found counts.
     pub(crate) fn new<M: SequentialModel + 'a>(
         start: &M,
-        deeds: Vec<Deed<M>>,
+        operations: Vec<OpWithResult<M>>,
         one_state: bool,
         several: &Arc<AtomicBool>,
     ) -> Self {
-        let reads: Vec<bool> = deeds.iter().map(|(op, _)| M::is_read(op)).collect();
+        let reads: Vec<bool> = operations.iter().map(|(op, _)| M::is_read(op)).collect();
         let table = Table {
             effects: Vec::new(),
-            deeds,
+            operations,
             reads: reads.clone(),
             states: IndexSet::from_iter([start.clone()]),
             sets: IndexSet::default(),
@@ -173,7 +173,7 @@ trait States: Debug + Send {
 
 /// States, sets of them and operations, by number.
 struct Table<M: SequentialModel> {
-    deeds: Vec<Deed<M>>,
+    operations: Vec<OpWithResult<M>>,
     reads: Vec<bool>,
     /// By operation; empty until somebody asks.
     effects: Vec<Effect>,
@@ -186,14 +186,14 @@ struct Table<M: SequentialModel> {
 
 impl<M: SequentialModel> Debug for Table<M> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Table").field("deeds", &self.deeds).finish_non_exhaustive()
+        f.debug_struct("Table").field("operations", &self.operations).finish_non_exhaustive()
     }
 }
 
 impl<M: SequentialModel> Table<M> {
     /// The states after an operation in one state, by number.
     fn successors(&mut self, state: u32, operation: u32) -> impl Iterator<Item = u32> {
-        let (op, ret) = &self.deeds[operation as usize];
+        let (op, ret) = &self.operations[operation as usize];
         let before = &self.states[state as usize];
         let after = before.step(op, ret.as_ref());
         assert!(
@@ -256,20 +256,22 @@ impl<M: SequentialModel> Table<M> {
     /// Finds the effects of all operations by exploring all states; where these are too many, the most is
     /// assumed.
     fn explore(&mut self) -> Vec<Effect> {
-        let unknown = |(op, _): &Deed<M>| {
+        let unknown = |(op, _): &OpWithResult<M>| {
             let overwrites = M::overwrites(op);
             Effect { changes: !M::is_read(op), depends: !overwrites, overwrites }
         };
-        let mut effects: Vec<Effect> = Vec::with_capacity(self.deeds.len());
-        let mut after: Vec<Option<u32>> = vec![None; self.deeds.len()];
-        effects
-            .resize(self.deeds.len(), Effect { changes: false, depends: false, overwrites: true });
+        let mut effects: Vec<Effect> = Vec::with_capacity(self.operations.len());
+        let mut after: Vec<Option<u32>> = vec![None; self.operations.len()];
+        effects.resize(
+            self.operations.len(),
+            Effect { changes: false, depends: false, overwrites: true },
+        );
         let mut state = 0;
         while state < self.states.len() {
-            if self.states.len() > MAX_EXPLORED || state * self.deeds.len() > MAX_STEPS {
-                return self.deeds.iter().map(unknown).collect();
+            if self.states.len() > MAX_EXPLORED || state * self.operations.len() > MAX_STEPS {
+                return self.operations.iter().map(unknown).collect();
             }
-            for operation in 0..self.deeds.len() {
+            for operation in 0..self.operations.len() {
                 let next = self.after(state as u32, operation as u32);
                 let effect = &mut effects[operation];
                 if next == NONE {
@@ -310,13 +312,13 @@ impl<M: SequentialModel> States for Table<M> {
     }
 
     fn is_past(&self, set: u32, operation: u32) -> bool {
-        let (op, ret) = &self.deeds[operation as usize];
+        let (op, ret) = &self.operations[operation as usize];
         let mut states = self.members(&set).iter().map(|&state| &self.states[state as usize]);
         ret.as_ref().is_some_and(|ret| states.all(|state| state.is_past(op, ret)))
     }
 
     fn values(&self, operation: u32, arguments: &mut Vec<u64>, results: &mut Vec<u64>) {
-        let (op, ret) = &self.deeds[operation as usize];
+        let (op, ret) = &self.operations[operation as usize];
         if !self.reads[operation as usize] {
             debug_text::values(op, arguments);
         }
@@ -336,10 +338,10 @@ impl<M: SequentialModel> States for Table<M> {
     }
 
     fn legal(&self, sets: &[u32], operation: u32) -> Vec<String> {
-        let op = &self.deeds[operation as usize].0;
+        let op = &self.operations[operation as usize].0;
         let mut told = FxHashMap::default();
         let mut legal = Vec::new();
-        for ret in self.deeds.iter().filter_map(|(_, ret)| ret.as_ref()) {
+        for ret in self.operations.iter().filter_map(|(_, ret)| ret.as_ref()) {
             let words = format!("{ret:?}");
             if told.insert(words.clone(), ()).is_none()
                 && self.all(sets).any(|state| !state.step(op, Some(ret)).is_empty())
@@ -351,7 +353,7 @@ impl<M: SequentialModel> States for Table<M> {
     }
 
     fn tell(&self, operation: u32) -> (String, Option<String>) {
-        let (op, ret) = &self.deeds[operation as usize];
+        let (op, ret) = &self.operations[operation as usize];
         (format!("{op:?}"), ret.as_ref().map(|ret| format!("{ret:?}")))
     }
 }

@@ -51,7 +51,7 @@ pub(crate) use evidence::Uses;
 pub use fencing_token::{Acquired, FencingToken};
 pub use grow_only_set::{GrowOnlySet, GrowOnlySetOperation};
 pub use kv::{Content, Kv, KvOperation};
-pub(crate) use machine::{Deed, Machine};
+pub(crate) use machine::{Machine, OpWithResult};
 pub use multi_register::{MicroOperation, MultiRegister};
 pub use mutex::{Mutex, MutexOperation};
 pub use name::{Model, NilRead, ParseModelError};

@@ -15,7 +15,7 @@ use crate::history::{Event, EventType, History, NEVER, OpId, Outcome, Process, V
 use crate::linearizability::{
     Bound, CertificateError, Options, Verdict, Witness, examine_parts, verify,
 };
-use crate::model::{Call, Deed, Machine, Part, SequentialModel};
+use crate::model::{Call, Machine, OpWithResult, Part, SequentialModel};
 
 /// Operations and their results as Rust values, and when they were under way.
 #[derive(Clone, Debug)]
@@ -240,7 +240,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         let part = |(key, object): (Option<String>, Object<M>)| {
             let mut calls = object.calls;
             crate::sort::by_key(&mut calls, |call| call.call);
-            let specification = Machine::new(start, object.deeds, one_state, several);
+            let specification = Machine::new(start, object.operations, one_state, several);
             Part { key: key.map(Value::text), specification, calls, failed: Vec::new() }
         };
         objects.into_iter().map(part).collect()
@@ -249,7 +249,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
 
 /// The operations on one object, equal ones under one number.
 struct Object<M: SequentialModel> {
-    deeds: Vec<Deed<M>>,
+    operations: Vec<OpWithResult<M>>,
     /// The numbers from [`COMPARED`] on, by a hash of the [`Debug`](fmt::Debug) text. Unequal operations with one
     /// hash take the next free key.
     numbers: FxHashMap<u64, u32>,
@@ -258,28 +258,28 @@ struct Object<M: SequentialModel> {
 
 impl<M: SequentialModel> Default for Object<M> {
     fn default() -> Self {
-        Object { deeds: Vec::new(), numbers: FxHashMap::default(), calls: Vec::new() }
+        Object { operations: Vec::new(), numbers: FxHashMap::default(), calls: Vec::new() }
     }
 }
 
 impl<M: SequentialModel> Object<M> {
     fn number(&mut self, op: &M::Op, ret: Option<&M::Ret>) -> u32 {
-        let is_equal = |known: &Deed<M>| known.0 == *op && known.1.as_ref() == ret;
-        if let Some(number) = self.deeds.iter().take(COMPARED).position(is_equal) {
+        let is_equal = |known: &OpWithResult<M>| known.0 == *op && known.1.as_ref() == ret;
+        if let Some(number) = self.operations.iter().take(COMPARED).position(is_equal) {
             return number as u32;
         }
-        let new = self.deeds.len() as u32;
-        if self.deeds.len() >= COMPARED {
+        let new = self.operations.len() as u32;
+        if self.operations.len() >= COMPARED {
             let mut key = debug_text::hash(&(op, ret));
             while let Some(&number) = self.numbers.get(&key) {
-                if is_equal(&self.deeds[number as usize]) {
+                if is_equal(&self.operations[number as usize]) {
                     return number;
                 }
                 key = key.wrapping_add(1);
             }
             self.numbers.insert(key, new);
         }
-        self.deeds.push((op.clone(), ret.cloned()));
+        self.operations.push((op.clone(), ret.cloned()));
         new
     }
 }
