@@ -1,4 +1,4 @@
-//! Simulated comparisons: every run of every system, on all cores.
+//! Runs a simulated comparison on all cores.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -16,10 +16,11 @@ pub use crate::deprecated::compare::*;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Simulates all runs of some systems. The runs of the first seed each leave a directory in `place`, if given.
+/// Simulates every run of every candidate. If `place` is given, each candidate's first run is saved
+/// there.
 ///
 /// # Errors
-/// The first, in the order of systems and seeds.
+/// Returns the first error, in order of candidates and seeds.
 pub fn simulate(
     common: &Common,
     candidates: &[Candidate],
@@ -29,7 +30,8 @@ pub fn simulate(
     unsaved.into_iter().next().map_or(Ok(standings), Err)
 }
 
-/// As [`simulate`], but returns the errors of saving beside the results, so that they mask no violation.
+/// Like [`simulate`], but returns errors from saving together with the results, so that they cannot
+/// mask a violation.
 pub(crate) fn simulate_all(
     common: &Common,
     candidates: &[Candidate],

@@ -1,4 +1,4 @@
-//! `rashomon compare`: one plan against several stores, and what each keeps and costs.
+//! `rashomon compare`: runs one plan against several stores.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,66 +17,68 @@ use rashomon_harness::shell::quote;
 use rashomon_harness::version::Versioned;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
-use rashomon_report::comparison::print;
+use rashomon_report::comparison::text;
 use rashomon_report::html::comparison::{render, verdict};
+
+use rashomon_report::terminal::Detail;
 
 use super::heal;
 use super::live::{RecoveryTimeout, run_and_save};
 use super::signals::Signals;
 use super::system::{self, Chosen};
 use super::test::{rate, seed};
-use super::{complain, duration, print_results, print_text, printable, tell_text};
+use super::{complain, duration, look, print_results, print_text, printable, tell_text};
 use crate::compare::simulate_all;
 use crate::exit::Exit;
 
-/// Compare systems under the same operations and faults: what each guarantees, keeps and costs
+/// Compare the consistency, availability and latency of stores
 #[derive(Debug, Args)]
 pub(super) struct CompareArguments {
-    /// Systems with their settings, such as raft, raft:reads=local, eventual:r=2,w=2
+    /// Stores with their settings, such as raft, raft:reads=local or eventual:r=2,w=2
     #[arg(required = true, value_name = "STORE")]
     stores: Vec<Chosen>,
-    /// Run real processes on this machine; this is the default
+    /// Run real processes on this machine (the default)
     #[arg(long, conflicts_with = "sim")]
     live: bool,
-    /// Simulate the runs in virtual time; the same seed has the same result
+    /// Simulate the runs in virtual time; a seed always gives the same result
     #[arg(long)]
     sim: bool,
-    /// Number of runs of each system, each with a seed of its own
+    /// Number of runs per store, each with a different seed
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     runs: u64,
-    /// Judge a system by these guarantees instead of its own, as in eventual=linearizable
+    /// Check these guarantees in place of the store's own, as in eventual=linearizable
     #[arg(long, value_name = "STORE=GUARANTEES", value_parser = expectation)]
     expect: Vec<(Chosen, Guarantees)>,
-    /// Number of nodes of each system that can have several
+    /// Number of nodes; ignored for single-node stores
     #[arg(long, default_value_t = 5, value_parser = system::count, help_heading = "Stores")]
     nodes: u16,
-    /// What the clients do
+    /// Operations that the clients perform; see `rashomon list workloads`
     #[arg(long, value_parser = system::workload(), default_value = "register", help_heading = "Workload")]
     workload: WorkloadName,
-    /// Let clients change their node with each operation; they are on no side of a partition then
+    /// Send each operation to a different node; partitions then do not affect clients
     #[arg(long, help_heading = "Workload")]
     roam: bool,
-    /// Number of clients that work at the same time
+    /// Number of concurrent clients
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
     concurrency: u16,
-    /// Operations per second, all clients together
+    /// Operations per second, over all clients
     #[arg(long, default_value_t = 200.0, value_parser = rate, help_heading = "Workload")]
     rate: f64,
-    /// How long the clients work
+    /// Duration of the workload
     #[arg(long, default_value = "15s", value_parser = duration::parse, help_heading = "Workload")]
     time_limit: Duration,
-    /// Kinds of fault, with commas; all or none; see `rashomon list faults`
+    /// Comma-separated kinds of fault, or all or none; see `rashomon list faults`
     #[arg(long, default_value = "partition", help_heading = "Faults")]
     nemesis: FaultKinds,
-    /// Faults at given times, as in 'at 2s cut leader | rest; at 4s heal', or a file with such steps
+    /// Fault schedule, as a file or as text such as 'at 2s cut leader | rest; at 4s heal'
     #[arg(long, value_name = "STEPS", value_parser = system::schedule, help_heading = "Faults")]
     schedule: Option<Schedule>,
-    /// Seed of the first run; drawn if not given
+    /// Seed of the first run [default: random]
     #[arg(long, value_parser = seed)]
     seed: Option<u64>,
     #[command(flatten)]
     recovery: RecoveryTimeout,
-    /// Directory for runs
+    /// Directory in which runs are saved
     #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
     out: PathBuf,
     /// Print the comparison as JSON on standard output
@@ -84,7 +86,7 @@ pub(super) struct CompareArguments {
     json: bool,
 }
 
-/// Settings of a store have equals signs, too; names of guarantees have none.
+/// Parses `STORE=GUARANTEES`. Splits at the last `=`, because store settings contain that sign too.
 fn expectation(text: &str) -> Result<(Chosen, Guarantees), String> {
     let (store, guarantees) = text
         .rsplit_once('=')
@@ -111,7 +113,7 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
         Err(error) => {
             complain(
                 &*error,
-                Some("what was recorded until then is in the comparison's directory"),
+                Some("the results recorded so far are in the comparison's directory"),
             );
             Exit::Infrastructure
         }
@@ -133,8 +135,8 @@ fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Fai
         if candidates.iter().any(|known| known.profile.name == name) {
             return Err(format!("{name} is named twice").into());
         }
-        let is_alone = *chosen.0.nodes().0.end() == 1;
-        let (nodes, profile) = chosen.on((!is_alone).then_some(nodes))?;
+        let is_single_node = *chosen.0.nodes().0.end() == 1;
+        let (nodes, profile) = chosen.on((!is_single_node).then_some(nodes))?;
         profile.check_workload(arguments.workload)?;
         let expect = arguments.expect.iter().find(|(store, _)| store.to_string() == name);
         let expect = expect.map(|(_, guarantees)| guarantees.clone());
@@ -142,16 +144,19 @@ fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Fai
     }
     for (store, _) in &arguments.expect {
         if !candidates.iter().any(|known| known.profile.name == store.to_string()) {
-            return Err(format!("--expect {store}=…: {store} is not compared").into());
+            return Err(format!(
+                "--expect {store}=…: {store} is not compared; add it to the list of stores"
+            )
+            .into());
         }
     }
     if !(Duration::from_secs(1)..=Duration::from_secs(3600)).contains(&arguments.time_limit) {
-        return Err("--time-limit must be from a second to an hour".into());
+        return Err("--time-limit must be between 1s and 1h".into());
     }
-    if let (Some(schedule), Some(most)) =
+    if let (Some(schedule), Some(largest)) =
         (&arguments.schedule, candidates.iter().max_by_key(|it| it.nodes))
     {
-        check_schedule(schedule, &most.profile, nodes, arguments.time_limit)?;
+        check_schedule(schedule, &largest.profile, nodes, arguments.time_limit)?;
         if arguments.sim {
             schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))?;
         }
@@ -162,7 +167,7 @@ fn resolve(arguments: &CompareArguments) -> Result<(Common, Vec<Candidate>), Fai
         nemesis.0.remove(&FaultKind::Membership);
     }
     if nemesis.0.contains(&FaultKind::Membership) {
-        return Err("--nemesis membership: members of what is compared stay the same".into());
+        return Err("--nemesis membership: compare does not support membership changes".into());
     }
     let common = Common {
         workload: arguments.workload,
@@ -190,7 +195,7 @@ fn compare(
     let directory = RunDir::create(&arguments.out, &name, SystemTime::now());
     let out = arguments.out.display();
     let directory =
-        directory.map_err(|error| format!("cannot make a directory in {out}: {error}"))?;
+        directory.map_err(|error| format!("cannot create a directory in {out}: {error}"))?;
     let place = directory.path();
     let manner = if arguments.sim { Manner::Sim } else { Manner::Live };
     let (standings, mut exit) = match manner {
@@ -208,11 +213,13 @@ fn compare(
     let reproduce = command(arguments, &common);
     let comparison = Comparison::new(manner, common, reproduce, standings);
     let (data, page) = (place.join("comparison.json"), place.join("comparison.html"));
-    let mut text = format!("{}\n", print(&comparison));
+    let look = look();
+    let mut text = text(&comparison, &look);
     let saved = fs::write(data, format!("{:#}", with_old_names(&Versioned::new(&comparison))))
         .and_then(|()| fs::write(&page, render(&comparison, place)));
     match saved {
-        Ok(()) => text += &format!("{:11}{}\n", "report", page.display()),
+        Ok(()) if look.detail == Detail::Quiet => {}
+        Ok(()) => text += &look.command("report", &page.display().to_string()),
         Err(error) => {
             tell!("error: cannot write the report to {}: {error}", place.display());
             exit = exit.worst(Exit::Infrastructure);
@@ -262,7 +269,7 @@ fn live(
     Ok((standings, signals.exit().map_or(worst, |signal| signal.worst(worst))))
 }
 
-/// The command that does the same again.
+/// Returns the command that repeats the comparison.
 fn command(arguments: &CompareArguments, common: &Common) -> String {
     let mut command = String::from("rashomon compare");
     for store in &arguments.stores {

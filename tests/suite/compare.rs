@@ -133,6 +133,39 @@ fn strong_and_eventual_stores_differ_in_what_they_keep_and_cost() {
 }
 
 #[test]
+fn a_quorum_sweep_fits_on_one_screen_and_verbose_adds_the_details() {
+    let bench = Bench::new();
+    let stores = ["raft", "eventual:r=1,w=1", "eventual:r=2,w=2", "eventual:r=3,w=3"];
+    let output = |more: &[&str]| {
+        let options = ["--sim", "--seed", "7", "--time-limit", "5s", "--rate", "60"];
+        let schedule = ["--schedule", "at 1s cut leader | rest; at 4s heal"];
+        let run = bench.rashomon(&[&["compare"], &stores[..], &options, &schedule, more].concat());
+        assert_eq!(run.code(), Some(0), "{}", run.everything());
+        run.stdout
+    };
+    let summary = output(&[]);
+    assert!(summary.lines().count() <= 24, "{summary}");
+    let row = |store: &str| {
+        let row = summary.lines().find(|line| line.starts_with(&format!("{store} ")));
+        let cells = row.unwrap_or_else(|| panic!("{summary}")).split("  ").map(str::trim);
+        cells.filter(|cell| !cell.is_empty()).collect::<Vec<_>>()
+    };
+    // Columns: store, consistency, availability in faults and on each side, latency, stale reads.
+    let (raft, eventual) = (row("raft"), row("eventual"));
+    assert_eq!((raft[1], raft[4], raft[7]), ("linearizable*", "0.0 %", "none"), "{summary}");
+    assert_eq!(eventual[4], "100 %", "{summary}");
+    assert!(!eventual[1].starts_with("linearizable") && eventual[7].ends_with('%'), "{summary}");
+    assert!(summary.contains("not claim: linearizable"), "{summary}");
+    assert!(!summary.to_lowercase().contains("violat"), "an allowed anomaly is no failure");
+
+    let verbose = output(&["--verbose"]);
+    for detail in ["k-atomicity", "PC/EC", "PA/EL", "favoured availability", "digest"] {
+        assert!(verbose.contains(detail) && !summary.contains(detail), "{detail}\n{verbose}");
+    }
+    assert_eq!(output(&["--quiet"]), "VALID      every store met the guarantees that it claims\n");
+}
+
+#[test]
 fn sessions_hold_for_clients_that_go_from_node_to_node() {
     let stores = ["eventual", "eventual:sessions"];
     let run = compare(&Bench::new(), &stores, &["--runs", "4", "--roam"]);
@@ -159,7 +192,7 @@ fn a_store_may_be_held_to_more_or_to_less_than_it_guarantees() {
     let run = compare(&bench, &["eventual"], &["--expect", "eventual=linearizable"]);
     assert_eq!(run.code(), Some(1), "{}", run.everything());
     assert!(run.stderr.contains("VIOLATION  eventual: key "), "{}", run.everything());
-    assert!(run.stderr.contains("broken *"), "{}", run.everything());
+    assert_eq!(broken(&data(&run), "eventual", "linearizable"), 1);
     let run = compare(&bench, &["raft:reads=local"], &["--runs", "2"]);
     assert_eq!(run.code(), Some(0), "it does not guarantee fresh reads\n{}", run.everything());
     let data = data(&run);
@@ -254,7 +287,10 @@ fn the_page_needs_nothing_and_leads_from_the_table_to_the_example() {
             heading.as_str().unwrap().contains("raft and single stayed linearizable"),
             "{heading}"
         );
-        for selector in [".stores td.held", ".stores td.broken a"] {
+        let first_figure =
+            "document.querySelector('main figure svg').classList.contains('tradeoffs')";
+        assert_eq!(browser.evaluate(first_figure), true);
+        for selector in [".tradeoffs .bar1", ".stores td.held", ".stores td.broken a"] {
             assert!(browser::is_in_sight(&mut browser, selector), "{selector} is out of sight");
         }
         let legible = "(() => { const of = (e, p) => getComputedStyle(e).getPropertyValue(p); \

@@ -1,4 +1,4 @@
-//! The ladder: which promises were kept and broken, over all runs of a store.
+//! The hierarchy of guarantees, and how often each held over all runs of a store.
 
 use std::borrow::Cow;
 
@@ -12,45 +12,45 @@ use crate::results::{Coverage, Finding, OperationLine, Results};
 use crate::subject::Subject;
 use crate::workload::WorkloadName;
 
-/// The least history that shows a promise broken.
+/// The smallest counterexample to a guarantee.
 #[derive(Clone, Debug, Serialize)]
 pub struct Example {
     /// The seed of the run.
     pub seed: u64,
-    /// What happened.
+    /// A description of the violation.
     pub why: String,
-    /// The operations that prove it.
+    /// The operations that prove the violation.
     pub operations: Vec<OperationLine>,
-    /// What the literature calls it, if it has a name.
+    /// The anomaly's name in the literature, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<Anomaly>,
-    /// Where operations come before each other in a circle, that circle.
+    /// The cycle of ordering constraints, if the proof is a cycle.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cycle: Vec<Before>,
-    /// The transactions that cannot all precede each other, where an isolation level is broken.
+    /// The dependency cycle, if the guarantee is an isolation level.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions: Option<Box<transactions::Violation>>,
-    /// The whole explanation, where no order of all operations is the matter.
+    /// The full explanation, if the guarantee is linearizability.
     #[serde(skip)]
     pub finding: Option<Finding>,
-    /// What happened around them.
+    /// The faults and leader changes of the run.
     #[serde(skip)]
     pub coverage: Coverage,
 }
 
-/// What may be said of a rate of which some trials are known: with 95 % confidence it is between
-/// these.
+/// A 95 % confidence interval for a proportion.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Interval {
-    /// At least.
+    /// Lower bound, from 0 to 1.
     pub low: f64,
-    /// At most.
+    /// Upper bound, from 0 to 1.
     pub high: f64,
 }
 
 impl Interval {
-    /// Of so many trials in which something happened so often; `None` without trials. Where it never
-    /// happened, or always, by the rule of three (Hanley and Lippman-Hand 1983); else Wilson's.
+    /// Returns the interval for an event that `happened` in some of `trials`, or `None` without
+    /// trials. Uses the rule of three (Hanley and Lippman-Hand 1983) if the event happened never or
+    /// always, and Wilson's score interval otherwise.
     pub fn of(happened: u64, trials: u64) -> Option<Self> {
         if trials == 0 {
             return None;
@@ -64,32 +64,32 @@ impl Interval {
         }
         const Z: f64 = 1.96;
         let share = happened as f64 / n;
-        let middle = share + Z * Z / (2.0 * n);
-        let reach = Z * (share * (1.0 - share) / n + Z * Z / (4.0 * n * n)).sqrt();
+        let centre = share + Z * Z / (2.0 * n);
+        let margin = Z * (share * (1.0 - share) / n + Z * Z / (4.0 * n * n)).sqrt();
         let scale = 1.0 + Z * Z / n;
-        Some(Interval { low: (middle - reach) / scale, high: (middle + reach) / scale })
+        Some(Interval { low: (centre - margin) / scale, high: (centre + margin) / scale })
     }
 }
 
-/// A promise over all runs.
+/// The results of one guarantee over all runs of a store.
 #[derive(Clone, Debug, Serialize)]
 pub struct Rung {
-    /// Its name.
+    /// The guarantee's name.
     pub name: Cow<'static, str>,
-    /// Whether the store makes it.
+    /// Whether the store claims the guarantee.
     pub given: bool,
-    /// In how many runs nothing speaks against it.
+    /// Number of runs in which the guarantee held.
     pub held: u64,
-    /// In how many it was broken.
+    /// Number of runs that violated the guarantee.
     pub violated: u64,
-    /// Of how many nobody can tell.
+    /// Number of runs in which the guarantee was undecided or untested.
     pub unknown: u64,
-    /// In which share of runs it is broken.
+    /// Confidence interval for the share of runs that violate the guarantee.
     pub broken_rate: Option<Interval>,
-    /// Why nobody can tell, of the first of those.
+    /// The reason given by the first undecided run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
-    /// The least example of it.
+    /// The smallest counterexample of all runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub example: Option<Example>,
 }
@@ -108,7 +108,8 @@ impl Rung {
         }
     }
 
-    /// What it comes to.
+    /// Returns the overall status: violated if any run violated the guarantee, else held if it held
+    /// in any.
     pub fn kept(&self) -> Kept {
         match self {
             Rung { violated: 1.., .. } => Kept::Violated,
@@ -118,13 +119,13 @@ impl Rung {
     }
 }
 
-/// All rungs of a store.
+/// The results of every guarantee for one store, strongest first.
 #[derive(Clone, Debug, Serialize)]
 #[serde(transparent)]
 pub struct Ladder(pub Vec<Rung>);
 
 impl Ladder {
-    /// Without a run yet. The rungs are those that the workload can test.
+    /// Creates empty results for the guarantees that `workload` can test.
     pub fn new(given: &Guarantees, workload: WorkloadName) -> Self {
         let rungs = match workload.model.parse() {
             Ok(Subject::Transactions(_)) => {
@@ -133,10 +134,10 @@ impl Ladder {
                     |level: transactions::Level| Rung::new(level.to_string(), is_given(level));
                 isolation::well_known().map(rung).into()
             }
-            // The first run says which properties a collection has.
+            // A collection's properties are taken from the first run.
             Ok(Subject::Collection(_)) => Vec::new(),
             Ok(Subject::Object(_)) | Err(_) => {
-                // One order of all operations implies every other guarantee.
+                // Linearizability implies every other guarantee.
                 let is_given = |guarantee| given.linearizable || given.others.contains(guarantee);
                 let others = Guarantee::ALL.iter().map(|it| Rung::new(it.as_str(), is_given(it)));
                 let strongest = Rung::new(LINEARIZABLE, given.linearizable);
@@ -153,23 +154,23 @@ impl Ladder {
             self.0 = results.guarantees.iter().filter(|row| !row.is_finding()).map(rung).collect();
         }
         let strongest = results.guarantees.iter().find(|row| row.guarantee == LINEARIZABLE);
-        let has_order = strongest.is_some_and(|row| row.verdict == Kept::Held);
+        let is_linearizable = strongest.is_some_and(|row| row.verdict == Kept::Held);
         for rung in &mut self.0 {
             let row = results.guarantees.iter().find(|row| row.guarantee == rung.name);
             match row {
-                // That a guarantee held in a run that tested too little says nothing.
+                // A run that tested too little is no evidence that a guarantee holds.
                 _ if results.untested && row.is_none_or(|row| row.verdict == Kept::Held) => {
                     rung.unknown += 1;
                 }
                 Some(row) => rung.add(row, results),
-                None if has_order => rung.held += 1,
+                None if is_linearizable => rung.held += 1,
                 None => rung.unknown += 1,
             }
             rung.broken_rate = Interval::of(rung.violated, rung.held + rung.violated);
         }
     }
 
-    /// The rung of this name.
+    /// Returns the results of the guarantee called `name`.
     pub fn rung(&self, name: &str) -> Option<&Rung> {
         self.0.iter().find(|rung| rung.name == name)
     }
@@ -185,8 +186,8 @@ impl Rung {
             }
             Kept::Violated => {
                 self.violated += 1;
-                let least = self.example.as_ref().map_or(usize::MAX, |it| it.operations.len());
-                if row.operations.len() < least {
+                let smallest = self.example.as_ref().map_or(usize::MAX, |it| it.operations.len());
+                if row.operations.len() < smallest {
                     let finding = (self.name == LINEARIZABLE).then(|| results.finding.clone());
                     self.example = Some(Example {
                         seed: results.plan.seed,
@@ -218,7 +219,7 @@ mod tests {
         assert!((half.low - 0.4038).abs() < 1e-3 && (half.high - 0.5962).abs() < 1e-3, "{half:?}");
     }
 
-    /// The real share is in the interval in about 95 of 100 cases, whatever it is.
+    /// The interval contains the true proportion in about 95 % of cases.
     #[test]
     fn intervals_cover_what_they_claim() {
         use rand::{RngExt, SeedableRng};

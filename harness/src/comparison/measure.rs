@@ -1,6 +1,7 @@
-//! What a run cost its clients: answers, latency and recovery, in each phase and on each side.
+//! Measures availability, latency, staleness and recovery time in one run, by phase and by side of
+//! a partition.
 //!
-//! All of it is derived from the history: from what clients did, and from what was recorded of faults.
+//! Everything is derived from the history's operations and fault events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,17 +13,17 @@ use crate::run::chronicle::{FaultSpan, Injected};
 use crate::run::{FINAL_READERS, Recovery};
 use crate::script::{Planned, Script};
 
-/// Requests, and what became of them.
+/// Request counts and latencies.
 #[derive(Clone, Debug, Default)]
 pub struct Load {
-    /// Requests that were due.
+    /// Number of requests that were scheduled.
     pub due: u64,
-    /// Those of them that were never sent, because no client was idle. Ignoring them would measure a store
-    /// only while it responds.
+    /// Number of scheduled requests that were never sent, because no client was idle. Ignoring them
+    /// would hide outages (coordinated omission).
     pub left_out: u64,
-    /// Requests that were answered; that a compare-and-set found another value is an answer too.
+    /// Number of requests that got a response. A compare-and-set that found another value counts.
     pub answered: u64,
-    /// How long the answers took, in nanoseconds.
+    /// The latency of each response, in nanoseconds.
     pub latencies: Vec<u64>,
 }
 
@@ -33,7 +34,7 @@ impl Load {
         self.latencies.extend(latency.filter(|_| answered));
     }
 
-    /// Adds what another run saw.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: Load) {
         self.due += other.due;
         self.left_out += other.left_out;
@@ -41,7 +42,8 @@ impl Load {
         self.latencies.extend(other.latencies);
     }
 
-    /// Answered of those that were due; `None` if none was.
+    /// Returns the share of scheduled requests that got a response, or `None` if none was
+    /// scheduled.
     pub fn share(&self) -> Option<f64> {
         (self.due > 0).then(|| self.answered as f64 / self.due as f64)
     }
@@ -50,45 +52,44 @@ impl Load {
 /// A stale read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stale {
-    /// When it was asked for, in nanoseconds since the run began.
+    /// Invocation time, in nanoseconds since the start of the run.
     pub at_ns: u64,
-    /// How long what it returned had been overwritten by then, in nanoseconds.
+    /// Time between the overwrite of the returned value and the read, in nanoseconds.
     pub behind_ns: u64,
-    /// By how many writes, at least.
+    /// Lower bound on the number of newer writes.
     pub versions: u32,
-    /// Whether a fault stood.
+    /// Whether a fault was active.
     pub in_fault: bool,
 }
 
-/// What a run cost.
+/// The measurements of one run.
 #[derive(Clone, Debug, Default)]
 pub struct Measures {
-    /// Requests before the first fault, while one stood, and after.
+    /// Requests before the first fault, during faults, and after or between them.
     pub phases: [Load; 3],
-    /// Requests while links were closed, of clients beside nodes that still exchanged messages with a
-    /// majority, and of the others.
+    /// Requests during partitions: on the majority side, then on the minority side.
     pub sides: [Load; 2],
-    /// After each fault that bit and was undone: how long it was until a client beside a node that it
-    /// had struck got an answer to what it then asked, in nanoseconds. `None` if none ever did.
+    /// For each effective fault that was healed, the time until a client of an affected node next
+    /// got a response, in nanoseconds. `None` if no such client did.
     pub recoveries: Vec<Option<u64>>,
-    /// How long it took in the end until all nodes served and agreed, in milliseconds.
+    /// Time from the final heal until all nodes served and agreed, in milliseconds.
     pub converged_ms: Option<u64>,
-    /// Reads of which it is known how old their answer was.
+    /// Number of reads whose staleness could be measured.
     pub reads: u64,
-    /// Those of which it is not.
+    /// Number of reads whose staleness could not be measured.
     pub unjudged: u64,
-    /// Those of them whose answer had been overwritten before they began.
+    /// Reads that returned a value which had been overwritten before they were invoked.
     pub stale: Vec<Stale>,
-    /// How far from atomic its registers were.
+    /// Bounds on k-atomicity and Δ-atomicity of the registers.
     pub atomicity: Option<Atomicity>,
-    /// Every request: when it was due, and whether it was answered.
+    /// For every request, its scheduled time and whether it got a response.
     pub beats: Vec<(u64, bool)>,
-    /// The faults, as they struck.
+    /// The faults that were injected.
     pub faults: Vec<FaultSpan>,
 }
 
 impl Measures {
-    /// Measures a run of these operations on so many nodes.
+    /// Measures a run of `script` on a cluster of `nodes` nodes.
     pub fn of(
         history: &History,
         faults: &[FaultSpan],
@@ -98,7 +99,10 @@ impl Measures {
     ) -> Self {
         let faults: Vec<Fault> = faults.iter().map(|span| Fault::new(span, nodes)).collect();
         let mut measures = Measures {
-            recoveries: vec![None; faults.iter().filter(|fault| fault.is_over_and_bit()).count()],
+            recoveries: vec![
+                None;
+                faults.iter().filter(|fault| fault.was_effective_and_healed()).count()
+            ],
             converged_ms: recovery.took_ms,
             faults: faults.iter().map(|fault| fault.span.clone()).collect(),
             ..Measures::default()
@@ -106,53 +110,53 @@ impl Measures {
         let clients = u64::from(script.clients());
         for operation in history.operations() {
             if operation.process() < FINAL_READERS {
-                let site = site(operation.process() % clients.max(1), nodes);
-                measures.count_made(operation, (site, client_links), &faults);
+                let home = home(operation.process() % clients.max(1), nodes);
+                measures.count_operation(operation, (home, client_links), &faults);
             }
         }
         for planned in left_out(history, script, nodes) {
             let at = planned.at.as_nanos() as u64;
-            let site = site(planned.client.into(), nodes);
-            for load in measures.loads((at, at), false, client_links.then_some(site), &faults) {
+            let home = home(planned.client.into(), nodes);
+            for load in measures.loads((at, at), false, client_links.then_some(home), &faults) {
                 load.due += 1;
                 load.left_out += 1;
             }
             measures.beats.push((at, false));
         }
         measures.atomicity = Some(atomicity::atomicity(history, options));
-        let old = staleness(history, options);
-        (measures.reads, measures.unjudged) = (old.reads, old.unjudged);
-        for stale in old.stale {
+        let measured = staleness(history, options);
+        (measures.reads, measures.unjudged) = (measured.reads, measured.unjudged);
+        for stale in measured.stale {
             let operation = history.operation(stale.op);
             let at_ns = operation.call_time().unwrap_or(0);
             measures.stale.push(Stale {
                 at_ns,
                 behind_ns: stale.behind_ns,
                 versions: stale.versions,
-                in_fault: faults.iter().any(|fault| fault.stands(at_ns)),
+                in_fault: faults.iter().any(|fault| fault.is_active_at(at_ns)),
             });
         }
         measures
     }
 
-    fn count_made(
+    fn count_operation(
         &mut self,
         operation: Operation<'_>,
-        (site, has_side): (Node, bool),
+        (home, has_side): (Node, bool),
         faults: &[Fault<'_>],
     ) {
         let at = operation.call_time().unwrap_or(0);
         let answered = is_answered(operation);
         let end = operation.return_time();
         let latency = end.map(|end| end.saturating_sub(at));
-        self.loads((at, end.unwrap_or(at)), answered, has_side.then_some(site), faults)
+        self.loads((at, end.unwrap_or(at)), answered, has_side.then_some(home), faults)
             .for_each(|load| load.count(answered, latency));
         self.beats.push((at, answered));
-        let over = faults.iter().filter(|fault| fault.is_over_and_bit());
+        let over = faults.iter().filter(|fault| fault.was_effective_and_healed());
         for (fault, recovery) in over.zip(&mut self.recoveries) {
             let healed = fault.span.to_ns.unwrap_or(u64::MAX);
-            let beside = fault.struck.is_empty() || fault.struck.contains(&site);
-            if answered && beside && at >= healed {
+            let is_affected = fault.affected.is_empty() || fault.affected.contains(&home);
+            if answered && is_affected && at >= healed {
                 let took = end.unwrap_or(at).saturating_sub(healed);
                 *recovery = Some(recovery.map_or(took, |known| known.min(took)));
             }
@@ -164,7 +168,7 @@ impl Measures {
         &mut self,
         (at, end): (u64, u64),
         answered: bool,
-        site: Option<Node>,
+        home: Option<Node>,
         faults: &[Fault<'_>],
     ) -> impl Iterator<Item = &mut Load> {
         // A request that is in flight when a fault is injected is exposed to that fault.
@@ -173,28 +177,30 @@ impl Measures {
             () if faults.iter().all(|fault| at < fault.span.from_ns) => 0,
             () => 2,
         };
-        // An answer that arrives after the partition has healed says nothing about either side.
-        let partitions =
-            |it: &&Fault<'_>| it.closes_links() && it.stands(at) && (!answered || it.stands(end));
+        // A response that arrives after the partition has healed counts for neither side.
+        let partitions = |it: &&Fault<'_>| {
+            it.is_partition() && it.is_active_at(at) && (!answered || it.is_active_at(end))
+        };
         let mut closed = faults.iter().filter(partitions).peekable();
-        let parted = closed.peek().is_some();
-        let side = site
-            .filter(|_| parted)
-            .map(|site| usize::from(closed.any(|fault| fault.struck.contains(&site))));
+        let is_partitioned = closed.peek().is_some();
+        let side = home
+            .filter(|_| is_partitioned)
+            .map(|home| usize::from(closed.any(|fault| fault.affected.contains(&home))));
         let sides = &mut self.sides;
         [&mut self.phases[phase]].into_iter().chain(side.map(|side| &mut sides[side]))
     }
 }
 
-/// The node that a client stands beside.
-fn site(client: u64, nodes: u16) -> Node {
+/// Returns a client's home node.
+fn home(client: u64, nodes: u16) -> Node {
     Node((client % u64::from(nodes.max(1))) as u16 + 1)
 }
 
-/// Returns the planned operations that no client began.
+/// Returns the planned operations that no client invoked.
 ///
-/// Each invocation is matched with the latest unmatched operation that was due by then, among those that its
-/// client could have been given. The count is therefore exact even if a live run invokes operations late.
+/// Each invocation is matched with the latest unmatched operation that was due by then, among those
+/// that its client could have been given. The count is therefore exact even if a live run invokes
+/// operations late.
 fn left_out<'a>(history: &History, script: &'a Script, nodes: u16) -> Vec<&'a Planned> {
     // The process numbers of one client differ by multiples of the number of clients.
     let clients = u64::from(script.clients().max(1));
@@ -213,7 +219,8 @@ fn left_out<'a>(history: &History, script: &'a Script, nodes: u16) -> Vec<&'a Pl
     script.operations().iter().rev().filter(is_left_out).collect()
 }
 
-/// Whether the store said what became of it.
+/// Returns whether the store served the operation. A compare-and-set that found another value was
+/// served.
 fn is_answered(operation: Operation<'_>) -> bool {
     match operation.outcome() {
         Outcome::Ok => true,
@@ -225,11 +232,12 @@ fn is_answered(operation: Operation<'_>) -> bool {
     }
 }
 
-/// A fault, and whom it struck: those that no longer exchanged messages with a majority, or were down.
+/// A fault and the nodes that it affected: those that were down, impaired or cut off from a
+/// majority.
 struct Fault<'a> {
     span: &'a FaultSpan,
     action: Option<Action>,
-    struck: BTreeSet<Node>,
+    affected: BTreeSet<Node>,
 }
 
 impl<'a> Fault<'a> {
@@ -238,15 +246,17 @@ impl<'a> Fault<'a> {
             Injected::Action(action) => Some(action),
             Injected::Unscheduled { .. } => None,
         };
-        let struck = match &action {
-            Some(Action::Link(trouble, grudge)) if trouble.closes() => minority(grudge, nodes),
+        let affected = match &action {
+            Some(Action::Link(link_fault, grudge)) if link_fault.closes() => {
+                minority(grudge, nodes)
+            }
             Some(Action::Shutdown(_, nodes) | Action::Node(_, nodes)) => nodes.clone(),
             _ => BTreeSet::new(),
         };
-        Fault { span, action, struck }
+        Fault { span, action, affected }
     }
 
-    fn stands(&self, at: u64) -> bool {
+    fn is_active_at(&self, at: u64) -> bool {
         self.overlaps(at, at)
     }
 
@@ -255,21 +265,21 @@ impl<'a> Fault<'a> {
         self.span.from_ns <= until && self.span.to_ns.is_none_or(|to| from < to)
     }
 
-    fn closes_links(&self) -> bool {
-        matches!(&self.action, Some(Action::Link(trouble, _)) if trouble.closes())
+    fn is_partition(&self) -> bool {
+        matches!(&self.action, Some(Action::Link(link_fault, _)) if link_fault.closes())
     }
 
-    fn is_over_and_bit(&self) -> bool {
+    fn was_effective_and_healed(&self) -> bool {
         self.span.took_effect && self.span.to_ns.is_some()
     }
 }
 
-/// The nodes that exchange messages with less than a majority, themselves included.
+/// Returns the nodes that can reach fewer than a majority, counting themselves.
 fn minority(grudge: &Grudge, nodes: u16) -> BTreeSet<Node> {
     let closed: BTreeSet<(Node, Node)> = grudge.links().collect();
-    let meets = |a: Node, b: Node| !closed.contains(&(a, b)) && !closed.contains(&(b, a));
-    let company = |node: Node| Node::first(nodes).filter(|other| meets(node, *other)).count();
-    Node::first(nodes).filter(|node| company(*node) <= usize::from(nodes) / 2).collect()
+    let connected = |a: Node, b: Node| !closed.contains(&(a, b)) && !closed.contains(&(b, a));
+    let reachable = |node: Node| Node::first(nodes).filter(|other| connected(node, *other)).count();
+    Node::first(nodes).filter(|node| reachable(*node) <= usize::from(nodes) / 2).collect()
 }
 
 #[cfg(test)]
@@ -298,20 +308,20 @@ mod tests {
     }
 
     #[test]
-    fn who_lacks_a_majority_is_in_the_minority() {
+    fn nodes_without_a_majority_are_the_minority_side() {
         for (done, nodes, words) in [
             ("cut n1, n2 | n3, n4, n5", 5, "n1 n2"),
             ("cut n1, n2 | n3, n4", 4, "n1 n2 n3 n4"),
-            // The bridge sees everybody.
+            // The bridge node reaches every other node.
             ("cut n1, n2 | n4, n5", 5, ""),
             ("cut n1 -> n2, n3", 3, "n1"),
         ] {
             let span = span(done, 0, 1);
-            assert_eq!(names(&Fault::new(&span, nodes).struck), words, "{done}");
+            assert_eq!(names(&Fault::new(&span, nodes).affected), words, "{done}");
         }
     }
 
-    /// A line of a history: process, type, function, value, time in ms, node, and an error.
+    /// Returns one line of a history file. Failed operations get a mismatch error.
     fn line(
         index: u64,
         process: u64,
@@ -343,7 +353,7 @@ mod tests {
         );
         let text: String = text.collect();
         let recording = read_bytes(text.as_bytes(), "a test", None).expect("it is a history");
-        let history = History::from_events(&recording.events).expect("it makes sense");
+        let history = History::from_events(&recording.events).expect("well-formed events");
         assert_eq!(left_out(&history, &script, 3), [&script.operations()[3]]);
     }
 
@@ -368,14 +378,14 @@ mod tests {
         let lines = [
             (0, "invoke", "write", "1", 1, 1),
             (0, "ok", "write", "1", 2, 1),
-            // While n1 is alone, from 10 to 20 ms. Clients 0 and 3 stand beside it.
+            // n1 is isolated from 10 to 20 ms. It is the home node of clients 0 and 3.
             (0, "invoke", "write", "2", 11, 1),
             (1, "invoke", "write", "3", 11, 2),
             (1, "ok", "write", "3", 13, 2),
             (0, "info", "write", "2", 19, 1),
             (2, "invoke", "read", "null", 14, 3),
             (2, "ok", "read", "1", 15, 3),
-            // Then.
+            // After the heal.
             (1, "invoke", "cas", "[2,4]", 21, 2),
             (1, "fail", "cas", "[2,4]", 22, 2),
             (3, "invoke", "read", "null", 23, 1),
@@ -393,7 +403,7 @@ mod tests {
             })
             .collect();
         let recording = read_bytes(text.as_bytes(), "a test", None).expect("it is a history");
-        let history = History::from_events(&recording.events).expect("it makes sense");
+        let history = History::from_events(&recording.events).expect("well-formed events");
         let faults = [span("cut n1 | n2, n3", 10_000_000, 20_000_000)];
         let recovery = Recovery { took_ms: Some(7), missing: None };
         let script: Script = "at 1ms client 0 write x 1\nat 11ms client 0 write x 2\n\
@@ -411,7 +421,7 @@ mod tests {
         assert_eq!(measures.converged_ms, Some(7));
         let atomicity = measures.atomicity.expect("it was measured");
         assert_eq!((atomicity.k.at_least, atomicity.delta_ns), (2, Some(1_000_000)));
-        assert_eq!(measures.beats.len(), 7, "without the last reads, with what was not begun");
+        assert_eq!(measures.beats.len(), 7, "excludes final reads, includes unsent requests");
         let [stale] = measures.stale.as_slice() else { panic!("{:?}", measures.stale) };
         assert_eq!((stale.behind_ns, stale.versions, stale.in_fault), (1_000_000, 1, true));
     }

@@ -1,18 +1,16 @@
-//! Systems side by side: one plan for all, and what each guarantees, keeps and costs.
+//! Compares stores under one plan: their guarantees, availability, latency and staleness.
 //!
-//! "Linearizable" or "not linearizable" says little. To choose a store, one needs to know what it guarantees, at what
-//! cost, and what it does when the network breaks. So every system gets the same operations at the same
-//! times and the same schedule of faults, and what is said of it is derived from what its clients saw: the
-//! guarantees that held, the requests that were answered on each side of a partition, how old reads were. The words are those of Brewer's conjecture (Gilbert and Lynch 2002) and of Abadi's PACELC
-//! (IEEE Computer 2012), but no store is called by them for its name.
+//! Every store gets the same operations at the same times, and the same fault schedule. All results
+//! are derived from what clients observed, never from a store's name. The terms are those of CAP
+//! (Gilbert and Lynch 2002) and PACELC (Abadi, IEEE Computer 2012).
 //!
-//! | module | what it is |
+//! | module | contents |
 //! |---|---|
-//! | `plan` | the same for all: seeds, operations, faults |
-//! | `standing` | the runs of one system, added up |
-//! | `measure` | what a run cost: answers, latency and recovery in each phase and on each side |
-//! | `ladder` | guarantees kept and broken, over all runs |
-//! | `reading` | what that comes to, in words |
+//! | `plan` | the seeds, operations and faults that all stores share |
+//! | `standing` | totals over all runs of one store |
+//! | `measure` | availability, latency and recovery time of one run |
+//! | `ladder` | how often each guarantee held |
+//! | `reading` | the CAP and PACELC classification, and summary sentences |
 
 pub mod ladder;
 pub mod measure;
@@ -25,30 +23,30 @@ use serde::Serialize;
 
 use standing::Standing;
 
-/// What came of it all.
+/// The result of a comparison, as stored in `comparison.json`.
 #[derive(Debug, Serialize)]
 pub struct Comparison {
-    /// The version of this form.
+    /// The version of the JSON schema.
     pub schema: u32,
-    /// Live or simulated.
+    /// Whether the runs were live or simulated.
     pub manner: plan::Manner,
-    /// What was done to every store.
+    /// The plan that all stores shared.
     pub plan: plan::Common,
-    /// A short name of all operations and faults.
+    /// A short hash of all operations and faults.
     pub digest: String,
-    /// The command that repeats it.
+    /// The command that repeats the comparison.
     pub reproduce: String,
-    /// The stores, in the order in which they were named.
+    /// The results of each store, in command-line order.
     pub standings: Vec<Standing>,
-    /// What it comes to, a sentence each.
+    /// Summary sentences: one entry per store, then one about convergence.
     pub sentences: Vec<String>,
 }
 
 impl Comparison {
-    /// The current version of the form.
+    /// The current version of the JSON schema.
     pub const SCHEMA: u32 = 2;
 
-    /// Puts it together.
+    /// Creates the comparison, and computes its digest and summary sentences.
     pub fn new(
         manner: plan::Manner,
         plan: plan::Common,

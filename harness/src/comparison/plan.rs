@@ -1,4 +1,4 @@
-//! The plan of a comparison: what every system gets.
+//! The seeds, operations and faults that all stores in a comparison share.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use crate::streams::{Stream, stream};
 use crate::system::System;
 use crate::workload::WorkloadName;
 
-/// How long a cluster is left alone before the first operation or fault. A simulated cluster elects its
-/// first leader in that time.
+/// Delay before the first operation or fault, during which a simulated cluster elects its first
+/// leader.
 pub const WARM_UP: Duration = Duration::from_secs(1);
 
 /// The largest client pool, unless `concurrency` is larger. The databases that Rashomon starts accept 500
@@ -24,18 +24,18 @@ const POOL_MAX: u16 = 400;
 /// Extra room in the pool, because the gaps between operations are random.
 const POOL_HEADROOM: f64 = 1.25;
 
-/// Live or simulated.
+/// Whether runs are live or simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Manner {
-    /// Processes, sockets and disks of this machine.
+    /// Real processes, sockets and disks.
     Live,
-    /// Virtual time: the same bytes every time.
+    /// Deterministic simulation in virtual time.
     Sim,
 }
 
 impl Manner {
-    /// The word for it.
+    /// Returns `live` or `simulated`.
     pub fn as_str(self) -> &'static str {
         match self {
             Manner::Live => "live",
@@ -44,37 +44,37 @@ impl Manner {
     }
 }
 
-/// What is the same for all.
+/// The settings that all stores in a comparison share.
 #[derive(Clone, Debug, Serialize)]
 pub struct Common {
-    /// What clients do.
+    /// The workload.
     pub workload: WorkloadName,
     /// The kinds of fault.
     pub nemesis: FaultKinds,
-    /// The faults of every run, if they are not drawn from its seed.
+    /// A fixed schedule for every run. Without one, faults are generated from the seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<Schedule>,
-    /// Whether every operation of a client begins at another node than the one before.
+    /// Whether clients switch to another node for each operation.
     pub roam: bool,
-    /// Number of nodes, of stores that have several.
+    /// Number of nodes. Ignored for single-node stores.
     pub nodes: u16,
-    /// Number of clients that operations are planned for. The rest of the [pool](Self::pool) stands in for
-    /// those that are busy.
+    /// Number of clients that operations are planned for. The rest of the [pool](Self::pool) takes
+    /// over when those are busy.
     pub concurrency: u16,
     /// Operations per second, all clients together.
     pub rate: f64,
-    /// How long clients work, in seconds.
+    /// Duration of the workload, in seconds.
     pub time_limit_s: f64,
-    /// How long a client waits for one operation, in milliseconds.
+    /// Timeout of one operation, in milliseconds.
     pub operation_timeout_ms: u64,
-    /// The seed of the first run; each further run has the next.
+    /// The seed of the first run. Later runs count up from it.
     pub seed: u64,
-    /// How many runs each system has.
+    /// Number of runs per store.
     pub runs: u64,
 }
 
 impl Common {
-    /// The seeds of the runs.
+    /// Returns the seed of each run.
     pub fn seeds(&self) -> impl Iterator<Item = u64> + use<> {
         let first = self.seed;
         (0..self.runs).map(move |number| first.wrapping_add(number))
@@ -107,24 +107,22 @@ impl Common {
         let operations = Script::new(operations).with_pool(self.pool());
         let drawn = || Schedule::generate(&self.nemesis, seed, time_limit, self.nodes);
         let schedule = self.schedule.clone().unwrap_or_else(drawn);
-        // What a schedule leaves open is decided by its own seed, if it has one.
-        let open = if schedule.seed() == 0 { seed } else { schedule.seed() };
+        // A schedule's own seed, if set, decides its random choices.
+        let schedule_seed = if schedule.seed() == 0 { seed } else { schedule.seed() };
         let delayed = |step: &Step| {
             (step.at <= time_limit).then(|| Step { at: WARM_UP + step.at, ..step.clone() })
         };
-        (operations, schedule.filter_map(delayed).with_seed(open))
+        (operations, schedule.filter_map(delayed).with_seed(schedule_seed))
     }
 
-    /// The run of a seed for one of the systems. Links between clients and nodes break with those between
-    /// nodes: else no client would be on the side of a minority. Clients that go from node to node are on
-    /// no side.
+    /// Returns the plan of one run of `candidate`. Partitions also separate clients from nodes,
+    /// because otherwise no client would be on the minority side. Roaming clients reach all nodes.
     pub fn plan_of(&self, candidate: &Candidate, seed: u64) -> Plan {
         let (operations, schedule) = self.drawn(seed);
         let nodes = candidate.nodes;
-        // What names nodes that a store of one node does not have cannot strike it.
-        let can_strike = |step: &Step| Schedule::new(0, vec![step.clone()]).check(nodes).is_ok();
-        let schedule =
-            schedule.filter_map(|step| can_strike(step).then(|| step.clone())).sound(nodes);
+        // Drop steps that name nodes which a single-node store lacks.
+        let applies = |step: &Step| Schedule::new(0, vec![step.clone()]).check(nodes).is_ok();
+        let schedule = schedule.filter_map(|step| applies(step).then(|| step.clone())).sound(nodes);
         Plan {
             version: crate::version::current().into(),
             store: candidate.profile.name.clone(),
@@ -157,7 +155,7 @@ impl Common {
         plan
     }
 
-    /// A short name of all operations and faults: who has the same one compared the same.
+    /// Returns a short hash of all operations and faults. Equal digests mean equal inputs.
     pub fn digest(&self) -> String {
         let mut hash = Sha256::new();
         for seed in self.seeds() {
@@ -191,7 +189,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_names_a_node_that_is_not_there_is_left_out() {
+    fn steps_that_name_missing_nodes_are_dropped() {
         let steps = "seed 1; at 1s kill n4; at 2s kill random 1; at 3s restart";
         let schedule = Some(steps.parse().expect("a schedule"));
         let common = Common { schedule, ..common() };
@@ -239,7 +237,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_digest_names_operations_and_faults() {
+    fn the_digest_depends_on_operations_and_faults() {
         let digest = common().digest();
         assert_eq!(digest.len(), 12);
         assert_eq!(digest, common().digest());

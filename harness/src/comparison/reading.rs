@@ -1,10 +1,10 @@
-//! What the figures come to, in words: derived from what was measured, never from a store's name.
+//! Classifies a store's measured trade-off, and describes it in sentences.
 //!
-//! When links are cut, a store either answers on both sides and lets them drift apart, or refuses on
-//! one of them (Gilbert and Lynch, "Brewer's Conjecture and the Feasibility of Consistent,
-//! Available, Partition-Tolerant Web Services", 2002). When none are, it still may answer from what is
-//! near, at once, or ask the others first (Abadi, "Consistency Tradeoffs in Modern Distributed Database
-//! System Design", 2012).
+//! During a partition, a store either serves both sides and lets them diverge, or rejects requests
+//! on one side (Gilbert and Lynch, "Brewer's Conjecture and the Feasibility of Consistent,
+//! Available, Partition-Tolerant Web Services", 2002). Without a partition, it either responds from
+//! a local replica or coordinates first (Abadi, "Consistency Tradeoffs in Modern Distributed
+//! Database System Design", 2012).
 
 use rashomon_checker::consistency::Bounds;
 use serde::Serialize;
@@ -14,75 +14,77 @@ use super::standing::{Share, Standing};
 use crate::figures::{count, many, span};
 use crate::guarantees::{Kept, LINEARIZABLE};
 
-/// What a store chose, as far as its runs show.
+/// The property that a store favoured in the measured runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Choice {
-    /// It refused rather than let clients see different things.
+    /// The store rejected or delayed requests to stay consistent.
     Consistency,
-    /// It answered, and clients saw different things.
+    /// The store served the minority side, and was not linearizable.
     Availability,
-    /// It answered at once, from what was near, and clients saw different things.
+    /// The store returned stale reads even without faults.
     Latency,
-    /// It answered, and nothing speaks against one order.
+    /// The store was both available and linearizable.
     Both,
-    /// It did neither.
+    /// The store was neither available nor linearizable.
     Neither,
-    /// Nobody can tell, because too few requests were answered before any fault struck. In a live run this
-    /// machine was too busy.
+    /// Undecided, because too few requests succeeded before the first fault. In a live run, this
+    /// means that the machine was overloaded.
     Busy,
-    /// It was not put to the test.
+    /// The runs did not test this trade-off.
     #[default]
     Untested,
 }
 
-/// What a store chose under partition, and else.
+/// A store's PACELC classification.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Reading {
-    /// While links were cut.
+    /// The trade-off during partitions.
     pub partition: Choice,
-    /// While no fault stood.
+    /// The trade-off while no fault was active.
     pub calm: Choice,
 }
 
-/// Fewer requests than these tell nothing.
-const ENOUGH: u64 = 20;
-/// A side is available that answers so many requests, of those that are answered without faults.
-const AVAILABLE: f64 = 0.95;
-/// With fewer answers than this before any fault, nothing can be said of what faults do.
-const ENOUGH_ANSWERS: f64 = 0.5;
+/// Minimum number of requests needed for a classification.
+const MIN_REQUESTS: u64 = 20;
+/// A side counts as available if it reaches this fraction of the availability without faults.
+const AVAILABLE_FRACTION: f64 = 0.95;
+/// Minimum availability before the first fault. Below it, the effect of faults cannot be measured.
+const MIN_BASELINE: f64 = 0.5;
 
 impl Reading {
-    /// What the runs of a system show.
+    /// Classifies a store by the results of its runs.
     pub fn of(standing: &Standing) -> Self {
-        let order = standing.ladder.rung(LINEARIZABLE).map_or(Kept::Unknown, |rung| rung.kept());
+        let linearizable =
+            standing.ladder.rung(LINEARIZABLE).map_or(Kept::Unknown, |rung| rung.kept());
         let minority = &standing.cost.minority;
         let before = &standing.cost.before;
-        let usual = before.availability.filter(|_| before.due >= ENOUGH).unwrap_or(1.0);
-        let available = minority.availability.is_some_and(|share| share >= AVAILABLE * usual);
-        let partition = match (order, available) {
-            _ if minority.due < ENOUGH => Choice::Untested,
+        let baseline = before.availability.filter(|_| before.due >= MIN_REQUESTS).unwrap_or(1.0);
+        let available =
+            minority.availability.is_some_and(|share| share >= AVAILABLE_FRACTION * baseline);
+        let partition = match (linearizable, available) {
+            _ if minority.due < MIN_REQUESTS => Choice::Untested,
             (Kept::Unknown, _) => Choice::Untested,
-            _ if usual < ENOUGH_ANSWERS => Choice::Busy,
+            _ if baseline < MIN_BASELINE => Choice::Busy,
             (Kept::Held, true) => Choice::Both,
             (Kept::Held, false) => Choice::Consistency,
             (Kept::Violated, true) => Choice::Availability,
             (Kept::Violated, false) => Choice::Neither,
         };
         let age = &standing.age;
-        let calm = match order {
-            // Of values side by side it is not known how old they are.
-            _ if age.reads < ENOUGH || age.reads < age.unjudged => Choice::Untested,
+        let calm = match linearizable {
+            // The staleness of reads that return siblings is unknown.
+            _ if age.reads < MIN_REQUESTS || age.reads < age.unjudged => Choice::Untested,
             Kept::Unknown => Choice::Untested,
             _ if age.stale_in_calm > 0 => Choice::Latency,
-            // Without anybody to ask there is nothing to choose.
+            // A single node does not coordinate, so it has no trade-off.
             _ if standing.nodes == 1 => Choice::Both,
             _ => Choice::Consistency,
         };
         Reading { partition, calm }
     }
 
-    /// In the words of PACELC: `PC/EC`, `PA/EL`; a dash where nothing was chosen.
+    /// Returns the PACELC notation, such as `PC/EC` or `PA/EL`. A dash marks an unclassified half.
     pub fn letters(self) -> String {
         let partition = match self.partition {
             Choice::Consistency => "PC",
@@ -98,89 +100,92 @@ impl Reading {
     }
 }
 
-/// What the comparison comes to, in a sentence or two for each store.
+/// Returns a few summary sentences for each store, then one about convergence.
 pub fn sentences(standings: &[Standing], manner: Manner) -> Vec<String> {
-    let time = if manner == Manner::Sim { " of virtual time" } else { "" };
+    let time = if manner == Manner::Sim { " (in virtual time)" } else { "" };
     let mut sentences: Vec<String> = standings
         .iter()
         .map(|it| {
-            let mut told = vec![in_faults(it), age(it), in_partition(it, manner)];
-            told.retain(|sentence| !sentence.is_empty());
-            format!("{}: {}", it.name, told.join(" "))
+            let mut parts = vec![
+                availability_sentence(it),
+                staleness_sentence(it),
+                partition_sentence(it, manner),
+            ];
+            parts.retain(|sentence| !sentence.is_empty());
+            format!("{}: {}", it.name, parts.join(" "))
         })
         .collect();
-    let agreed: Vec<String> = standings.iter().map(agreement).collect();
-    sentences.push(format!("When all was mended, the nodes agreed: {}{time}.", agreed.join("; ")));
+    let agreed: Vec<String> = standings.iter().map(convergence_clause).collect();
+    sentences.push(format!(
+        "After all faults were healed, the replicas converged{time}: {}.",
+        agreed.join("; ")
+    ));
     sentences
 }
 
-fn in_faults(standing: &Standing) -> String {
+fn availability_sentence(standing: &Standing) -> String {
     let during = &standing.cost.during;
     match during.due {
-        0 => "no fault struck, so nothing is known of how it fares under one.".into(),
+        0 => "no fault was injected, so availability during faults is unknown.".into(),
         due => {
             let due = count(due as usize);
-            format!("while faults stood, it answered {} of {due} requests.", percent(during))
+            format!("served {} of {due} requests during faults.", percent(during))
         }
     }
 }
 
-fn age(standing: &Standing) -> String {
+fn staleness_sentence(standing: &Standing) -> String {
     let age = &standing.age;
     let reads = match age.unjudged {
         0 => format!("{} reads", count(age.reads as usize)),
-        _ => format!("{} reads whose age is known", count(age.reads as usize)),
+        _ => format!("{} measurable reads", count(age.reads as usize)),
     };
     let worst = || {
         let versions = many(age.versions[2] as usize, "write");
-        format!("the worst {} and {versions} behind", span(age.behind.max_ns))
+        format!("by up to {} and {versions}", span(age.behind.max_ns))
     };
     match age.stale {
-        // Nobody can tell it of transactions.
+        // Staleness is not measured for transactions.
         _ if age.reads == 0 => String::new(),
         0 => format!("None of {reads} was stale."),
-        1 => format!("Of {reads} one was stale, {}.", worst()),
-        stale => format!("Of {reads} {} were stale, {}.", count(stale as usize), worst()),
+        1 => format!("One of {reads} was stale, {}.", worst()),
+        stale => format!("{} of {reads} were stale, {}.", count(stale as usize), worst()),
     }
 }
 
-fn in_partition(standing: &Standing, manner: Manner) -> String {
+fn partition_sentence(standing: &Standing, manner: Manner) -> String {
     let cost = &standing.cost;
     let choice = match standing.reading.partition {
         Choice::Untested => return String::new(),
-        Choice::Consistency => "it chose consistency",
-        Choice::Availability => "it chose availability",
-        Choice::Both | Choice::Latency => "these runs show no price that it paid",
-        Choice::Neither => "it kept neither consistency nor availability",
+        Choice::Consistency => "it favoured consistency",
+        Choice::Availability => "it favoured availability",
+        Choice::Both | Choice::Latency => "it stayed both consistent and available in these runs",
+        Choice::Neither => "it was neither linearizable nor fully available",
         Choice::Busy if manner == Manner::Sim => {
-            "too few requests were answered before the first fault to tell what it chose"
+            "too few requests were served before the first fault to classify it"
         }
-        Choice::Busy => "this machine was too busy to tell what it chose",
+        Choice::Busy => "this machine was too busy to classify it",
     };
     format!(
-        "While links were cut, clients beside a minority got {} answered, those beside a majority {}: {choice}.",
+        "During partitions it served {} on the minority side and {} on the majority side: {choice}.",
         percent(&cost.minority),
         percent(&cost.majority),
     )
 }
 
-fn agreement(standing: &Standing) -> String {
+fn convergence_clause(standing: &Standing) -> String {
     let (name, cost) = (&standing.name, &standing.cost);
     let runs = standing.runs.len() as u64;
     match (&cost.convergence, cost.not_converged) {
         (Some(took), 0) if runs == 1 => format!("{name} in {}", span(took.max_ns)),
         (Some(took), 0) => {
-            format!(
-                "{name} in {} at the median and {} at most",
-                span(took.p50_ns),
-                span(took.max_ns)
-            )
+            format!("{name} in {} (median), at most {}", span(took.p50_ns), span(took.max_ns))
         }
         (_, never) => format!("{name} not at all in {never} of {runs} runs"),
     }
 }
 
-/// How many of the last writes a read may return, as far as that is known: `1`, `3–5`, `9 or more`.
+/// Formats the bounds on k-atomicity: `1`, `3–5` or `9 or more`.
 pub fn writes(k: Option<Bounds<u32>>) -> String {
     match k {
         None => "–".into(),
@@ -190,11 +195,11 @@ pub fn writes(k: Option<Bounds<u32>>) -> String {
     }
 }
 
-/// A share as people read it, `99.8 %`; `–` if nobody asked.
+/// Formats availability as `99.8 %`, or `–` if there were no requests.
 pub fn percent(share: &Share) -> String {
     match share.availability {
         None => "–".into(),
-        // What is not all must not look like all.
+        // Round down, so that only full availability prints as 100 %.
         Some(part) if part < 1.0 => format!("{:.1} %", (part * 1000.0).floor() / 10.0),
         Some(_) => "100 %".into(),
     }
@@ -210,9 +215,9 @@ mod tests {
     fn a_simulated_run_does_not_blame_the_machine() {
         let mut standing = Standing::new(&candidate(), WorkloadName::default());
         standing.reading.partition = Choice::Busy;
-        assert!(in_partition(&standing, Manner::Live).contains("machine was too busy"));
-        let simulated = in_partition(&standing, Manner::Sim);
-        assert!(simulated.contains("too few requests were answered before the first fault"));
+        assert!(partition_sentence(&standing, Manner::Live).contains("machine was too busy"));
+        let simulated = partition_sentence(&standing, Manner::Sim);
+        assert!(simulated.contains("too few requests were served before the first fault"));
         assert!(!simulated.contains("machine"), "{simulated}");
     }
 }

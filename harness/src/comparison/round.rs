@@ -11,21 +11,21 @@ use crate::run::Recovery;
 use crate::script::Script;
 use crate::system::Profile;
 
-/// One judged run.
+/// One checked and measured run.
 #[derive(Debug)]
 pub struct Round {
-    /// What came out.
+    /// The verdict and the history.
     pub judged: Judged,
-    /// What it cost.
+    /// Availability, latency and staleness.
     pub measures: Measures,
 }
 
 impl Round {
-    /// Checks and measures a run of the operations in `script`. A store that no fault could affect is compared all
-    /// the same, so this waives the lack of an effective fault if the run injected none.
+    /// Checks and measures a run of the operations in `script`. If the run injected no fault, the
+    /// finding "no effective fault" is waived, so that the store can still be compared.
     ///
     /// # Errors
-    /// When the events are not a history.
+    /// Fails if the events do not form a history.
     pub fn of(
         plan: &Plan,
         script: &Script,

@@ -1,4 +1,4 @@
-//! The runs of one system, live or simulated, and what they add up to.
+//! Totals over all runs of one store in a comparison.
 
 use std::path::PathBuf;
 
@@ -17,19 +17,19 @@ use crate::run::chronicle::FaultSpan;
 use crate::system::Profile;
 use crate::workload::WorkloadName;
 
-/// A system to be compared.
+/// A store to be compared.
 #[derive(Clone, Debug)]
 pub struct Candidate {
-    /// What it can do, on as many nodes as it is compared with.
+    /// The store's capabilities at this cluster size.
     pub profile: Profile,
     /// Number of nodes.
     pub nodes: u16,
-    /// By which guarantees it is judged, if not by its own.
+    /// Guarantees to check in place of the store's own.
     pub expect: Option<Guarantees>,
 }
 
 impl Candidate {
-    /// By which guarantees it is judged.
+    /// Returns the guarantees to check.
     pub fn guarantees(&self) -> Guarantees {
         let given = &self.profile.guarantees;
         let expect = self.expect.clone();
@@ -37,33 +37,33 @@ impl Candidate {
     }
 }
 
-/// One run in a line.
+/// The verdict of one run.
 #[derive(Clone, Debug, Serialize)]
 pub struct RunLine {
     /// The seed.
     pub seed: u64,
-    /// The verdict by the guarantees.
+    /// The verdict.
     pub verdict: VerdictWord,
-    /// The verdict in a sentence.
+    /// A one-sentence reason for the verdict.
     pub why: String,
     /// The run's directory, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub directory: Option<PathBuf>,
 }
 
-/// What was asked of a store, and answered.
+/// Availability and latency of a group of requests.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Share {
-    /// Requests that were due.
+    /// Number of requests that were scheduled.
     pub due: u64,
-    /// Those of them that were never sent, because no client was idle.
+    /// Number of scheduled requests that were never sent, because no client was idle.
     pub left_out: u64,
-    /// Answers.
+    /// Number of requests that got a response.
     pub answered: u64,
-    /// Answers of those that were due, if any was.
+    /// `answered / due`, or `None` if no request was scheduled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub availability: Option<f64>,
-    /// How long the answers took, if there were any.
+    /// Latency of the responses, if there were any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<Latency>,
 }
@@ -80,105 +80,104 @@ impl Share {
     }
 }
 
-/// What a store costs its clients.
+/// A store's availability, latency and recovery times.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Cost {
-    /// Before the first fault.
+    /// Requests before the first fault.
     pub before: Share,
-    /// While a fault stood.
+    /// Requests while a fault was active.
     pub during: Share,
-    /// After and between faults.
+    /// Requests after and between faults.
     pub after: Share,
-    /// While links were closed, beside nodes that met a majority.
+    /// Requests on the majority side of a partition.
     pub majority: Share,
-    /// While links were closed, beside the others.
+    /// Requests on the minority side of a partition.
     pub minority: Share,
-    /// Answers a second, as long as clients worked.
+    /// Responses per second during the workload.
     pub answers_per_s: f64,
-    /// From when a fault was undone to the first answer beside a node that it had struck.
+    /// Time from healing a fault to the first response for a client of an affected node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Latency>,
-    /// After how many faults no client there got an answer again while clients worked.
+    /// Number of faults after which no such client got a response before the workload ended.
     pub not_recovered: u64,
-    /// From the end of all faults until all nodes served and agreed.
+    /// Time from the final heal until all nodes served and agreed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub convergence: Option<Latency>,
-    /// In how many runs they never did.
+    /// Number of runs in which the nodes never agreed.
     pub not_converged: u64,
 }
 
-/// How old reads were.
+/// Staleness of a store's reads.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Age {
-    /// Reads of which it is known.
+    /// Number of reads whose staleness could be measured.
     pub reads: u64,
-    /// Those of which it is not.
+    /// Number of reads whose staleness could not be measured.
     pub unjudged: u64,
-    /// Those whose answer had been overwritten before they began.
+    /// Number of reads that returned a value which had been overwritten before they were invoked.
     pub stale: u64,
-    /// Those of them that began while no fault stood.
+    /// Number of stale reads invoked while no fault was active.
     pub stale_in_calm: u64,
-    /// How long the answers had been overwritten: over all reads, fresh ones being no time behind.
+    /// Time since the returned value was overwritten, over all reads. A fresh read counts as zero.
     pub behind: Latency,
-    /// By how many writes, at least: the median, of 99 in a hundred, and at most.
+    /// Lower bounds on the number of newer writes: the median, 99th percentile and maximum.
     pub versions: [u32; 3],
-    /// How far from atomic its registers were, in the worst of the runs: every read returns one of the
-    /// last k writes.
+    /// k-atomicity in the worst run: every read returned one of the last k writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub k: Option<Bounds<u32>>,
-    /// And every read returns what would have been right at most so long before, in nanoseconds; `None`
-    /// if that is not known of every run.
+    /// Δ-atomicity in the worst run: every read returned a value that was current at most this many
+    /// nanoseconds earlier. `None` unless it is known for every run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delta_ns: Option<u64>,
 }
 
-/// What the runs of a system add up to.
+/// The results of all runs of one store.
 #[derive(Debug, Serialize)]
 pub struct Standing {
-    /// Its name with its settings.
+    /// The store's name and settings.
     pub name: String,
-    /// On how many nodes.
+    /// Number of nodes.
     pub nodes: u16,
-    /// By which guarantees it is judged.
+    /// The guarantees that the verdict is based on.
     pub guarantees: Guarantees,
-    /// Whether it kept them.
+    /// The worst verdict of any run.
     pub verdict: VerdictWord,
-    /// The same in a sentence.
+    /// A one-sentence reason for the verdict.
     pub why: String,
-    /// Every guarantee.
+    /// The results of every guarantee, claimed or not.
     pub ladder: Ladder,
-    /// What it cost.
+    /// Availability, latency and recovery times.
     pub cost: Cost,
-    /// How old its reads were.
+    /// Staleness of reads.
     pub age: Age,
-    /// What it chose, as far as the runs show.
+    /// The PACELC classification.
     pub reading: Reading,
-    /// The runs.
+    /// The verdict of each run.
     pub runs: Vec<RunLine>,
-    /// Of every stale read, how long what it returned had been overwritten, in nanoseconds.
+    /// For every stale read, the time since its value was overwritten, in nanoseconds.
     #[serde(skip)]
     pub behind_ns: Vec<u64>,
-    /// The first run over time.
+    /// The timeline of the first run.
     #[serde(skip)]
     pub pace: Pace,
     #[serde(skip)]
-    sum: Sum,
+    totals: Totals,
 }
 
-/// A run over time.
+/// The timeline of one run, for charts.
 #[derive(Debug, Default)]
 pub struct Pace {
-    /// Every request: when it was made, and whether it was answered.
+    /// For every request, its time and whether it got a response.
     pub beats: Vec<(u64, bool)>,
-    /// When stale reads were made.
+    /// The invocation time of each stale read.
     pub stale: Vec<u64>,
-    /// The faults as they struck.
+    /// The faults that were injected.
     pub faults: Vec<FaultSpan>,
 }
 
-/// What is added up before it is told.
+/// Running totals, which [`Standing::finished`] turns into figures.
 #[derive(Debug, Default)]
-struct Sum {
+struct Totals {
     phases: [Load; 3],
     sides: [Load; 2],
     recoveries: Vec<u64>,
@@ -193,7 +192,7 @@ struct Sum {
 }
 
 impl Standing {
-    /// A system without a run, to be compared by a workload.
+    /// Creates empty results for `candidate` under `workload`.
     pub fn new(candidate: &Candidate, workload: WorkloadName) -> Self {
         let guarantees = candidate.guarantees();
         Standing {
@@ -209,7 +208,7 @@ impl Standing {
             runs: Vec::new(),
             behind_ns: Vec::new(),
             pace: Pace::default(),
-            sum: Sum::default(),
+            totals: Totals::default(),
         }
     }
 
@@ -224,37 +223,37 @@ impl Standing {
                 faults: measures.faults,
             };
         }
-        let sum = &mut self.sum;
-        sum.phases.iter_mut().zip(measures.phases).for_each(|(sum, load)| sum.add(load));
-        sum.sides.iter_mut().zip(measures.sides).for_each(|(sum, load)| sum.add(load));
+        let totals = &mut self.totals;
+        totals.phases.iter_mut().zip(measures.phases).for_each(|(totals, load)| totals.add(load));
+        totals.sides.iter_mut().zip(measures.sides).for_each(|(totals, load)| totals.add(load));
         for recovery in measures.recoveries {
             match recovery {
-                Some(took) => sum.recoveries.push(took),
-                None => sum.not_recovered += 1,
+                Some(took) => totals.recoveries.push(took),
+                None => totals.not_recovered += 1,
             }
         }
         match measures.converged_ms {
-            Some(took) => sum.convergences.push(took.saturating_mul(1_000_000)),
-            None => sum.not_converged += 1,
+            Some(took) => totals.convergences.push(took.saturating_mul(1_000_000)),
+            None => totals.not_converged += 1,
         }
-        sum.reads += measures.reads;
-        sum.unjudged += measures.unjudged;
-        sum.atomicities.extend(measures.atomicity);
+        totals.reads += measures.reads;
+        totals.unjudged += measures.unjudged;
+        totals.atomicities.extend(measures.atomicity);
         for stale in &measures.stale {
             self.behind_ns.push(stale.behind_ns);
-            sum.versions.push(stale.versions);
-            sum.stale_in_calm += u64::from(!stale.in_fault);
+            totals.versions.push(stale.versions);
+            totals.stale_in_calm += u64::from(!stale.in_fault);
         }
-        self.note(&results);
+        self.record_verdict(&results);
     }
 
-    fn note(&mut self, results: &Results) {
-        let worse = |word: VerdictWord| match word {
+    fn record_verdict(&mut self, results: &Results) {
+        let severity = |word: VerdictWord| match word {
             VerdictWord::Valid => 0,
             VerdictWord::Unknown => 1,
             VerdictWord::Violation => 2,
         };
-        if self.runs.is_empty() || worse(results.verdict) > worse(self.verdict) {
+        if self.runs.is_empty() || severity(results.verdict) > severity(self.verdict) {
             self.verdict = results.verdict;
             self.why.clone_from(&results.why);
         }
@@ -267,11 +266,11 @@ impl Standing {
         });
     }
 
-    /// Adds everything up.
+    /// Computes the final figures from the runs added so far.
     pub fn finished(mut self, common: &Common) -> Self {
-        let sum = std::mem::take(&mut self.sum);
-        let [before, during, after] = sum.phases.each_ref().map(Share::of);
-        let [majority, minority] = sum.sides.each_ref().map(Share::of);
+        let totals = std::mem::take(&mut self.totals);
+        let [before, during, after] = totals.phases.each_ref().map(Share::of);
+        let [majority, minority] = totals.sides.each_ref().map(Share::of);
         let seconds = common.time_limit_s * self.runs.len() as f64;
         self.cost = Cost {
             answers_per_s: (before.answered + during.answered + after.answered) as f64 / seconds,
@@ -280,45 +279,45 @@ impl Standing {
             after,
             majority,
             minority,
-            recovery: Latency::of(sum.recoveries),
-            not_recovered: sum.not_recovered,
-            convergence: Latency::of(sum.convergences),
-            not_converged: sum.not_converged,
+            recovery: Latency::of(totals.recoveries),
+            not_recovered: totals.not_recovered,
+            convergence: Latency::of(totals.convergences),
+            not_converged: totals.not_converged,
         };
-        let fresh = sum.reads.saturating_sub(self.behind_ns.len() as u64) as usize;
+        let fresh = totals.reads.saturating_sub(self.behind_ns.len() as u64) as usize;
         let mut behind = vec![0; fresh];
         behind.extend(&self.behind_ns);
         let mut versions = vec![0; fresh];
-        versions.extend(&sum.versions);
+        versions.extend(&totals.versions);
         self.age = Age {
-            reads: sum.reads,
-            unjudged: sum.unjudged,
+            reads: totals.reads,
+            unjudged: totals.unjudged,
             stale: self.behind_ns.len() as u64,
-            stale_in_calm: sum.stale_in_calm,
+            stale_in_calm: totals.stale_in_calm,
             behind: Latency::of(behind).unwrap_or_default(),
             versions: quantiles(versions),
-            k: sum.atomicities.iter().map(|it| it.k).reduce(worse),
-            delta_ns: longest(sum.atomicities.iter().map(|it| it.delta_ns)),
+            k: totals.atomicities.iter().map(|it| it.k).reduce(max_bounds),
+            delta_ns: longest(totals.atomicities.iter().map(|it| it.delta_ns)),
         };
         self.reading = Reading::of(&self);
         self
     }
 }
 
-/// What is known of the greater of two numbers.
-fn worse(one: Bounds<u32>, other: Bounds<u32>) -> Bounds<u32> {
+/// Returns bounds on the maximum of two bounded numbers.
+fn max_bounds(one: Bounds<u32>, other: Bounds<u32>) -> Bounds<u32> {
     Bounds {
         at_least: one.at_least.max(other.at_least),
         at_most: one.at_most.zip(other.at_most).map(|(one, other)| one.max(other)),
     }
 }
 
-/// The longest of some times, if all are known.
+/// Returns the longest time, or `None` if any is unknown.
 fn longest(mut times: impl Iterator<Item = Option<u64>>) -> Option<u64> {
     times.try_fold(0, |longest, time| Some(longest.max(time?)))
 }
 
-/// The median, of 99 in a hundred, and the greatest; by nearest rank.
+/// Returns the median, 99th percentile and maximum, by nearest rank.
 fn quantiles(sample: Vec<u32>) -> [u32; 3] {
     let sample = sample.into_iter().map(u64::from).collect();
     Latency::of(sample).map_or([0; 3], |it| [it.p50_ns, it.p99_ns, it.max_ns].map(|n| n as u32))

@@ -1,13 +1,12 @@
-//! The page of a comparison: the ladder, the cost, the age of reads and the runs over time, for
-//! all stores on one page that needs no scripts.
+//! The HTML page of a comparison. It needs no scripts.
 
 use std::fmt::Write;
 use std::path::Path;
 
-use super::markup::{text, word};
+use super::markup::{href, text, word};
 use super::shown::{self, Shown};
 use super::{bands, begin, cycle, picture, sign, tables};
-use crate::comparison::{differing, headline, interval, worst};
+use crate::comparison::{differing, failure_word, headline, interval, settings, title, worst};
 use rashomon_harness::comparison::Comparison;
 use rashomon_harness::comparison::ladder::{Example, Rung};
 use rashomon_harness::comparison::reading::{Choice, percent, writes};
@@ -17,16 +16,23 @@ use rashomon_harness::guarantees::Kept;
 use rashomon_harness::results::{Latency, VerdictWord};
 
 mod charts;
+mod overview;
 
-/// The page. Runs that have a directory below `place` are linked to.
+/// With fewer runs, a confidence interval is too wide to be useful.
+const MIN_RUNS_FOR_RATE: u64 = 10;
+
+/// Renders the page, with links to the runs whose directories are inside `place`.
 pub fn render(comparison: &Comparison, place: &Path) -> String {
     let mut page = String::new();
     head(&mut page, comparison);
     page += &bands::definitions();
     page += "<main>";
-    broken(&mut page, &comparison.standings);
-    charts::pace(&mut page, comparison);
-    ladder(&mut page, &comparison.standings);
+    let (title, settings) = (title(comparison), settings(&comparison.plan));
+    let _ = write!(page, "<p class=\"note\">{}. {}.</p>", text(title), text(settings));
+    failures(&mut page, &comparison.standings);
+    overview::draw(&mut page, &comparison.standings);
+    guarantees(&mut page, &comparison.standings);
+    charts::timeline(&mut page, comparison);
     sentences(&mut page, comparison);
     cost(&mut page, &comparison.standings);
     charts::staleness(&mut page, &comparison.standings);
@@ -36,7 +42,7 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
     page
 }
 
-/// The worst verdict of all.
+/// Returns the worst verdict of any store.
 pub fn verdict(standings: &[Standing]) -> VerdictWord {
     let any = |word| standings.iter().any(|standing| standing.verdict == word);
     match () {
@@ -51,39 +57,30 @@ fn head(page: &mut String, comparison: &Comparison) {
     let (_, sign) = sign(verdict);
     let names: Vec<String> = comparison.standings.iter().map(|it| it.name.to_string()).collect();
     let names = names.join(" · ");
-    let plan = &comparison.plan;
     let words = match verdict {
-        VerdictWord::Valid => "Every store keeps its guarantees",
-        VerdictWord::Violation => "A store breaks a guarantee",
-        VerdictWord::Unknown => "It is not known whether every store keeps its guarantees",
+        VerdictWord::Valid => "Every store met the guarantees that it claims",
+        VerdictWord::Violation => "A store violated a guarantee that it claims",
+        VerdictWord::Unknown => "Some stores could not be checked conclusively",
     };
     begin(page, &names, verdict, "");
     let _ = write!(
         page,
         "<header><h1><svg class=\"sign\" viewBox=\"0 0 24 24\" aria-hidden=\"true\">{sign}</svg>{}</h1>\
-         <p class=\"run\">{words}<br><span>{} · {} · {} clients (pool of {}) · {}/s · {} s · {} each from seed {}</span></p></header>",
+         <p class=\"run\">{words}</p></header>",
         text(headline(&comparison.standings)),
-        comparison.manner.as_str(),
-        plan.workload,
-        plan.concurrency,
-        plan.pool(),
-        plan.rate,
-        plan.time_limit_s,
-        rashomon_harness::figures::many(plan.runs as usize, "run"),
-        plan.seed,
     );
 }
 
 fn sentences(page: &mut String, comparison: &Comparison) {
-    *page += "<section><h2>In words</h2><ul class=\"sentences\">";
+    *page += "<section><h2>Summary</h2><ul class=\"sentences\">";
     for sentence in &comparison.sentences {
         let _ = write!(page, "<li>{}</li>", text(sentence));
     }
     *page += "</ul></section>";
 }
 
-/// Which stores broke a guarantee that they give, or could not be judged.
-fn broken(page: &mut String, standings: &[Standing]) {
+/// Lists the stores whose verdict is not VALID.
+fn failures(page: &mut String, standings: &[Standing]) {
     let bad = standings.iter().filter(|it| it.verdict != VerdictWord::Valid);
     for standing in bad {
         let word = standing.verdict.as_str();
@@ -96,7 +93,7 @@ fn broken(page: &mut String, standings: &[Standing]) {
     }
 }
 
-/// The first row of a table with a column for each store.
+/// Opens a table that has one column per store.
 fn heading(page: &mut String, standings: &[Standing], first: &str) {
     let _ =
         write!(page, "<div class=\"scroll\"><table class=\"stores\"><thead><tr><th>{first}</th>");
@@ -106,30 +103,31 @@ fn heading(page: &mut String, standings: &[Standing], first: &str) {
     *page += "</tr></thead><tbody>";
 }
 
-fn ladder(page: &mut String, standings: &[Standing]) {
-    *page += "<section><h2>What each store keeps</h2>";
+fn guarantees(page: &mut String, standings: &[Standing]) {
+    *page += "<section><h2>Guarantees</h2>";
     let all = standings.first().map_or(0, |standing| standing.ladder.0.len());
     let differ = differing(standings);
-    let alike: Vec<usize> = (0..all).filter(|row| !differ.contains(row)).collect();
+    let identical: Vec<usize> = (0..all).filter(|row| !differ.contains(row)).collect();
     if differ.is_empty() {
-        *page += "<p>They do not differ in any guarantee.</p>";
+        *page += "<p>Every guarantee has the same result in all stores.</p>";
     } else {
-        rungs(page, standings, &differ);
+        guarantee_table(page, standings, &differ);
     }
-    if !alike.is_empty() {
-        let others = rashomon_harness::figures::many(alike.len(), "guarantee");
-        let _ = write!(page, "<details><summary>{others} in which they do not differ</summary>");
-        rungs(page, standings, &alike);
+    if !identical.is_empty() {
+        let others = rashomon_harness::figures::many(identical.len(), "guarantee");
+        let _ =
+            write!(page, "<details><summary>{others} with the same result in all stores</summary>");
+        guarantee_table(page, standings, &identical);
         *page += "</details>";
     }
-    *page += "<p class=\"note\"><b>●</b> guaranteed by the store: broken, that is a violation. \
-              What is broken and not guaranteed is information, and links to the least example. \
-              The rate is that of runs in which it is broken, with 95 % confidence; where that never \
-              happened, by the rule of three.</p></section>";
+    *page += "<p class=\"note\"><b>●</b> The store claims this guarantee, so the test fails if \
+              it does not hold. Other guarantees are shown for information. Links lead to a minimal \
+              counterexample. With ten or more runs, the failure rate is a 95 % confidence interval \
+              for the share of runs with a counterexample.</p></section>";
 }
 
-/// A table of some guarantees.
-fn rungs(page: &mut String, standings: &[Standing], rows: &[usize]) {
+/// Writes a table of the guarantees whose indices are `rows`.
+fn guarantee_table(page: &mut String, standings: &[Standing], rows: &[usize]) {
     heading(page, standings, "Guarantee");
     for &row in rows {
         let name = &standings[0].ladder.0[row].name;
@@ -143,18 +141,18 @@ fn rungs(page: &mut String, standings: &[Standing], rows: &[usize]) {
 }
 
 fn cell(page: &mut String, rung: &Rung, (column, row): (usize, usize)) {
-    let mark = if rung.given { " <b title=\"guaranteed\">●</b>" } else { "" };
+    let mark = if rung.given { " <b title=\"claimed by the store\">●</b>" } else { "" };
     let all = rung.held + rung.violated + rung.unknown;
-    let rate = rung
-        .broken_rate
-        .filter(|_| all > 1)
-        .map_or(String::new(), |rate| format!("<br><small>broken in {}</small>", interval(rate)));
+    let rate =
+        rung.broken_rate.filter(|_| all >= MIN_RUNS_FOR_RATE).map_or(String::new(), |rate| {
+            format!("<br><small>failure rate {}</small>", interval(rate))
+        });
     let (class, words) = match rung.kept() {
-        Kept::Held => ("held", format!("held {}/{all}", rung.held)),
-        Kept::Unknown => ("unsure", "unknown".to_owned()),
+        Kept::Held => ("held", format!("held in {}/{all}", rung.held)),
+        Kept::Unknown => ("unsure", "undecided".to_owned()),
         Kept::Violated => {
             let class = if rung.given { "broken promised" } else { "broken" };
-            let words = format!("broken {}/{all}", rung.violated);
+            let words = format!("{} in {}/{all}", failure_word(rung), rung.violated);
             (class, format!("<a href=\"#example-{column}-{row}\">{words}</a>"))
         }
     };
@@ -164,7 +162,7 @@ fn cell(page: &mut String, rung: &Rung, (column, row): (usize, usize)) {
 }
 
 fn cost(page: &mut String, standings: &[Standing]) {
-    *page += "<section><h2>What it costs</h2>";
+    *page += "<section><h2>Availability, latency and staleness</h2>";
     heading(page, standings, "");
     let mut row = |name: &str, figure: &dyn Fn(&Standing) -> String| {
         let _ = write!(page, "<tr><td>{name}</td>");
@@ -173,52 +171,54 @@ fn cost(page: &mut String, standings: &[Standing]) {
         }
         *page += "</tr>";
     };
-    for (when, of) in SHARES {
-        row(&format!("Answered {when}"), &|standing| answered(of(&standing.cost)));
+    for (when, of) in PHASES {
+        row(&format!("Availability {when}"), &|standing| availability(of(&standing.cost)));
     }
-    for (when, of) in SHARES {
+    for (when, of) in PHASES {
         row(&format!("Latency {when}"), &|standing| quantiles(of(&standing.cost).latency));
     }
-    row("Answers a second", &|it| format!("{:.0}", it.cost.answers_per_s));
-    row("Never sent, no client idle", &|it| {
+    row("Responses per second", &|it| format!("{:.0}", it.cost.answers_per_s));
+    row("Requests not sent (all clients busy)", &|it| {
         let Cost { before, during, after, .. } = &it.cost;
         count((before.left_out + during.left_out + after.left_out) as usize)
     });
-    row("Answered again after a fault, at most", &|it| {
+    row("Time to recover from a fault (maximum)", &|it| {
         worst(it.cost.recovery, it.cost.not_recovered)
     });
-    row("All agreed in the end, at most", &|it| worst(it.cost.convergence, it.cost.not_converged));
+    row("Time to converge at the end (maximum)", &|it| {
+        worst(it.cost.convergence, it.cost.not_converged)
+    });
     row("Stale reads", &|it| {
         format!("{} of {}", count(it.age.stale as usize), count(it.age.reads as usize))
     });
-    row("Behind, p50 / p99 / at most", &|it| quantiles(Some(it.age.behind)));
-    row("Writes behind, p50 / p99 / at most", &|it| {
-        let [half, most, all] = it.age.versions;
-        format!("{half} / {most} / {all}")
+    row("Staleness in time (median / p99 / maximum)", &|it| quantiles(Some(it.age.behind)));
+    row("Staleness in writes (median / p99 / maximum)", &|it| {
+        let [median, p99, max] = it.age.versions;
+        format!("{median} / {p99} / {max}")
     });
-    row("k-atomic: reads return one of the last k writes", &|it| writes(it.age.k));
-    row("Δ-atomic: reads are right for so long ago", &|it| {
+    row("k-atomicity: each read returns one of the last k writes", &|it| writes(it.age.k));
+    row("Δ-atomicity: each read was current at most Δ earlier", &|it| {
         it.age.delta_ns.map_or("–".into(), span)
     });
-    row("Under partition it chose", &|it| choice(it.reading.partition).to_owned());
-    row("Else it chose", &|it| choice(it.reading.calm).to_owned());
-    *page += "</tbody></table></div><p class=\"note\">Latencies are p50 / p99 / slowest. A client stands beside its \
-              home node: when links are cut, it reaches the nodes that this one reaches. A request that was due while \
-              all clients of its node were busy counts as not answered. What a store chose is \
-              read from these figures, not from its name.</p></section>";
+    row("Favours during a partition", &|it| choice(it.reading.partition).to_owned());
+    row("Favours without faults", &|it| choice(it.reading.calm).to_owned());
+    *page += "</tbody></table></div><p class=\"note\">Latencies are median / p99 / maximum. Each client \
+              has a home node, and during a partition it reaches only the nodes on that side. A request \
+              that was due while all clients of its node were busy counts as not served. The last two \
+              rows are derived from these measurements.</p></section>";
 }
 
-type OfCost = fn(&Cost) -> &Share;
+type PhaseOf = fn(&Cost) -> &Share;
 
-const SHARES: [(&str, OfCost); 5] = [
+const PHASES: [(&str, PhaseOf); 5] = [
     ("before faults", |cost| &cost.before),
-    ("while they stood", |cost| &cost.during),
-    ("after", |cost| &cost.after),
-    ("beside a majority", |cost| &cost.majority),
-    ("beside a minority", |cost| &cost.minority),
+    ("during faults", |cost| &cost.during),
+    ("after faults", |cost| &cost.after),
+    ("on the majority side", |cost| &cost.majority),
+    ("on the minority side", |cost| &cost.minority),
 ];
 
-fn answered(share: &Share) -> String {
+fn availability(share: &Share) -> String {
     let counts = format!("{} of {}", count(share.answered as usize), count(share.due as usize));
     format!("{} <small>{counts}</small>", percent(share))
 }
@@ -233,25 +233,26 @@ fn choice(choice: Choice) -> &'static str {
         Choice::Consistency => "consistency",
         Choice::Availability => "availability",
         Choice::Latency => "latency",
-        Choice::Both => "no price seen",
+        Choice::Both => "no trade-off observed",
         Choice::Neither => "neither",
         Choice::Untested => "not tested",
-        Choice::Busy => "too few answers to tell",
+        Choice::Busy => "too few responses to classify",
     }
 }
 
 fn examples(page: &mut String, comparison: &Comparison) {
     for (column, standing) in comparison.standings.iter().enumerate() {
-        let rungs = standing.ladder.0.iter().enumerate();
-        let shown = rungs.filter_map(|(row, rung)| Some((row, rung, rung.example.as_ref()?)));
+        let guarantees = standing.ladder.0.iter().enumerate();
+        let shown = guarantees.filter_map(|(row, rung)| Some((row, rung, rung.example.as_ref()?)));
         let mut shown: Vec<_> = shown.collect();
-        // One says most: of what the store gives, or else of the strongest that it does not keep.
+        // Show one example first: of a claimed guarantee if possible, else of the strongest one.
         shown.sort_by_key(|(row, rung, _)| (!rung.given, *row));
         for (place, (row, rung, example)) in shown.iter().enumerate() {
             if place == 1 {
-                let others = rashomon_harness::figures::many(shown.len() - 1, "other example");
+                let others =
+                    rashomon_harness::figures::many(shown.len() - 1, "more counterexample");
                 let name = text(&standing.name);
-                let _ = write!(page, "<details><summary>{others} of {name}</summary>");
+                let _ = write!(page, "<details><summary>{others} for {name}</summary>");
             }
             self::example(page, (column, *row), standing, rung, example);
         }
@@ -273,7 +274,7 @@ fn example(
         Some(finding) => shown::shown(finding),
         None => example.operations.iter().map(plain).collect(),
     };
-    let promised = if rung.given { "which it guarantees" } else { "which it does not guarantee" };
+    let claim = if rung.given { "which it claims" } else { "which it does not claim" };
     let figure = match &example.transactions {
         Some(violation) => cycle::figure(violation),
         None => format!(
@@ -284,10 +285,10 @@ fn example(
     };
     let _ = write!(
         page,
-        "<section id=\"example-{column}-{row}\"><h2>{} is not {}, {promised}</h2><p>{} <small>{}seed {}</small></p>{figure}\
+        "<section id=\"example-{column}-{row}\"><h2>{}: counterexample to {}, {claim}</h2><p>{} <small>{}seed {}</small></p>{figure}\
          <details><summary>The operations in a table</summary><div class=\"scroll\">{}</div></details></section>",
         text(&standing.name),
-        adjective(&rung.name),
+        text(&rung.name),
         text(&example.why),
         example.anomaly.map_or(String::new(), |name| format!("{}, ", name.as_str())),
         example.seed,
@@ -295,27 +296,18 @@ fn example(
     );
 }
 
-/// What a store is called that keeps a guarantee.
-fn adjective(name: &str) -> String {
-    match name {
-        "linearizable" | "sequential" | "regular" | "safe" | "causal" => name.to_owned(),
-        "serializable" | "strict-serializable" => name.replace('-', " "),
-        other => format!("keeping {other}"),
-    }
-}
-
 fn plan(page: &mut String, comparison: &Comparison, place: &Path) {
     let plan = &comparison.plan;
     let _ = write!(
         page,
-        "<section><h2>The same for all</h2><p>Operations and faults have the digest <code>{}</code>. \
-         Again: <code>{}</code></p>",
+        "<section><h2>Runs</h2><p>All stores got the same operations and faults (digest <code>{}</code>). \
+         To repeat: <code>{}</code></p>",
         comparison.digest,
         text(&comparison.reproduce),
     );
     let (_, schedule) = plan.drawn(plan.seed);
     let _ = write!(page, "<pre>{}</pre>", text(schedule));
-    *page += "<div class=\"scroll\"><table><thead><tr><th>Run</th><th>Verdict</th><th>In a sentence</th></tr></thead><tbody>";
+    *page += "<div class=\"scroll\"><table><thead><tr><th>Run</th><th>Verdict</th><th>Reason</th></tr></thead><tbody>";
     for standing in &comparison.standings {
         for run in standing
             .runs
@@ -339,13 +331,5 @@ fn plan(page: &mut String, comparison: &Comparison, place: &Path) {
             );
         }
     }
-    *page += "</tbody></table></div><p>Beside this page: <a href=\"comparison.json\">comparison.json</a>.</p></section>";
-}
-
-/// A relative path as a link: a colon in its first part would make a scheme of that.
-fn href(path: &Path) -> String {
-    format!(
-        "./{}",
-        path.display().to_string().replace('%', "%25").replace('#', "%23").replace('?', "%3F")
-    )
+    *page += "</tbody></table></div><p>Data: <a href=\"comparison.json\">comparison.json</a>.</p></section>";
 }

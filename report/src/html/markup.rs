@@ -2,6 +2,7 @@
 //! everything that is not markup of our own passes through one of the two functions here.
 
 use std::fmt::{self, Display, Write};
+use std::path::Path;
 
 use serde::Serialize;
 
@@ -78,6 +79,12 @@ pub(super) fn clip(text: &str, most: usize) -> String {
         None => text.to_owned(),
         Some(_) => text.chars().take(most.saturating_sub(1)).chain(['…']).collect(),
     }
+}
+
+/// Formats a relative path as a URL. The leading `./` stops a colon from being read as a scheme.
+pub(super) fn href(path: &Path) -> String {
+    let path = path.display().to_string();
+    format!("./{}", path.replace('%', "%25").replace('#', "%23").replace('?', "%3F"))
 }
 
 #[cfg(test)]

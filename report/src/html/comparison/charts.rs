@@ -1,5 +1,4 @@
-//! The two charts of a comparison: how old reads were, on one axis; and all stores over time, with
-//! one band for the faults.
+//! Two charts of a comparison: the distribution of staleness, and each store's requests over time.
 
 use std::fmt::Write;
 
@@ -10,7 +9,7 @@ use rashomon_harness::comparison::standing::Standing;
 use rashomon_harness::figures::span;
 use rashomon_harness::run::chronicle::FaultSpan;
 
-const WIDTH: f64 = 1180.0;
+pub(super) const WIDTH: f64 = 1180.0;
 const LEFT: f64 = 150.0;
 const RIGHT: f64 = 24.0;
 
@@ -27,25 +26,24 @@ impl Axis {
     }
 }
 
-/// How many stale reads are how far behind, a curve a store: the share of all reads that are at least
-/// so old.
+/// Draws one curve per store: for each age, the share of reads that were at least that stale.
 pub(super) fn staleness(page: &mut String, standings: &[Standing]) {
-    let most = standings.iter().flat_map(|it| it.behind_ns.iter().copied()).max();
-    *page += "<section><h2>How old reads are</h2>";
-    let Some(most) = most.filter(|most| *most > 0) else {
-        *page += "<p>No store had a stale read: every one returned what nothing had overwritten before it began.</p></section>";
+    let max_age = standings.iter().flat_map(|it| it.behind_ns.iter().copied()).max();
+    *page += "<section><h2>Staleness of reads</h2>";
+    let Some(max_age) = max_age.filter(|max_age| *max_age > 0) else {
+        *page += "<p>No store returned a stale read.</p></section>";
         return;
     };
     const HEIGHT: f64 = 230.0;
     let (top, bottom) = (10.0, HEIGHT - 34.0);
-    let axis = Axis { low: 5.0, high: ((most as f64).log10() + 0.05).max(6.5) };
+    let axis = Axis { low: 5.0, high: ((max_age as f64).log10() + 0.05).max(6.5) };
     let share = |standing: &Standing| {
         standing.behind_ns.len() as f64 / (standing.age.reads as f64).max(1.0)
     };
     let highest = standings.iter().map(share).fold(0.0, f64::max) * 1.08;
     let y = |part: f64| bottom - (bottom - top) * part / highest;
     let mut svg = format!(
-        r#"<svg class="plot" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" role="img" aria-label="Share of reads that are at least so old; the figures are in the table">"#
+        r#"<svg class="plot" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" role="img" aria-label="Share of reads by staleness; the figures are in the table above">"#
     );
     for power in 5..=axis.high.floor() as u32 {
         let x = axis.x(f64::from(power));
@@ -68,28 +66,28 @@ pub(super) fn staleness(page: &mut String, standings: &[Standing]) {
         );
     }
     let _ = write!(svg, r#"<path class="axis" d="M{LEFT} {bottom}H{}"/>"#, WIDTH - RIGHT);
-    for (place, standing) in standings.iter().enumerate() {
-        curve(&mut svg, place, standing, &axis, &y);
+    for (index, standing) in standings.iter().enumerate() {
+        curve(&mut svg, index, standing, &axis, &y);
     }
     svg += "</svg>";
     let _ = write!(page, "<figure><div class=\"scroll\">{svg}</div><figcaption>");
-    for (place, standing) in standings.iter().enumerate() {
+    for (index, standing) in standings.iter().enumerate() {
         let _ = write!(
             page,
-            "<svg class=\"swatch\" viewBox=\"0 0 30 10\" width=\"30\" height=\"10\" aria-hidden=\"true\"><path class=\"curve s{place}\" d=\"M0 5H30\"/></svg>{}, ",
+            "<svg class=\"swatch\" viewBox=\"0 0 30 10\" width=\"30\" height=\"10\" aria-hidden=\"true\"><path class=\"curve s{index}\" d=\"M0 5H30\"/></svg>{}, ",
             text(&standing.name),
         );
     }
-    *page += "the share of reads whose answer had been overwritten for at least so long before they began.</figcaption></figure></section>";
+    *page += "the share of reads (vertical) that were at least this stale (horizontal).</figcaption></figure></section>";
 }
 
-/// The share of reads that are older, falling from left to right.
-fn curve(svg: &mut String, place: usize, standing: &Standing, axis: &Axis, y: &dyn Fn(f64) -> f64) {
+/// Draws one store's staleness curve, which falls from left to right.
+fn curve(svg: &mut String, index: usize, standing: &Standing, axis: &Axis, y: &dyn Fn(f64) -> f64) {
     let mut behind = standing.behind_ns.clone();
     behind.sort_unstable();
     let all = (standing.age.reads as f64).max(1.0);
     let mut path = format!("M{LEFT} {:.1}", y(behind.len() as f64 / all));
-    // As many points as can be told apart.
+    // More than 400 points would not be distinguishable.
     let step = (behind.len() / 400).max(1);
     for (older, ns) in behind.iter().enumerate().step_by(step) {
         let left = behind.len() - older;
@@ -102,18 +100,18 @@ fn curve(svg: &mut String, place: usize, standing: &Standing, axis: &Axis, y: &d
     }
     let _ = write!(
         svg,
-        r#"<path class="curve s{place}" d="{path}"><title>{}</title></path>"#,
+        r#"<path class="curve s{index}" d="{path}"><title>{}</title></path>"#,
         text(&standing.name)
     );
 }
 
 const LANE: f64 = 58.0;
 const GAP: f64 = 10.0;
-/// Stretches of time that a run is cut into.
-const STRETCHES: usize = 120;
+/// Number of time buckets in a lane.
+const BUCKETS: usize = 120;
 
-/// The first run of every store over time, below each other, with the faults behind all of them.
-pub(super) fn pace(page: &mut String, comparison: &Comparison) {
+/// Draws the first run of each store in a separate lane, with the faults in the background.
+pub(super) fn timeline(page: &mut String, comparison: &Comparison) {
     let standings = &comparison.standings;
     let lanes = standings.len() as f64;
     let bottom = 18.0 + lanes * (LANE + GAP);
@@ -123,16 +121,16 @@ pub(super) fn pace(page: &mut String, comparison: &Comparison) {
     let mut svg = format!(
         r#"<svg class="plot" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Requests over time, a lane for each store">"#
     );
-    // The schedule is the same for all; whoever was struck by most of it shows it.
+    // All stores share the schedule, but some skip steps. Draw the most complete list of faults.
     let faults = standings.iter().map(|it| &it.pace.faults).max_by_key(|faults| faults.len());
     for fault in faults.into_iter().flatten() {
         draw_fault(&mut svg, fault, &axis, bottom);
     }
-    let most = standings.iter().flat_map(stretches).map(|[ok, lost]| ok + lost).max();
-    let most = most.unwrap_or(0).max(1);
-    for (place, standing) in standings.iter().enumerate() {
-        let top = 14.0 + place as f64 * (LANE + GAP);
-        lane(&mut svg, standing, &axis, (top, most), seconds);
+    let max_count = standings.iter().flat_map(buckets).map(|[ok, unserved]| ok + unserved).max();
+    let max_count = max_count.unwrap_or(0).max(1);
+    for (index, standing) in standings.iter().enumerate() {
+        let top = 14.0 + index as f64 * (LANE + GAP);
+        lane(&mut svg, standing, &axis, (top, max_count), seconds);
     }
     let tick = (seconds / 10.0).max(1.0).round();
     let mut at = 0.0;
@@ -148,19 +146,19 @@ pub(super) fn pace(page: &mut String, comparison: &Comparison) {
     svg += "</svg>";
     let _ = write!(
         page,
-        "<section><h2>The same faults, side by side</h2><figure><div class=\"scroll\">{svg}</div><figcaption>\
-         Requests of the first run by when they were made: <i class=\"key ok\"></i> answered, <i class=\"key info\"></i> \
-         not answered; <svg class=\"swatch\" viewBox=\"0 0 12 10\" width=\"12\" height=\"10\" aria-hidden=\"true\"><path class=\"stale\" d=\"M6 0V10\"/></svg> \
-         stale reads. Hatched: faults.</figcaption></figure></section>"
+        "<section><h2>Requests over time</h2><figure><div class=\"scroll\">{svg}</div><figcaption>\
+         Requests in each store's first run: <i class=\"key ok\"></i> served, <i class=\"key info\"></i> \
+         not served; <svg class=\"swatch\" viewBox=\"0 0 12 10\" width=\"12\" height=\"10\" aria-hidden=\"true\"><path class=\"stale\" d=\"M6 0V10\"/></svg> \
+         stale reads. Hatched areas are faults.</figcaption></figure></section>"
     );
 
-    /// Requests that were answered and not, by stretch of time.
-    fn stretches(standing: &Standing) -> Vec<[usize; 2]> {
+    /// Counts served and unserved requests in each time bucket.
+    fn buckets(standing: &Standing) -> Vec<[usize; 2]> {
         let end = standing.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as u128 + 1;
-        let mut counts = vec![[0; 2]; STRETCHES];
+        let mut counts = vec![[0; 2]; BUCKETS];
         for (at, answered) in &standing.pace.beats {
-            let place = (u128::from(*at) * STRETCHES as u128 / end) as usize;
-            counts[place][usize::from(!answered)] += 1;
+            let index = (u128::from(*at) * BUCKETS as u128 / end) as usize;
+            counts[index][usize::from(!answered)] += 1;
         }
         counts
     }
@@ -169,7 +167,7 @@ pub(super) fn pace(page: &mut String, comparison: &Comparison) {
         svg: &mut String,
         standing: &Standing,
         axis: &Axis,
-        (top, most): (f64, usize),
+        (top, max_count): (f64, usize),
         seconds: f64,
     ) {
         let end = standing.pace.beats.iter().map(|(at, _)| *at).max().unwrap_or(0) as f64 / 1e9;
@@ -182,14 +180,14 @@ pub(super) fn pace(page: &mut String, comparison: &Comparison) {
             text(&standing.name),
             WIDTH - RIGHT,
         );
-        let width = end.min(seconds) / STRETCHES as f64;
-        for (place, [ok, lost]) in stretches(standing).into_iter().enumerate() {
-            let from = axis.x(place as f64 * width);
-            let wide = (axis.x((place + 1) as f64 * width) - from - 0.8).max(0.5);
+        let width = end.min(seconds) / BUCKETS as f64;
+        for (index, [ok, unserved]) in buckets(standing).into_iter().enumerate() {
+            let from = axis.x(index as f64 * width);
+            let wide = (axis.x((index + 1) as f64 * width) - from - 0.8).max(0.5);
             let mut y = bottom;
-            for (class, count) in [("ok", ok), ("info", lost)] {
+            for (class, count) in [("ok", ok), ("info", unserved)] {
                 if count > 0 {
-                    let high = (LANE - 8.0) * count as f64 / most as f64;
+                    let high = (LANE - 8.0) * count as f64 / max_count as f64;
                     y -= high;
                     let _ = write!(
                         svg,
@@ -204,7 +202,7 @@ pub(super) fn pace(page: &mut String, comparison: &Comparison) {
         stale.sort_unstable();
         for at in stale {
             let x = axis.x(at as f64 / 1e9);
-            // Ticks that cannot be told apart are one.
+            // Merge ticks that are less than a pixel apart.
             if x - last >= 1.0 {
                 last = x;
                 let _ = write!(path, "M{x:.1} {top:.1}v7");

@@ -1,0 +1,142 @@
+//! The details that `compare --verbose` adds: every guarantee and measurement, one column per store.
+
+use std::fmt::Write;
+
+use rashomon_harness::comparison::Comparison;
+use rashomon_harness::comparison::ladder::Rung;
+use rashomon_harness::comparison::reading::{percent, writes};
+use rashomon_harness::comparison::standing::{Cost, Share, Standing};
+use rashomon_harness::figures::span;
+use rashomon_harness::guarantees::Kept;
+use rashomon_harness::results::Latency;
+
+use super::{common_status, differing, failure_word, headline, worst};
+
+/// Width of the column of labels.
+const LABEL_WIDTH: usize = 33;
+/// Maximum width of a table, unless a single store needs more.
+const TABLE_WIDTH: usize = 116;
+/// Minimum width of a store's column.
+const MIN_COLUMN_WIDTH: usize = 16;
+
+const LEGEND: &str = "\
+* the store claims this guarantee
+PACELC: in a partition (P), a store favours consistency (C) or availability (A);
+        else (E), it favours consistency (C) or latency (L)
+";
+
+/// Formats the detailed tables, their legend and the summary sentences.
+pub(super) fn text(comparison: &Comparison) -> String {
+    let stores = &comparison.standings;
+    let mut out = format!("{}\n\n", headline(stores));
+    let guarantees = differing(stores);
+    for stores in split_by_width(stores) {
+        table(&mut out, stores, &guarantees);
+        out.push('\n');
+    }
+    // Writing to a string cannot fail.
+    for (status, names) in shared_results(stores) {
+        let _ = writeln!(out, "{status} in all stores: {}", names.join(", "));
+    }
+    let _ = writeln!(out, "{LEGEND}");
+    for sentence in &comparison.sentences {
+        let _ = writeln!(out, "{sentence}");
+    }
+    let _ = writeln!(
+        out,
+        "All stores got the same operations and faults (digest {}), from a pool of {} clients.",
+        comparison.digest,
+        comparison.plan.pool(),
+    );
+    out
+}
+
+/// Returns the guarantees that have the same status in all stores, grouped by that status.
+fn shared_results(stores: &[Standing]) -> Vec<(&'static str, Vec<&str>)> {
+    let [first, _, ..] = stores else { return Vec::new() };
+    let words = [(Kept::Held, "held"), (Kept::Violated, "not met"), (Kept::Unknown, "undecided")];
+    let names = |status: Kept| {
+        let guarantees = first.ladder.0.iter().enumerate();
+        let shared = guarantees.filter(|(index, _)| common_status(stores, *index) == Some(status));
+        shared.map(|(_, guarantee)| &*guarantee.name).collect::<Vec<_>>()
+    };
+    let groups = words.into_iter().map(|(status, word)| (word, names(status)));
+    groups.filter(|(_, names)| !names.is_empty()).collect()
+}
+
+/// Splits the stores into groups whose columns fit into one table.
+fn split_by_width(stores: &[Standing]) -> Vec<&[Standing]> {
+    let (mut groups, mut first, mut width) = (Vec::new(), 0, LABEL_WIDTH);
+    for (index, store) in stores.iter().enumerate() {
+        let column = column_width(store);
+        if width + column > TABLE_WIDTH && index > first {
+            groups.push(&stores[first..index]);
+            (first, width) = (index, LABEL_WIDTH);
+        }
+        width += column;
+    }
+    groups.push(&stores[first..]);
+    groups
+}
+
+fn column_width(store: &Standing) -> usize {
+    store.name.len().max(MIN_COLUMN_WIDTH) + 2
+}
+
+fn table(out: &mut String, stores: &[Standing], guarantees: &[usize]) {
+    let mut row = |label: &str, cell: &dyn Fn(&Standing) -> String| {
+        let mut line = format!("{label:LABEL_WIDTH$}");
+        for store in stores {
+            let _ = write!(line, "{:1$} ", cell(store), column_width(store) - 1);
+        }
+        let _ = writeln!(out, "{}", line.trim_end());
+    };
+    row("", &|store| store.name.clone());
+    for &index in guarantees {
+        row(&stores[0].ladder.0[index].name, &|store| status(&store.ladder.0[index]));
+    }
+    row("", &|_| String::new());
+
+    let mut cost = |label: &str, cell: &dyn Fn(&Cost) -> String| row(label, &|it| cell(&it.cost));
+    cost("availability before faults", &|cost| percent(&cost.before));
+    cost("  during faults", &|cost| percent(&cost.during));
+    cost("  after faults", &|cost| percent(&cost.after));
+    cost("  on the majority side", &|cost| percent(&cost.majority));
+    cost("  on the minority side", &|cost| percent(&cost.minority));
+    cost("responses per second", &|cost| format!("{:.0}", cost.answers_per_s));
+    cost("median latency before faults", &|cost| latency(&cost.before, |it| it.p50_ns));
+    cost("  during faults", &|cost| latency(&cost.during, |it| it.p50_ns));
+    cost("p99 latency before faults", &|cost| latency(&cost.before, |it| it.p99_ns));
+    cost("  during faults", &|cost| latency(&cost.during, |it| it.p99_ns));
+    cost("longest recovery from a fault", &|cost| worst(cost.recovery, cost.not_recovered));
+    cost("longest final convergence", &|cost| worst(cost.convergence, cost.not_converged));
+
+    // Staleness is not measured for transactions and collections.
+    if stores.iter().all(|store| store.age.reads == 0) {
+        return;
+    }
+    row("stale reads", &|store| format!("{} of {}", store.age.stale, store.age.reads));
+    row("staleness, p99", &|store| span(store.age.behind.p99_ns));
+    row("  maximum", &|store| span(store.age.behind.max_ns));
+    row("k-atomicity (writes)", &|store| writes(store.age.k));
+    row("delta-atomicity (time)", &|store| store.age.delta_ns.map_or("–".into(), span));
+    row("PACELC", &|store| store.reading.letters());
+}
+
+/// Formats a guarantee's status, with the number of runs if there are several: `held 20/20 *`.
+fn status(guarantee: &Rung) -> String {
+    let mark = if guarantee.given { " *" } else { "" };
+    let (word, runs) = match guarantee.kept() {
+        Kept::Unknown => return format!("undecided{mark}"),
+        Kept::Held => ("held", guarantee.held),
+        Kept::Violated => (failure_word(guarantee), guarantee.violated),
+    };
+    match guarantee.held + guarantee.violated + guarantee.unknown {
+        1 => format!("{word}{mark}"),
+        total => format!("{word} {runs}/{total}{mark}"),
+    }
+}
+
+fn latency(requests: &Share, quantile: impl Fn(&Latency) -> u64) -> String {
+    requests.latency.as_ref().map_or("–".into(), |latency| span(quantile(latency)))
+}

@@ -1,0 +1,187 @@
+//! Formats a comparison for the terminal: a one-screen summary, and details for `--verbose`.
+
+mod details;
+mod summary;
+
+use rashomon_harness::comparison::Comparison;
+use rashomon_harness::comparison::ladder::{Interval, Rung};
+use rashomon_harness::comparison::plan::{Common, Manner};
+use rashomon_harness::comparison::reading::Choice;
+use rashomon_harness::comparison::standing::Standing;
+use rashomon_harness::figures::{many, span};
+use rashomon_harness::guarantees::Kept;
+use rashomon_harness::results::{Latency, VerdictWord};
+
+use crate::terminal::{Detail, Ink, Look};
+
+/// Formats a comparison with all details, without colours or wrapping.
+pub fn print(comparison: &Comparison) -> String {
+    text(comparison, &Look { detail: Detail::Verbose, ..Look::default() })
+}
+
+/// Formats a comparison at the level of detail that `look` selects.
+pub fn text(comparison: &Comparison, look: &Look) -> String {
+    let stores = &comparison.standings;
+    let mut out = String::new();
+    if look.detail >= Detail::Normal {
+        out += &format!("{}\n{}\n\n", title(comparison), settings(&comparison.plan));
+        out += &summary::table(comparison);
+        out += "\n";
+        out += &summary::notes(comparison, look);
+        out += "\n";
+    }
+    if look.detail >= Detail::Verbose {
+        out += &details::text(comparison);
+        out += "\n";
+    }
+    let failures = stores.iter().filter(|store| store.verdict != VerdictWord::Valid);
+    let failures: Vec<&Standing> = failures.collect();
+    if failures.is_empty() {
+        let message = "every store met the guarantees that it claims";
+        out += &look.field(Ink::Good, VerdictWord::Valid.as_str(), message);
+    }
+    for store in failures {
+        let ink = if store.verdict == VerdictWord::Violation { Ink::Bad } else { Ink::Open };
+        out += &look.field(ink, store.verdict.as_str(), &format!("{}: {}", store.name, store.why));
+    }
+    out
+}
+
+/// Returns the first line of a comparison: the number of stores, the workload and the faults.
+pub(crate) fn title(comparison: &Comparison) -> String {
+    let plan = &comparison.plan;
+    let mode = match comparison.manner {
+        Manner::Live => "on real processes",
+        Manner::Sim => "in simulation",
+    };
+    let faults = match (&plan.schedule, plan.nemesis.to_string().as_str()) {
+        (Some(_), _) => "a fixed fault schedule".to_owned(),
+        (None, "partition") => "network partitions".to_owned(),
+        (None, "none") => "no faults".to_owned(),
+        (None, kinds) => format!("faults ({kinds})"),
+    };
+    let stores = many(comparison.standings.len(), "store");
+    format!("Comparing {stores} {mode}: {} workload, {faults}", plan.workload)
+}
+
+/// Returns the second line of a comparison: the cluster size, the load and the seeds.
+pub(crate) fn settings(plan: &Common) -> String {
+    format!(
+        "{}, {} requests/s for {} s, {} per store from seed {}",
+        many(plan.nodes.into(), "node"),
+        plan.rate,
+        plan.time_limit_s,
+        many(plan.runs as usize, "run"),
+        plan.seed,
+    )
+}
+
+/// Summarises a comparison in one sentence: `raft stayed linearizable; eventual stayed available`.
+pub fn headline(standings: &[Standing]) -> String {
+    let sentence = |(clause, names): &(String, Vec<&str>)| format!("{} {clause}", list(names));
+    grouped(standings, |store| Some(clause(store)))
+        .iter()
+        .map(sentence)
+        .collect::<Vec<_>>()
+        .join("; ")
+}
+
+/// Groups the stores' names by `key`, in order of first appearance. Omits stores without a key.
+fn grouped(
+    stores: &[Standing],
+    key: impl Fn(&Standing) -> Option<String>,
+) -> Vec<(String, Vec<&str>)> {
+    let mut groups: Vec<(String, Vec<&str>)> = Vec::new();
+    for store in stores {
+        let Some(key) = key(store) else { continue };
+        match groups.iter_mut().find(|(known, _)| *known == key) {
+            Some((_, names)) => names.push(&store.name),
+            None => groups.push((key, vec![&store.name])),
+        }
+    }
+    groups
+}
+
+/// Joins names as `a, b and c`.
+fn list(names: &[&str]) -> String {
+    match names {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        names => names.concat(),
+    }
+}
+
+/// Returns the strongest guarantee that no run violated, and its index in the hierarchy.
+pub(crate) fn strongest(store: &Standing) -> Option<(usize, &Rung)> {
+    store.ladder.0.iter().enumerate().find(|(_, guarantee)| guarantee.kept() == Kept::Held)
+}
+
+/// Returns the words that follow a store's name in the headline.
+fn clause(store: &Standing) -> String {
+    let held =
+        strongest(store).map_or("met no guarantee".to_owned(), |(_, guarantee)| match &*guarantee
+            .name
+        {
+            "linearizable" | "sequential" | "serializable" | "strict-serializable" => {
+                format!("stayed {}", guarantee.name.replace('-', " "))
+            }
+            name => format!("met {name}"),
+        });
+    let is_violated = store.ladder.0.iter().any(|it| it.given && it.kept() == Kept::Violated);
+    match (store.verdict, store.reading.partition) {
+        (VerdictWord::Violation, _) if is_violated => "violated a guarantee".to_owned(),
+        (VerdictWord::Violation, _) => "had a violation".to_owned(),
+        (VerdictWord::Unknown, _) => "could not be checked".to_owned(),
+        (_, Choice::Availability) => "stayed available".to_owned(),
+        (_, Choice::Both) => format!("{held} and stayed available"),
+        _ => held,
+    }
+}
+
+/// Returns the word for a guarantee that has a counterexample. Only a claimed one is "violated".
+pub(crate) fn failure_word(guarantee: &Rung) -> &'static str {
+    if guarantee.given { "violated" } else { "not met" }
+}
+
+/// Returns the indices of the guarantees in which the stores differ. For one store, returns all.
+pub(crate) fn differing(stores: &[Standing]) -> Vec<usize> {
+    let guarantees = stores.first().map_or(0, |store| store.ladder.0.len());
+    (0..guarantees)
+        .filter(|&index| stores.len() < 2 || common_status(stores, index).is_none())
+        .collect()
+}
+
+/// Returns the status of a guarantee if all stores share it, and it holds wherever it is claimed.
+fn common_status(stores: &[Standing], index: usize) -> Option<Kept> {
+    let status = stores.first()?.ladder.0[index].kept();
+    let is_same = |store: &Standing| {
+        let guarantee = &store.ladder.0[index];
+        guarantee.kept() == status && !(guarantee.given && status != Kept::Held)
+    };
+    stores.iter().all(is_same).then_some(status)
+}
+
+/// Formats an interval as `5–36 %`, or as `0.03–0.36 %` if it is below one percent.
+pub(crate) fn interval(interval: Interval) -> String {
+    let digits = if interval.high < 0.01 { 2 } else { 0 };
+    format!("{:.digits$}–{:.digits$} %", interval.low * 100.0, interval.high * 100.0)
+}
+
+/// Formats the longest recovery time, and the number of cases that `never` recovered.
+pub(crate) fn worst(times: Option<Latency>, never: u64) -> String {
+    match (times, never) {
+        (None, 0) => "–".into(),
+        (None, never) => format!("never ({never}×)"),
+        (Some(times), 0) => span(times.max_ns),
+        (Some(times), never) => format!("{}, never ({never}×)", span(times.max_ns)),
+    }
+}
+
+/// Returns the latency before the first fault, or after faults if no request came before one.
+pub(crate) fn healthy_latency(store: &Standing) -> Option<Latency> {
+    store.cost.before.latency.or(store.cost.after.latency)
+}
+
+/// Returns whether any client was on one side of a partition.
+pub(crate) fn has_sides(stores: &[Standing]) -> bool {
+    stores.iter().any(|store| store.cost.majority.due + store.cost.minority.due > 0)
+}

@@ -1,0 +1,142 @@
+//! The one-screen summary of a comparison: a table with one row per store, and its legend.
+
+use rashomon_checker::text::printable;
+use rashomon_harness::comparison::Comparison;
+use rashomon_harness::comparison::plan::Manner;
+use rashomon_harness::comparison::reading::{Choice, percent};
+use rashomon_harness::comparison::standing::Standing;
+use rashomon_harness::figures::span;
+use rashomon_harness::guarantees::Kept;
+
+use super::{grouped, has_sides, healthy_latency, list, strongest};
+use crate::terminal::{Ink, Look};
+
+/// Number of spaces between columns.
+const GAP: usize = 2;
+
+/// A column's heading, and the function that formats its cell for a store.
+type Column = (&'static str, fn(&Standing) -> String);
+
+/// Returns the table's columns, in groups under a shared heading.
+fn columns(comparison: &Comparison) -> Vec<(&'static str, Vec<Column>)> {
+    let (plan, stores) = (&comparison.plan, &comparison.standings);
+    let only_partitions = plan.schedule.is_none() && plan.nemesis.to_string() == "partition";
+    let mut availability: Vec<Column> = Vec::new();
+    if !(only_partitions && has_sides(stores)) {
+        availability.push(("in faults", |store| percent(&store.cost.during)));
+    }
+    if has_sides(stores) {
+        availability.push(("majority", |store| percent(&store.cost.majority)));
+        availability.push(("minority", |store| percent(&store.cost.minority)));
+    }
+    let latency: Vec<Column> = vec![
+        ("median", |store| healthy_latency(store).map_or("–".into(), |it| span(it.p50_ns))),
+        ("p99", |store| healthy_latency(store).map_or("–".into(), |it| span(it.p99_ns))),
+    ];
+    let mut groups: Vec<(&str, Vec<Column>)> = vec![
+        ("", vec![("store", |store| printable(&store.name).to_string())]),
+        ("", vec![("consistency", consistency)]),
+        ("availability", availability),
+        ("latency", latency),
+    ];
+    // Staleness is not measured for transactions and collections.
+    if has_staleness(stores) {
+        groups.push(("stale reads", vec![("share", stale_share), ("oldest", oldest_read)]));
+    }
+    groups
+}
+
+fn has_staleness(stores: &[Standing]) -> bool {
+    stores.iter().any(|store| store.age.reads > 0)
+}
+
+fn consistency(store: &Standing) -> String {
+    let is_decided = store.ladder.0.iter().any(|guarantee| guarantee.kept() != Kept::Unknown);
+    match strongest(store) {
+        Some((_, held)) => {
+            format!("{}{}", printable(&held.name), if held.given { "*" } else { "" })
+        }
+        None if is_decided => "none".into(),
+        None => "undecided".into(),
+    }
+}
+
+fn stale_share(store: &Standing) -> String {
+    match (store.age.stale, store.age.reads) {
+        (_, 0) => "–".into(),
+        (0, _) => "none".into(),
+        // Round up, so that a rare stale read does not print as 0.0 %.
+        (stale, reads) => format!("{:.1} %", (stale * 1000).div_ceil(reads) as f64 / 10.0),
+    }
+}
+
+fn oldest_read(store: &Standing) -> String {
+    if store.age.stale == 0 { "–".into() } else { span(store.age.behind.max_ns) }
+}
+
+/// Formats the table: two lines of headings, then one line per store.
+pub(super) fn table(comparison: &Comparison) -> String {
+    let stores = &comparison.standings;
+    let mut lines = vec![String::new(); stores.len() + 2];
+    let pad = |lines: &mut [String]| {
+        let width = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0) + GAP;
+        lines.iter_mut().for_each(|line| *line = format!("{line:width$}"));
+    };
+    for (group, columns) in columns(comparison) {
+        lines[0] += group;
+        for (index, (heading, cell)) in columns.into_iter().enumerate() {
+            if index > 0 {
+                pad(&mut lines[1..]);
+            }
+            lines[1] += heading;
+            lines[2..].iter_mut().zip(stores).for_each(|(line, store)| *line += &cell(store));
+        }
+        pad(&mut lines);
+    }
+    lines.iter().map(|line| format!("{}\n", line.trim_end())).collect()
+}
+
+/// Formats the legend, the guarantees that did not hold, and any warning about the measurement.
+pub(super) fn notes(comparison: &Comparison, look: &Look) -> String {
+    let stores = &comparison.standings;
+    let mut out = String::from(
+        "consistency   strongest guarantee that held in these runs; * if the store claims it\n\
+         \x20             (`rashomon explain NAME` defines each one)\n",
+    );
+    out += match has_sides(stores) {
+        true => "availability  requests served on the larger and the smaller side of a partition\n",
+        false => "availability  requests served while a fault was active\n",
+    };
+    out += "latency       response time without faults\n";
+    if has_staleness(stores) {
+        out += "stale reads   reads of an overwritten value, and how out of date the oldest was\n";
+    }
+    let mut notes = String::new();
+    for (guarantees, names) in grouped(stores, unclaimed_and_unmet) {
+        let subject = if names.len() == 1 { "it does" } else { "they do" };
+        let note = format!(
+            "{} did not meet guarantees that {subject} not claim: {guarantees}",
+            list(&names)
+        );
+        notes += &look.field(Ink::Name, "note", &note);
+    }
+    let overloaded = stores.iter().filter(|store| store.reading.partition == Choice::Busy);
+    let overloaded: Vec<&str> = overloaded.map(|store| store.name.as_str()).collect();
+    if !overloaded.is_empty() {
+        let advice = match comparison.manner {
+            Manner::Live => "the machine was probably overloaded; lower --rate",
+            Manner::Sim => "the figures do not show the effect of faults",
+        };
+        let names = list(&overloaded);
+        let note = format!("{names} served under half of the requests before any fault: {advice}");
+        notes += &look.field(Ink::Open, "warning", &note);
+    }
+    if notes.is_empty() { out } else { format!("{out}\n{notes}") }
+}
+
+/// Lists the guarantees that a store does not claim and that have a counterexample, if any.
+fn unclaimed_and_unmet(store: &Standing) -> Option<String> {
+    let unmet = store.ladder.0.iter().filter(|it| !it.given && it.kept() == Kept::Violated);
+    let names: Vec<&str> = unmet.map(|guarantee| &*guarantee.name).collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}
