@@ -1,7 +1,6 @@
-//! A campaign as text, as Markdown for the summary of a CI job, and as suites for JUnit.
+//! Formats a campaign's summary as text, as Markdown for a CI job, and as JUnit XML.
 //!
-//! What needs somebody's work comes last and is told once: each kind of violation, with the command that
-//! shows it again.
+//! Violations come last, once per kind, each with the command that reproduces it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -16,12 +15,12 @@ use rashomon_harness::run::run_dir::RunDir;
 use crate::cases::{self, Case, Suite, cell, fenced};
 use crate::comparison::interval;
 
-/// What the signs in the table mean.
-const LEGEND: &str =
+/// The legend of the table.
+pub(crate) const LEGEND: &str =
     "ok: valid   ✗ violation   ? unknown   ! infrastructure or a bug in rashomon\n";
 
-/// How the runs of a cell ended: `48 ok  2 ✗`.
-fn ended(counts: &Counts) -> String {
+/// Formats the outcomes of a cell's runs: `48 ok  2 ✗`.
+fn outcomes(counts: &Counts) -> String {
     let parts = [
         (counts.valid, "ok"),
         (counts.violations, "✗"),
@@ -34,14 +33,14 @@ fn ended(counts: &Counts) -> String {
     if text.is_empty() { "–".into() } else { text }
 }
 
-/// The cells as a grid: stores with their faults from top to bottom, workloads from left to right.
-struct Grid<'a> {
-    workloads: Vec<&'a str>,
-    lines: Vec<(String, Vec<String>)>,
+/// The cells as a grid, with one row per store and fault set, and one column per workload.
+pub(crate) struct Grid<'a> {
+    pub(crate) workloads: Vec<&'a str>,
+    pub(crate) lines: Vec<(String, Vec<String>)>,
 }
 
 impl<'a> Grid<'a> {
-    fn of(cells: &'a [Row]) -> Self {
+    pub(crate) fn of(cells: &'a [Row]) -> Self {
         let mut workloads: Vec<&str> = Vec::new();
         let mut lines: Vec<(String, BTreeMap<&str, &Counts>)> = Vec::new();
         let has_many_faults = cells.iter().any(|row| row.cell.faults != cells[0].cell.faults);
@@ -60,7 +59,7 @@ impl<'a> Grid<'a> {
             line.expect("it was just added").1.insert(&cell.workload, counts);
         }
         let text = |by: &BTreeMap<&str, &Counts>| {
-            let cell = |workload: &&str| by.get(workload).map_or(String::new(), |it| ended(it));
+            let cell = |workload: &&str| by.get(workload).map_or(String::new(), |it| outcomes(it));
             workloads.iter().map(cell).collect()
         };
         let lines = lines.iter().map(|(name, by)| (name.clone(), text(by))).collect();
@@ -68,7 +67,7 @@ impl<'a> Grid<'a> {
     }
 }
 
-/// The cells as a table of text.
+/// Formats the cells as a text table.
 pub fn table(cells: &[Row]) -> String {
     let grid = Grid::of(cells);
     let length = |text: &str| text.chars().count();
@@ -90,7 +89,7 @@ pub fn table(cells: &[Row]) -> String {
     head + &lines.collect::<String>()
 }
 
-/// All of it; `place` is the directory of the campaign.
+/// Formats the whole summary. `place` is the campaign's directory.
 pub fn text(summary: &Summary, place: &str) -> String {
     let mut out = format!("\n{}\n{LEGEND}", table(&summary.cells));
     // Writing to a string cannot fail.
@@ -107,7 +106,7 @@ pub fn text(summary: &Summary, place: &str) -> String {
     out
 }
 
-/// What a campaign came to, in a sentence or two.
+/// Summarises the campaign's result in one line.
 pub fn sentence(summary: &Summary) -> String {
     let runs = many(summary.counts.runs() as usize, "run");
     let mut text = match summary.kinds.len() {
@@ -119,16 +118,16 @@ pub fn sentence(summary: &Summary) -> String {
         }
     };
     if summary.left_out() > 0 {
-        let _ = write!(text, "; {} more were not made", count(summary.left_out() as usize));
+        let _ = write!(text, "; {} more were not run", count(summary.left_out() as usize));
     }
     if !summary.missing.is_empty() {
         let missing: Vec<String> = summary.missing.iter().map(Shard::to_string).collect();
-        let _ = write!(text, "; not complete: shard {}", missing.join(", "));
+        let _ = write!(text, "; incomplete: shard {}", missing.join(", "));
     }
     text
 }
 
-/// The name of the directory that the first run of a kind has if it was simulated.
+/// Returns the name of the directory for the first simulated run with this kind of violation.
 pub fn page_of(kind: &Kind) -> String {
     let first = &kind.first;
     RunDir::file_name(&format!(
@@ -137,7 +136,7 @@ pub fn page_of(kind: &Kind) -> String {
     ))
 }
 
-/// Names those of these directories that are there.
+/// Links each kind of violation to its [directory](page_of), if that exists in `directory`.
 pub fn link(summary: &mut Summary, directory: &Path) {
     for kind in summary.kinds.iter_mut().filter(|kind| kind.first.run.is_none()) {
         let name = page_of(kind);
@@ -147,18 +146,21 @@ pub fn link(summary: &mut Summary, directory: &Path) {
     }
 }
 
-/// The beginning of a sentence, which may list a hundred values: all of it is in the report.
+/// Truncates a long explanation at a word boundary. The report has the full text.
 pub fn short(why: &str) -> String {
-    const MOST: usize = 240;
+    const MAX_LENGTH: usize = 240;
     let line = why.replace('\n', " ");
-    match line.char_indices().nth(MOST) {
-        Some((end, _)) => format!("{} …", line[..end].trim_end()),
+    match line.char_indices().nth(MAX_LENGTH) {
+        Some((limit, _)) => {
+            let end = line[..limit].rfind(' ').unwrap_or(limit);
+            format!("{} …", line[..end].trim_end())
+        }
         None => line,
     }
 }
 
-/// How often a kind of violation was seen: `in 3 of 50 runs (2–17 %)`.
-fn often(kind: &Kind) -> String {
+/// Formats the frequency of a kind of violation: `in 3 of 50 runs (2–17 %)`.
+pub(crate) fn frequency(kind: &Kind) -> String {
     let rate = kind.rate.map_or(String::new(), |rate| format!(" ({})", interval(rate)));
     format!("in {} of {}{rate}", count(kind.violations as usize), many(kind.runs as usize, "run"))
 }
@@ -166,10 +168,10 @@ fn often(kind: &Kind) -> String {
 fn kind(kind: &Kind, place: &str) -> String {
     let Kind { system, signature, first, .. } = kind;
     let trend = kind.trend.map_or(String::new(), |trend| format!("{}: ", trend.as_str()));
-    let mut out = format!("{trend}{system}: {signature}, {}\n", often(kind));
+    let mut out = format!("{trend}{system}: {signature}, {}\n", frequency(kind));
     let why = short(&first.why);
     let _ = writeln!(out, "{:11}{}, seed {}: {why}", "first", first.workload, first.seed);
-    // What follows the drawing is in the report.
+    // Print only the diagram. The rest of the proof is in the report.
     for line in first.proof.lines().take_while(|line| !line.is_empty()) {
         let _ = writeln!(out, "           {line}");
     }
@@ -180,38 +182,47 @@ fn kind(kind: &Kind, place: &str) -> String {
     out
 }
 
-fn doubt(doubt: &Doubt) -> String {
-    let runs = many(doubt.runs as usize, "run");
-    let first = &doubt.first;
-    let became = match doubt.ending {
+/// Returns the heading for a group of runs without a verdict.
+pub(crate) fn undecided_title(doubt: &Doubt) -> String {
+    let outcome = match doubt.ending {
         Ending::Infrastructure => "could not be set up",
-        Ending::Bug => "ended by a bug in rashomon",
+        Ending::Bug => "hit a bug in rashomon",
         _ => "without a verdict",
     };
+    format!("{}: {} {outcome}", doubt.system, many(doubt.runs as usize, "run"))
+}
+
+fn doubt(doubt: &Doubt) -> String {
+    let first = &doubt.first;
     let why = short(&first.why);
     format!(
-        "{}: {runs} {became}\n{:11}{}, seed {}: {why}\n{:11}{}\n",
-        doubt.system, "first", first.workload, first.seed, "again", first.command
+        "{}\n{:11}{}, seed {}: {why}\n{:11}{}\n",
+        undecided_title(doubt),
+        "first",
+        first.workload,
+        first.seed,
+        "again",
+        first.command
     )
 }
 
-/// What the earlier campaign had, and what may have become of it.
-fn past(past: &Past) -> String {
+/// Describes a violation that the earlier campaign found and this one did not.
+pub(crate) fn past(past: &Past) -> String {
     let Kind { system, signature, .. } = &past.kind;
     let now = many(past.runs_now as usize, "run");
-    let become_of_it = match past.trend {
+    let status = match past.trend {
         Trend::Untested => "not run this time".into(),
-        Trend::Gone => format!("{now} without it"),
+        Trend::Gone => format!("not seen in {now} now"),
         _ => {
             let missed = (past.missed * 100.0).round();
-            format!("{now} without it, which so many would be with a chance of {missed} %")
+            format!("not seen in {now} now, but there is a {missed} % chance of missing it")
         }
     };
-    let then = often(&past.kind);
-    format!("{}: {system}: {signature}, then {then}; {become_of_it}\n", past.trend.as_str())
+    let then = frequency(&past.kind);
+    format!("{}: {system}: {signature}, earlier {then}; {status}\n", past.trend.as_str())
 }
 
-/// For the summary of a CI job.
+/// Formats the summary as Markdown, for a CI job.
 pub fn markdown(summary: &Summary) -> String {
     let grid = Grid::of(&summary.cells);
     let mut out = format!("**{}**: {}\n\n| |", summary.verdict.as_str(), cell(&sentence(summary)));
@@ -225,10 +236,11 @@ pub fn markdown(summary: &Summary) -> String {
     let _ = write!(out, "\n{LEGEND}");
     for kind in &summary.kinds {
         let trend = kind.trend.map_or(String::new(), |trend| format!(" {}", trend.as_str()));
-        let title = format!("{}: {}, {}", kind.system, kind.signature, often(kind));
+        let title = format!("{}: {}, {}", kind.system, kind.signature, frequency(kind));
         let first = &kind.first;
-        let said = format!("{}\n\n{}\n{}", first.why, first.proof, first.command);
-        let _ = write!(out, "\n- **violation{trend}**: {}\n{}", cell(&title), fenced("why", &said));
+        let details = format!("{}\n\n{}\n{}", first.why, first.proof, first.command);
+        let _ =
+            write!(out, "\n- **violation{trend}**: {}\n{}", cell(&title), fenced("why", &details));
     }
     for doubt in &summary.doubts {
         let _ = write!(out, "\n- {}", cell(&self::doubt(doubt)));
@@ -239,7 +251,7 @@ pub fn markdown(summary: &Summary) -> String {
     out + "\n"
 }
 
-/// A suite a store, a case a run, for [`cases::junit`].
+/// Formats the runs as JUnit XML, with one suite per store and one case per run.
 pub fn junit(runs: &[&Record]) -> String {
     let mut suites: BTreeMap<String, Vec<Case>> = BTreeMap::new();
     let valid = runs.iter().filter(|run| run.ending == Ending::Valid);
@@ -278,7 +290,7 @@ mod tests {
 
     use super::*;
 
-    /// Ten seeds of two stores and workloads; one has a violation in some, the other cannot be started once.
+    /// Ten seeds of three cells. One cell has three violations, and one fails to start once.
     fn campaign() -> (Plan, Vec<Record>) {
         let cell = |store: &str, bug: Option<&str>, workload: &str| Cell {
             store: store.into(),
@@ -313,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn many_failures_read_as_one_bug_with_one_command() {
+    fn violations_of_one_kind_are_reported_once() {
         let (plan, records) = campaign();
         let text = text(&Summary::of(&plan, Shard::WHOLE, &records), "out");
         let lines: Vec<&str> = text.lines().collect();
@@ -329,7 +341,31 @@ mod tests {
     }
 
     #[test]
-    fn markdown_and_junit_have_all_of_it() {
+    fn long_explanations_are_truncated_between_words() {
+        let short = short(&"returned ".repeat(40));
+        assert!(short.ends_with(" returned …") && short.chars().count() <= 242, "{short}");
+    }
+
+    #[test]
+    fn the_page_lists_violations_and_links_to_their_reports() {
+        let (plan, records) = campaign();
+        let mut summary = Summary::of(&plan, Shard::WHOLE, &records);
+        summary.kinds[0].first.run = Some("run#4".into());
+        let page = crate::html::campaign::render(&summary);
+        for expected in [
+            "3 violations of 1 kind in 30 runs",
+            "<td>7 ok  3 ✗</td>",
+            "process 1 read &lt;5&gt;",
+            "href=\"./run%234/report.html\"",
+            "<code>rashomon sim --seed 4</code>",
+            "paxos: 1 run could not be set up",
+        ] {
+            assert!(page.contains(expected), "{expected}\n{page}");
+        }
+    }
+
+    #[test]
+    fn markdown_and_junit_include_every_result() {
         let (plan, records) = campaign();
         let text = markdown(&Summary::of(&plan, Shard::WHOLE, &records));
         assert!(text.contains("| raft with stale\\|read | 7 ok  3 ✗ | 10 ok |"), "{text}");

@@ -10,6 +10,7 @@ mod assets;
 mod axis;
 mod bands;
 mod because;
+pub mod campaign;
 mod clients;
 mod clock;
 pub mod comparison;

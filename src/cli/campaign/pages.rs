@@ -1,29 +1,44 @@
-//! The page of each kind of violation. A simulated run is the same every time, so nothing is kept while
-//! thousands are made: the first of each kind is run again in the end.
+//! Writes a campaign's pages: its `index.html`, and a report for each kind of simulated violation.
+//!
+//! Simulated runs are deterministic, so none is saved during the campaign. The first run of each
+//! kind is repeated at the end.
 
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign::Summary;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::campaign::page_of;
+use rashomon_report::html::campaign::render;
 use rashomon_report::save;
 use rashomon_simulator::verdict::run_seed;
 use rashomon_simulator::{RecordOptions, Stores};
 
 use super::Failure;
 use super::cells::{Job, Work};
-use crate::output;
+use crate::output::{self, Output};
 
-/// Writes the directory of the first run of each kind, unless it is there.
+/// Writes the campaign's `index.html`, and returns its path.
+pub(in crate::cli) fn write_index(directory: &Path, summary: &Summary) -> Result<PathBuf, Failure> {
+    let path = directory.join("index.html");
+    Output::Page.check(&path)?;
+    fs::write(&path, render(summary))
+        .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+    Ok(path)
+}
+
+/// Writes a run directory for the first run of each kind of violation, unless it exists.
 pub(super) fn write(directory: &Path, jobs: &[Job], summary: &Summary) -> Result<(), Failure> {
     for kind in &summary.kinds {
         let place = directory.join(page_of(kind));
-        let is_it = |job: &&Job| {
+        let matches = |job: &&Job| {
             let (cell, first) = (&job.part.cell, &kind.first);
-            let of = (&cell.system(), &cell.workload, &cell.faults);
-            of == (&kind.system, &first.workload, &first.faults)
+            let key = (&cell.system(), &cell.workload, &cell.faults);
+            key == (&kind.system, &first.workload, &first.faults)
         };
-        let Some(Job { work: Work::Sim(settings), .. }) = jobs.iter().find(is_it) else { continue };
+        let Some(Job { work: Work::Sim(settings), .. }) = jobs.iter().find(matches) else {
+            continue;
+        };
         if RunDir::open(&place).report().is_file() {
             continue;
         }
