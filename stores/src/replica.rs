@@ -1,54 +1,54 @@
-//! The interface between a protocol and its host: inputs go in, effects come out, nothing else.
+//! The interface between a protocol and its host: the protocol consumes inputs and produces
+//! effects.
 //!
-//! A protocol core is a deterministic state machine. It has no clock, thread, socket, file or
-//! randomness of its own; a *host* (the live node in [`crate::node`], or a simulator) feeds it
-//! [`Input`]s and carries out the [`Effect`]s that it returns. The style is that of etcd's raft
-//! library and of FoundationDB's simulation: when all I/O is outside, the same code runs on real
-//! disks and in a simulated world that replays from a seed.
+//! A protocol *core* is a deterministic state machine without a clock, thread, socket, file or
+//! source of randomness. A *host* (the live node in [`crate::node`], or a simulator) feeds it
+//! [`Input`]s and executes the [`Effect`]s that it returns. As in etcd's raft library and
+//! FoundationDB's simulation, keeping all I/O outside lets the same code run on real disks and in a
+//! simulation that replays from a seed.
 //!
 //! # The contract
 //!
-//! **One at a time.** The host calls [`Replica::step`] with one input and carries out the effects
-//! it produced, in order, before the next call. A step never blocks, and it ends: one that produces
-//! more effects than any protocol needs is taken for an endless loop, and panics.
+//! **Steps are sequential.** The host calls [`Replica::step`] with one input and executes the
+//! resulting effects, in order, before the next call. A step never blocks and must terminate: a
+//! step that produces an implausible number of effects is treated as an infinite loop and panics.
 //!
-//! **Time** is a [`Duration`] since an arbitrary epoch of the host, read from the node's own
-//! monotonic clock: it never goes back within one incarnation, but two nodes' clocks need not
-//! agree in offset or rate. A core gets the time only from the `now` of the step.
+//! **Time** is a [`Duration`] since an arbitrary epoch, read from the node's monotonic clock. It
+//! never decreases within one incarnation (one run of a node, from start to crash), but the clocks
+//! of two nodes may differ in offset and rate. A core gets the time only from the step's `now`.
 //!
-//! **Timers** have names. [`Effect::SetTimer`] replaces the deadline of the timer of that name. A
-//! timer fires once per setting, at its deadline or later, and never for a deadline that has been
-//! replaced. Timers do not survive a crash.
+//! **Timers** have names. [`Effect::SetTimer`] replaces the deadline of the named timer. A timer
+//! fires once per setting, at or after its deadline, and never for a replaced deadline. Timers do
+//! not survive a crash.
 //!
 //! **Storage** is an ordered map from [`Slot`] to record. [`Effect::Persist`] is a batch of writes
-//! with a [`Ticket`]; tickets increase by one. The host starts the write at once and does not wait
-//! for it. A batch is atomic, and batches become durable in the order of their tickets: what a
-//! crash leaves is the result of the first *k* batches, where *k* is at least the highest ticket
-//! reported by [`Input::Stored`]. `Stored(t)` reports all tickets up to `t`, so a host may put any
-//! number of batches into one fsync (group commit) and report only the last. A write that fails is
-//! fatal: the host stops the node and never reports that ticket or a later one, because after a
-//! failed fsync the content of the disk is unknown.
+//! with a sequence number, its [`Ticket`]; tickets increase by one. The host starts the write
+//! immediately and does not wait for it. Batches are atomic and become durable in ticket order:
+//! after a crash the disk holds the result of the first *k* batches, where *k* is at least the
+//! highest ticket reported by [`Input::Stored`]. `Stored(t)` covers all tickets up to `t`, so a
+//! host may combine any number of batches in one fsync (group commit) and report only the last. A
+//! failed write is fatal: the host stops the node and never reports that ticket or a later one,
+//! because the disk's contents are unknown after a failed fsync.
 //!
-//! **Promises.** A [`Effect::Send`] or [`Effect::Reply`] carries the ticket it comes `after`: it
-//! leaves the node only when that ticket is durable. [`Effects::send`] and [`Effects::reply`] wait
-//! for everything persisted so far, so they are safe by default; [`Effects::send_at_once`] and
-//! [`Effects::reply_at_once`] are for messages that depend on no write that is still under way, and
-//! each use explains why. [`Gate`] holds messages back, for every host alike. Messages that wait
-//! are lost in a crash, like the writes they wait for.
+//! **Durability before sending.** An [`Effect::Send`] or [`Effect::Reply`] carries a ticket,
+//! `after`, and leaves the node only when that ticket is durable. [`Effects::send`] and
+//! [`Effects::reply`] wait for everything persisted so far, so they are safe by default.
+//! [`Effects::send_at_once`] and [`Effects::reply_at_once`] are for messages that depend on no
+//! pending write, and each use explains why. Every host uses a [`Gate`] to hold messages back. A
+//! crash loses the held messages along with the writes that they wait for.
 //!
 //! **The network** may lose, delay, duplicate and reorder messages; effects that wait for different
-//! tickets may also overtake each other. `from` is the sender; the host guarantees that it is
-//! another node of this cluster, which need not be a member any more.
+//! tickets may also overtake each other. The host guarantees that the sender, `from`, is another
+//! node of this cluster, though possibly a former member.
 //!
-//! **Requests** have an id that the host chose, unique within the incarnation. Each gets at most
-//! one [`Effect::Reply`], and none if the core never learns the outcome. The host sets the time-out
-//! of the client's request.
+//! **Requests** have an id that the host assigns, unique within the incarnation. Each gets at most
+//! one [`Effect::Reply`], and none if the core never learns the outcome. The host enforces the
+//! request timeout.
 //!
-//! **Randomness** comes from the seed in [`Setup`]; the host gives each incarnation of each node a
-//! different one.
+//! **Randomness** comes from the seed in [`Setup`], which differs for each node and incarnation.
 //!
-//! **Crash and recovery.** A crash forgets the core, its timers and everything the gate holds.
-//! [`Replica::recover`] builds a new incarnation from what the disk holds.
+//! **Crash and recovery.** A crash discards the core, its timers and all messages held by the gate.
+//! [`Replica::recover`] builds a new incarnation from the records on disk.
 
 mod effects;
 mod gate;
@@ -81,135 +81,135 @@ impl Display for NodeId {
     }
 }
 
-/// The number of a persisted batch; see the module's contract. `Ticket::NONE` comes before the
-/// first.
+/// The sequence number of a persisted batch; see the [module documentation](self). `Ticket::NONE`
+/// precedes the first batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Ticket(pub u64);
 
 impl Ticket {
-    /// Before the first batch: an effect with this ticket need not wait.
+    /// The ticket before the first batch. An effect with this ticket does not wait for the disk.
     pub const NONE: Ticket = Ticket(0);
 }
 
-/// The host's name for a client's request, unique within one incarnation of the node.
+/// The host-assigned id of a client request, unique within one incarnation of the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RequestId(pub u64);
 
-/// Where a record lives on the node's disk. Areas are numbered by the protocol; slots are ordered
-/// by kind, area and then number or name.
+/// The storage key of a record on the node's disk. The `u8` is a protocol-defined area. Slots are
+/// ordered by variant, then area, then number or name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Slot {
-    /// A place in a sequence, such as a log entry; a lone record is number 0 of its own area.
+    /// A position in a sequence, such as a log. A singleton record uses number 0 in a separate
+    /// area.
     Numbered(u8, u64),
-    /// A named thing, such as a key's register.
+    /// A record identified by name, such as a key's register.
     Named(u8, Arc<str>),
 }
 
 /// One change to the disk, within a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Write<Record> {
-    /// Store the record in the slot, replacing what was there.
+    /// Stores the record in the slot, replacing any previous record.
     Put(Slot, Record),
-    /// Remove every record from the first slot to the second, both included.
+    /// Removes all records in the inclusive range of slots.
     Erase(Slot, Slot),
 }
 
-/// An input of a core.
+/// An input to a protocol core.
 #[derive(Clone, Debug)]
 pub enum Input<R: Replica> {
     /// A peer's message arrived.
     Message {
-        /// The member that sent it.
+        /// The sending node.
         from: NodeId,
         /// The message.
         message: R::Message,
     },
     /// A client's request arrived.
     Request {
-        /// The id for the reply.
+        /// Id to use in the reply.
         id: RequestId,
         /// The request.
         request: Request,
     },
-    /// The timer of this name reached its deadline.
+    /// The named timer expired.
     Timer(R::Timer),
     /// Every batch up to and including this ticket is durable.
     Stored(Ticket),
 }
 
-/// An output of a core, for its host to carry out.
+/// An action that a core asks its host to perform.
 #[derive(Clone, Debug)]
-// With a tag of a whole word, it is matched and moved faster.
+// A word-sized tag makes matching and moving effects faster.
 #[repr(u64)]
 pub enum Effect<R: Replica> {
-    /// Start writing the batch; report it with [`Input::Stored`].
+    /// Start writing the batch, and report its completion with [`Input::Stored`].
     Persist {
-        /// The number of the batch.
+        /// Sequence number of the batch.
         ticket: Ticket,
-        /// Its changes, to be made in order and atomically.
+        /// Writes to apply atomically and in order.
         writes: Vec<Write<R::Record>>,
     },
     /// Send a message to a peer once the ticket is durable.
     Send {
-        /// What must be durable before.
+        /// Ticket that must be durable before the message is sent.
         after: Ticket,
         /// The peer.
         to: NodeId,
         /// The message.
         message: R::Message,
     },
-    /// Answer a client once the ticket is durable.
+    /// Reply to a client once the ticket is durable.
     Reply {
-        /// What must be durable before.
+        /// Ticket that must be durable before the reply is sent.
         after: Ticket,
-        /// The request that is answered.
+        /// Id of the client's request.
         to: RequestId,
-        /// The answer.
+        /// The response.
         reply: Reply,
     },
-    /// Set the timer of this name to this time, in place of an earlier setting.
+    /// Set the named timer, replacing any earlier deadline.
     SetTimer {
         /// The timer.
         timer: R::Timer,
-        /// When, on the node's own clock.
+        /// Deadline, on the node's own clock.
         at: Time,
     },
     /// An event for logs, traces and coverage counters. It has no influence on the run.
     Note(R::Note),
 }
 
-/// The settings that every core gets from its host, whatever the protocol.
+/// Protocol-independent settings that every core gets from its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setup {
-    /// This node.
+    /// This node's id.
     pub id: NodeId,
-    /// The cluster's first members, sorted and without duplicates. They are the same for every
-    /// node, also for one that joins later and is not among them.
+    /// The cluster's initial members, sorted and without duplicates. The list is the same on every
+    /// node, including nodes that join later and are not in it.
     pub members: Vec<NodeId>,
-    /// The seed of the core's randomness; different for each node and incarnation.
+    /// Seed for the core's random number generator; different for each node and incarnation.
     pub seed: u64,
 }
 
-/// A protocol core; see the module's contract. A clone is independent: its steps have no effect on
-/// the original.
+/// A protocol core; see the [module documentation](self) for the contract. A clone shares no
+/// mutable state with the original.
 pub trait Replica: Clone + Debug + Send + 'static {
-    /// The messages between peers.
+    /// Type of the messages between peers.
     type Message: Clone + Debug + Serialize + DeserializeOwned + Send + 'static;
-    /// What is written to disk.
+    /// Type of the records written to disk.
     type Record: Clone + Debug + Serialize + DeserializeOwned + Send + 'static;
-    /// The names of the timers.
+    /// Type that names the core's timers.
     type Timer: Copy + Debug + Ord + Send + 'static;
     /// The events that the core reports to logs, traces and coverage counters.
     type Note: Clone + Debug + Display + Send + 'static;
     /// The protocol's settings: timing, limits, a planted bug.
     type Options: Clone + Debug + Send + 'static;
 
-    /// Starts an incarnation from the records on the disk, in the order of slots; an empty disk
-    /// means that the node has never run. Effects of starting, such as the first timer, go to
-    /// `out`.
+    /// Starts an incarnation from the records in `disk`, which are in slot order. An empty disk
+    /// means that the node has never run. Startup effects, such as the first timer, go to `out`.
     ///
     /// # Errors
-    /// When the records cannot have been written by this protocol.
+    /// Fails if this protocol cannot have written the records.
     fn recover(
         setup: Setup,
         options: Self::Options,
@@ -221,32 +221,34 @@ pub trait Replica: Clone + Debug + Send + 'static {
     /// Handles one input at time `now`; its effects go to `out`.
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>);
 
-    /// The node's view of itself and of the cluster.
+    /// Returns the node's view of itself and of the cluster.
     fn status(&self) -> Status;
 
-    /// The term that the node leads, if it leads: asked ten times a second in simulated runs.
+    /// Returns the current term if this node is the leader. Simulated runs call this ten times a
+    /// second.
     fn leads(&self) -> Option<u64> {
         let status = self.status();
         (status.role == Role::Leader).then_some(status.term)
     }
 
-    /// Whether the protocol can add and remove members. If not, it refuses such requests with
-    /// [`Refusal::Inapplicable`].
+    /// Returns `true` if the protocol supports membership changes. Otherwise it rejects such
+    /// requests with [`Refusal::Inapplicable`].
     fn changes_members() -> bool {
         false
     }
 
-    /// Whether the protocol can transfer leadership. If not, it refuses such requests likewise.
+    /// Returns `true` if the protocol supports leadership transfer. Otherwise it rejects such
+    /// requests with [`Refusal::Inapplicable`].
     fn hands_over() -> bool {
         false
     }
 
-    /// Whether a note is too frequent to be of interest in a node's log.
+    /// Returns `true` if the event is so frequent that a node should log it only at debug level.
     fn is_routine(_note: &Self::Note) -> bool {
         false
     }
 
-    /// The address of a node that was added after this one was set up, if it is known.
+    /// Returns the address of a node that joined after this node was configured, if known.
     fn address(&self, _node: NodeId) -> Option<&str> {
         None
     }
@@ -260,18 +262,18 @@ pub struct RecoverError(pub String);
 /// A client's request to a store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// The current value of a key.
+    /// Reads the current value of a key.
     Read(kv::Key),
-    /// A change.
+    /// Modifies a key.
     Write(kv::Command),
-    /// Reads and changes of several keys that take effect together. A store that replicates every
-    /// key separately refuses the request, see [`Refusal::no_transactions`].
+    /// Runs an atomic multi-key transaction. A store that replicates each key separately rejects it
+    /// with [`Refusal::no_transactions`].
     Transaction(kv::Transaction),
-    /// An operator's request to change the cluster; it is done when the reply is
-    /// [`kv::Output::Done`].
+    /// An administrative request. A reply of [`kv::Output::Done`] means that the change is
+    /// complete.
     Admin(Admin),
-    /// A read or a write with the client's context of the key. Clients get contexts from earlier
-    /// replies; a store without contexts refuses the request, see [`Refusal::no_contexts`].
+    /// A read or write with the client's causal context for the key, taken from an earlier reply. A
+    /// store without contexts rejects it with [`Refusal::no_contexts`].
     Causal {
         /// The versions that the client has seen.
         context: kv::Context,
@@ -283,32 +285,33 @@ pub enum Request {
 /// An operator's request to change the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Admin {
-    /// Transfer leadership. It is done when this node has stepped down for the other.
+    /// Transfers leadership. The request completes when this node has stepped down in favour of
+    /// `to`.
     Transfer {
-        /// The node that is to lead.
+        /// The new leader.
         to: NodeId,
     },
-    /// Make a node a member.
+    /// Adds a node to the cluster.
     AddServer {
         /// The node.
         node: NodeId,
-        /// The base URL at which the other nodes reach it, if they need one.
+        /// Base URL at which other nodes reach the new node, if they need one.
         address: Option<Arc<str>>,
     },
-    /// Remove a node from the members.
+    /// Removes a node from the cluster.
     RemoveServer {
         /// The node.
         node: NodeId,
     },
 }
 
-/// The answer to a client: the outcome, or why there is none.
+/// The response to a client: the state machine's output, or an error.
 pub type Reply = Result<kv::Output, Refusal>;
 
-/// Why a store did not answer a request.
+/// The reason that a store could not complete a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// Another node leads, or none does; the request was not accepted.
+    /// This node is not the leader; the request was not accepted.
     #[error("this node does not lead{}", leader_hint(.leader))]
     NotLeader {
         /// The leader, as far as this node knows.
@@ -323,10 +326,11 @@ pub enum Refusal {
     /// Too many requests are waiting; this one was not accepted.
     #[error("too many requests are waiting for an outcome")]
     Busy,
-    /// No quorum was found in time for a request that needs one.
+    /// A quorum was not reached before the timeout.
     #[error("{}", if *.proposed { "this was proposed, but no quorum is known to have chosen it" } else { "this was not proposed in time" })]
     NotChosen {
-        /// Whether it is a write that was proposed, so that it may have been chosen, or may be yet.
+        /// Whether the request is a write that was already proposed, and so may have been chosen or
+        /// may be chosen later.
         proposed: bool,
     },
     /// This node is not a member of the cluster; the request was not accepted.
@@ -335,13 +339,14 @@ pub enum Refusal {
         /// A member, as far as this node knows.
         member: Option<NodeId>,
     },
-    /// The request cannot be carried out here, and was not begun.
+    /// The request is unsupported or invalid in the current state, and was not started.
     #[error("this cannot be done: {why}")]
     Inapplicable {
         /// The reason.
         why: String,
     },
-    /// The request was begun and given up; it may have taken effect in part, or may do so yet.
+    /// The request was started and then abandoned. It may have partly taken effect, or may take
+    /// effect later.
     #[error("this was given up: {why}")]
     Unfinished {
         /// The reason.
@@ -354,18 +359,20 @@ fn leader_hint(leader: &Option<NodeId>) -> String {
 }
 
 impl Refusal {
-    /// The refusal of a store that has no contexts.
+    /// Returns the error for a request with a causal context, in a store that does not support
+    /// them.
     pub fn no_contexts() -> Self {
         Refusal::Inapplicable { why: "this store has no contexts".into() }
     }
 
-    /// The refusal of a store that has no transactions.
+    /// Returns the error for a transaction, in a store that does not support them.
     pub fn no_transactions() -> Self {
         let why = "this store replicates every key separately, and has no transactions";
         Refusal::Inapplicable { why: why.into() }
     }
 
-    /// Whether a write with this refusal certainly has not taken effect and never will.
+    /// Returns `true` if a write that got this error has definitely not taken effect and never
+    /// will.
     pub fn is_definite(&self) -> bool {
         match self {
             Refusal::NotLeader { .. }
@@ -382,62 +389,62 @@ impl Refusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// Takes requests and replicates them.
+    /// Accepts requests and replicates them.
     Leader,
     /// Follows a leader, or waits for one.
     Follower,
-    /// Asks the other nodes for their votes.
+    /// Requests votes from the other nodes.
     Candidate,
-    /// Serves every request itself, as every node of a store without a leader does.
+    /// Serves requests itself; the role of every node in a leaderless store.
     Peer,
 }
 
-/// A node's view of itself and of the cluster; the body of `GET /status`. The counters start at
-/// zero with each incarnation and only grow. Fields that a protocol does not use, such as terms or
-/// a log, are zero at every node.
+/// A node's view of itself and of the cluster; the body of `GET /status`. Counters start at zero in
+/// each incarnation and never decrease. Fields that a protocol does not use, such as the term or
+/// log indices, are zero on every node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
-    /// The node.
+    /// The node's id.
     pub id: NodeId,
-    /// Its role.
+    /// The node's role.
     pub role: Role,
-    /// Its current term.
+    /// The node's current term.
     pub term: u64,
-    /// The leader of that term, as far as it knows.
+    /// Leader of the current term, if known.
     pub leader: Option<NodeId>,
-    /// The voting members, as far as it knows, in order.
+    /// Voting members in this node's configuration, sorted.
     #[serde(default)]
     pub voters: Vec<NodeId>,
-    /// The members that receive the log but do not vote, in order.
+    /// Members that receive the log but do not vote, sorted.
     #[serde(default)]
     pub learners: Vec<NodeId>,
-    /// The last entry that its snapshot covers; 0 if it has none.
+    /// Index of the last entry that the snapshot covers, or 0 without a snapshot.
     #[serde(default)]
     pub snapshot_index: u64,
-    /// The last entry of its log. A store has recovered only when that is committed.
+    /// Index of the last log entry. A store has recovered only when this entry is committed.
     pub last_index: u64,
-    /// The last entry it knows to be committed.
+    /// Highest index known to be committed.
     pub commit_index: u64,
-    /// The last entry it has applied to its state machine.
+    /// Highest index applied to the state machine.
     pub applied_index: u64,
-    /// Elections it has started itself.
+    /// Number of elections that this node has started.
     pub elections_started: u64,
-    /// Elections it has won.
+    /// Number of elections that this node has won.
     pub elections_won: u64,
-    /// How often the leader has changed, as far as it knows.
+    /// Number of leader changes that this node has observed.
     pub leader_changes: u64,
-    /// Writes it has put into its log for clients.
+    /// Number of client writes that this node has proposed.
     pub writes_proposed: u64,
-    /// Reads it has answered.
+    /// Number of reads that this node has served.
     pub reads_served: u64,
-    /// A digest of its data, in stores without a leader whose nodes converge: equal exactly if the
-    /// data are, but for collisions.
+    /// Hash of the node's data, in leaderless stores that converge. Barring collisions, two digests
+    /// are equal exactly if the data is equal.
     #[serde(default)]
     pub digest: u64,
 }
 
 impl Status {
-    /// The status of a node without a leader, before its first request.
+    /// Returns the initial status of a node in a leaderless store.
     pub fn of_peer(id: NodeId) -> Self {
         Status {
             id,

@@ -1,7 +1,7 @@
-//! Leader election: time-outs, votes, and the beginning of a term (§3.4).
+//! Leader election: timeouts, voting, and the start of a leader's term (§3.4).
 //!
-//! Before a node stands for election it asks for pre-votes (§9.6). So a node that returns from a
-//! partition, or that was removed from the cluster, does not increase the other nodes' terms.
+//! A node collects pre-votes before it starts an election (§9.6), so a node that rejoins after a
+//! partition, or that was removed from the cluster, does not raise the other nodes' terms.
 
 use rand::RngExt;
 
@@ -12,32 +12,34 @@ use super::{Candidate, Leader, Note, Raft, State, Timer, log};
 use crate::replica::{Effects, NodeId, Time};
 
 impl Raft {
-    /// Sets the election timer to a random time from the configured range. Two nodes rarely draw
-    /// the same time, which makes split votes rare (§3.4).
+    /// Resets the election timer to a random timeout from the configured range. Randomisation makes
+    /// split votes rare (§3.4).
     pub(super) fn reset_election_timer(&mut self, now: Time, out: &mut Effects<Self>) {
-        let wait = self.rng.random_range(self.options.election_min..=self.options.election_max);
-        out.set_timer(Timer::Election, now + wait);
+        let timeout = self.rng.random_range(self.options.election_min..=self.options.election_max);
+        out.set_timer(Timer::Election, now + timeout);
     }
 
-    /// Whether this node got a leader's message within the least election time-out. If so, it
-    /// ignores candidates, so that a node which returns from a partition does not depose a working
-    /// leader (§4.2.3). Leases depend on this, too (§6.4.1), so it holds also when the term has
-    /// changed since. For a leader itself it is true as long as the leader checks its majority.
-    pub(super) fn hears_a_leader(&self, now: Time) -> bool {
+    /// Returns `true` if this node heard from a leader within the minimum election timeout. Such a
+    /// node ignores candidates, so that a node rejoining after a partition cannot depose a working
+    /// leader (§4.2.3). Leases rely on this too (§6.4.1), so it applies even if the term has
+    /// changed since. On a leader, returns whether check quorum is enabled.
+    pub(super) fn has_recent_leader(&self, now: Time) -> bool {
         if self.bug(Bug::Disruptable) || self.bug(Bug::LeaseUnprotected) {
             return false;
         }
         match self.state {
             State::Leader(_) => self.options.check_quorum,
-            _ => self.heard.is_some_and(|at| now.saturating_sub(at) < self.options.election_min),
+            _ => self
+                .last_leader_contact
+                .is_some_and(|at| now.saturating_sub(at) < self.options.election_min),
         }
     }
 
     pub(super) fn on_election_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         match self.state {
             State::Leader(_) => {}
-            // It may become a voter yet.
-            _ if !self.may_stand() => self.reset_election_timer(now, out),
+            // Keep the timer running, because this node may become a voter later.
+            _ if !self.may_campaign() => self.reset_election_timer(now, out),
             _ if self.options.pre_vote => self.start_pre_election(now, out),
             _ => self.start_election(now, false, out),
         }
@@ -46,12 +48,12 @@ impl Raft {
     pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         match self.state {
             State::Leader(_) => self.heartbeat(now, out),
-            State::Candidate(_) => self.ask_for_votes(now, out),
+            State::Candidate(_) => self.request_votes(now, out),
             State::PreCandidate(_) | State::Follower => {}
         }
     }
 
-    /// Asks for pre-votes (§9.6). They bind no node, and nothing is stored.
+    /// Requests pre-votes (§9.6). A pre-vote is not binding and is not persisted.
     fn start_pre_election(&mut self, now: Time, out: &mut Effects<Self>) {
         self.state = State::PreCandidate([].into());
         self.leader = None;
@@ -64,7 +66,7 @@ impl Raft {
         self.on_pre_vote(now, self.id, true, out);
     }
 
-    /// Answers whether this node would vote for a candidate in the next term.
+    /// Responds whether this node would vote for `candidate` in the next term.
     pub(super) fn on_request_pre_vote(
         &mut self,
         candidate: NodeId,
@@ -82,7 +84,7 @@ impl Raft {
         granted: bool,
         out: &mut Effects<Self>,
     ) {
-        let (quorum, counts) = (self.quorum(), self.counted().contains(&from));
+        let (quorum, counts) = (self.quorum(), self.quorum_members().contains(&from));
         let State::PreCandidate(votes) = &mut self.state else { return };
         if granted && counts {
             votes.insert(from);
@@ -92,26 +94,26 @@ impl Raft {
         }
     }
 
-    /// Stands for election in the next term; `transfer` says that the leader asked for it (§3.10).
+    /// Starts an election in the next term. `transfer` is set if the leader requested it (§3.10).
     pub(super) fn start_election(&mut self, now: Time, transfer: bool, out: &mut Effects<Self>) {
         let term = self.hard.term + if self.bug(Bug::TermsInTens) { 10 } else { 1 };
         let vote = Some(self.id).filter(|_| !self.bug(Bug::OwnVoteUnrecorded));
         self.hard = HardState { term, vote };
-        let ballot = out.persist(vec![log::write_hard(self.hard)]);
+        let vote_ticket = out.persist(vec![log::write_hard(self.hard)]);
         let unanswered = self.others.clone();
-        let candidate = Candidate { votes: [].into(), ballot, unanswered, transfer };
+        let candidate = Candidate { votes: [].into(), vote_ticket, unanswered, transfer };
         self.state = State::Candidate(candidate);
         self.leader = None;
         self.counters.elections_started += 1;
         out.note(Note::ElectionStarted { term });
         self.reset_election_timer(now, out);
-        self.ask_for_votes(now, out);
+        self.request_votes(now, out);
     }
 
-    /// Asks the voters that have not answered for their votes, and again after each heartbeat
-    /// interval while this node is a candidate in this term. A request or its answer may be lost, a
-    /// voter may crash, and repeated requests are harmless (§3.4 and the end of §3.7).
-    fn ask_for_votes(&mut self, now: Time, out: &mut Effects<Self>) {
+    /// Sends RequestVote to the peers that have not responded, and schedules a retry after one
+    /// heartbeat interval. Requests and responses may be lost, voters may crash, and duplicate
+    /// requests are harmless (§3.4 and the end of §3.7).
+    fn request_votes(&mut self, now: Time, out: &mut Effects<Self>) {
         let State::Candidate(candidate) = &self.state else { return };
         let (last_index, last_term) = (self.log.last_index(), self.log.last_term());
         let transfer = candidate.transfer;
@@ -121,8 +123,8 @@ impl Raft {
         out.set_timer(Timer::Heartbeat, now + self.options.heartbeat);
     }
 
-    /// Whether a log that ends like this is at least as up to date as this node's: the last terms
-    /// decide, then the lengths (§3.6.1).
+    /// Returns `true` if a log that ends with `last` is at least as up to date as this node's.
+    /// Compares the last terms first, then the lengths (§3.6.1).
     fn is_up_to_date(&self, last: (Term, Index)) -> bool {
         let (last_term, last_index) = (self.log.last_term(), self.log.last_index());
         match self.options.bug {
@@ -141,9 +143,10 @@ impl Raft {
         transfer: bool,
         out: &mut Effects<Self>,
     ) {
-        let free = self.hard.vote.is_none_or(|vote| vote == candidate);
-        let trusted = transfer && self.bug(Bug::TransferUnchecked);
-        let granted = (free || self.bug(Bug::SecondVote)) && (trusted || self.is_up_to_date(last));
+        let can_vote = self.hard.vote.is_none_or(|vote| vote == candidate);
+        let skip_log_check = transfer && self.bug(Bug::TransferUnchecked);
+        let granted =
+            (can_vote || self.bug(Bug::SecondVote)) && (skip_log_check || self.is_up_to_date(last));
         if granted && self.hard.vote.is_none() {
             self.hard.vote = Some(candidate);
             out.persist(vec![log::write_hard(self.hard)]);
@@ -165,31 +168,32 @@ impl Raft {
         granted: bool,
         out: &mut Effects<Self>,
     ) {
-        let (quorum, counts) = (self.quorum(), self.counted().contains(&from));
-        let again = self.bug(Bug::VoteCountedTwice);
+        let (quorum, counts) = (self.quorum(), self.quorum_members().contains(&from));
+        let count_twice = self.bug(Bug::VoteCountedTwice);
         let State::Candidate(candidate) = &mut self.state else { return };
         candidate.unanswered.retain(|node| *node != from);
         if granted && counts {
-            // No node has voted under this name yet.
-            let stranger = NodeId(u16::MAX - candidate.votes.len() as u16);
-            candidate.votes.insert(if again { stranger } else { from });
+            // For the `vote-counted-twice` bug: a fresh id under which a duplicate vote counts
+            // again.
+            let fresh_id = NodeId(u16::MAX - candidate.votes.len() as u16);
+            candidate.votes.insert(if count_twice { fresh_id } else { from });
         }
         if candidate.votes.len() >= quorum {
             self.become_leader(now, out);
         }
     }
 
-    /// Begins the term with an entry of its own. When that entry is committed, the leader knows
-    /// that all entries before it are (§3.6.2, §6.4).
+    /// Becomes leader and appends a no-op entry. Once that entry is committed, all earlier entries
+    /// are known to be committed too (§3.6.2, §6.4).
     fn become_leader(&mut self, now: Time, out: &mut Effects<Self>) {
         let (term, last_index) = (self.hard.term, self.log.last_index());
         let mut leader = Leader::new(&self.others, last_index, now);
-        self.recall_leadership(&mut leader);
+        self.restore_leader_state(&mut leader);
         self.state = State::Leader(Box::new(leader));
         self.counters.elections_won += 1;
         self.learn_leader(self.id);
         out.note(Note::BecameLeader { term, last_index });
-        self.append_own(Payload::Noop, out);
+        self.append_as_leader(Payload::Noop, out);
         self.heartbeat(now, out);
     }
 }

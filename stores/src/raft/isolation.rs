@@ -1,22 +1,23 @@
-//! Transactions at an isolation level: optimistic concurrency control.
+//! Transactions at a chosen isolation level, using optimistic concurrency control.
 //!
-//! Kung and Robinson, "On Optimistic Methods for Concurrency Control" (TODS 1981): a transaction is
-//! read first, validated, and written only if nobody has interfered. Here the leader reads it from
-//! its own state, after a round of the quorum like every read ([`super::read`]), and proposes it with
-//! what it has read. Every replica validates it at its place in the log, so that all decide alike.
-//! Commands that are applied between the reading and that place are the concurrent ones.
+//! Kung and Robinson, "On Optimistic Methods for Concurrency Control" (TODS 1981): a transaction
+//! has a read phase, is validated, and writes only if there was no conflict. Here the leader
+//! performs the reads on its own state, after confirming its leadership as for any read
+//! ([`super::read`]), and proposes the transaction together with the values read. Every replica
+//! validates it at its position in the log, so all reach the same decision. The commands applied
+//! between the read phase and that position are the concurrent ones.
 //!
-//! What is validated makes the level (Berenson et al., "A Critique of ANSI SQL Isolation Levels",
-//! SIGMOD 1995):
+//! The isolation level determines which keys are validated (Berenson et al., "A Critique of ANSI
+//! SQL Isolation Levels", SIGMOD 1995):
 //!
-//! | level | when it reads | which keys must not have changed since |
+//! | level | reads | keys that must be unmodified since the read phase |
 //! |---|---|---|
-//! | read committed | each key at a moment of its own | none |
-//! | snapshot | all at one moment | those that it changes: the first committer wins |
-//! | serializable | all at one moment | all of its keys |
+//! | read committed | each key at a separate point in time | none |
+//! | snapshot | all keys from one snapshot | the write set: the first committer wins |
+//! | serializable | all keys from one snapshot | the read set and the write set |
 //!
-//! Changes are made when the transaction is applied, to the values of that moment, and conditions are
-//! checked then. A read of a key that the transaction itself has changed is answered then, too.
+//! Writes and conditions are evaluated when the transaction is applied, against the values at that
+//! time. So are reads of keys that the transaction itself has written.
 
 use std::fmt;
 use std::str::FromStr;
@@ -24,20 +25,20 @@ use std::str::FromStr;
 use super::Raft;
 use super::log::Payload;
 use super::mutants::Bug;
-use super::read::Wanted;
+use super::read::ReadTarget;
 use crate::catalogue::UnknownName;
 use crate::kv::{Key, Step, Transaction, View};
 use crate::replica::{Effects, RequestId};
 
-/// What concurrent transactions may do to each other.
+/// The isolation level of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Isolation {
     /// A transaction reads only what is committed. Lost updates and read skew are possible.
     ReadCommitted,
-    /// It reads from one state, and of two that change a key at the same time one fails. Write skew is
-    /// possible.
+    /// A transaction reads from one snapshot, and of two concurrent writers of a key, one aborts.
+    /// Write skew is possible.
     Snapshot,
-    /// As if one ran after the other.
+    /// Transactions behave as if they ran one after another.
     Serializable,
 }
 
@@ -46,7 +47,7 @@ impl Isolation {
     pub const ALL: [Isolation; 3] =
         [Isolation::ReadCommitted, Isolation::Snapshot, Isolation::Serializable];
 
-    /// The name on command lines.
+    /// Returns the name used on command lines.
     pub fn name(self) -> &'static str {
         match self {
             Isolation::ReadCommitted => "read-committed",
@@ -55,13 +56,14 @@ impl Isolation {
         }
     }
 
-    /// The keys that are read before the transaction is applied. Where there is no single snapshot, no
-    /// read may be from before an earlier one: what follows a read of its own changes is read later, too.
-    fn reads_before(self, transaction: &Transaction) -> impl Iterator<Item = &Key> {
-        let mut later = false;
-        transaction.reads().filter_map(move |(key, own)| {
-            later |= own && self == Isolation::ReadCommitted;
-            (!own && !later).then_some(key)
+    /// Returns the keys to read in the read phase. At read committed, a read must not be older than
+    /// a preceding one, so all reads after a read of the transaction's own write are deferred until
+    /// it is applied.
+    fn read_phase_keys(self, transaction: &Transaction) -> impl Iterator<Item = &Key> {
+        let mut deferred = false;
+        transaction.reads().filter_map(move |(key, own_write)| {
+            deferred |= own_write && self == Isolation::ReadCommitted;
+            (!own_write && !deferred).then_some(key)
         })
     }
 }
@@ -84,16 +86,17 @@ impl FromStr for Isolation {
     }
 }
 
-/// A transaction that is being read.
+/// A transaction in its read phase.
 #[derive(Clone, Debug)]
-pub(super) struct Reading {
+pub(super) struct ReadPhase {
     transaction: Transaction,
     level: Isolation,
     view: View,
 }
 
 impl Raft {
-    /// Accepts a transaction. Without a level it is read and written in one go, from the log.
+    /// Handles a client's transaction. Without an isolation level it has no read phase and executes
+    /// atomically when its log entry is applied.
     pub(super) fn transact(
         &mut self,
         id: RequestId,
@@ -106,34 +109,37 @@ impl Raft {
         let Some(level) = self.options.isolation else {
             return self.propose(id, Payload::Transaction(transaction.into()), out);
         };
-        let reading = Reading { transaction, level, view: View::default() };
-        self.read(id, Wanted::Transaction(Box::new(reading)), out);
+        let phase = ReadPhase { transaction, level, view: View::default() };
+        self.read(id, ReadTarget::Transaction(Box::new(phase)), out);
     }
 
-    /// Reads a transaction from the state of this moment, and goes on when that was all.
-    pub(super) fn read_on(
+    /// Continues the read phase against the current state, and finishes it once all keys have been
+    /// read.
+    pub(super) fn continue_read_phase(
         &mut self,
         id: RequestId,
-        mut reading: Box<Reading>,
+        mut phase: Box<ReadPhase>,
         out: &mut Effects<Self>,
     ) {
-        let Reading { transaction, level, view } = &mut *reading;
+        let ReadPhase { transaction, level, view } = &mut *phase;
         let one_by_one = *level == Isolation::ReadCommitted || self.bug(Bug::TornSnapshot);
-        let at_once = if one_by_one { 1 } else { usize::MAX };
-        let missing = level.reads_before(transaction).skip(view.values.len()).collect::<Vec<_>>();
-        let state = self.readable(transaction);
-        view.values.extend(missing.iter().take(at_once).map(|key| state.get(key)));
+        let batch_size = if one_by_one { 1 } else { usize::MAX };
+        let missing =
+            level.read_phase_keys(transaction).skip(view.values.len()).collect::<Vec<_>>();
+        let state = self.read_phase_state(transaction);
+        view.values.extend(missing.iter().take(batch_size).map(|key| state.get(key)));
         view.at = state.changes();
         drop(state);
-        if missing.len() > at_once {
-            return self.read(id, Wanted::Transaction(reading), out);
+        if missing.len() > batch_size {
+            return self.read(id, ReadTarget::Transaction(phase), out);
         }
-        let guarded = transaction.steps.iter().filter(|step| self.validates(*level, step));
-        view.unchanged = guarded.map(|step| step.key().clone()).collect();
-        self.conclude(id, *reading, out);
+        let validated = transaction.steps.iter().filter(|step| self.validates(*level, step));
+        view.unchanged = validated.map(|step| step.key().clone()).collect();
+        self.finish_read_phase(id, *phase, out);
     }
 
-    /// Whether the key of a step must not change between reading a transaction and applying it.
+    /// Returns `true` if the key of `step` must stay unmodified between the read phase and
+    /// execution.
     fn validates(&self, level: Isolation, step: &Step) -> bool {
         match self.options.bug {
             Some(Bug::FirstCommitterForgotten) => return false,
@@ -149,19 +155,20 @@ impl Raft {
         }
     }
 
-    /// Proposes a transaction that has been read. One that only reads is done.
-    fn conclude(&mut self, id: RequestId, reading: Reading, out: &mut Effects<Self>) {
-        let Reading { mut transaction, mut view, .. } = reading;
+    /// Proposes a transaction whose read phase is complete. A read-only transaction gets its
+    /// response immediately.
+    fn finish_read_phase(&mut self, id: RequestId, phase: ReadPhase, out: &mut Effects<Self>) {
+        let ReadPhase { mut transaction, mut view, .. } = phase;
         view.cut();
         match self.options.bug {
-            Some(Bug::LateTimestamp) => view.at = self.uncommitted().changes(),
-            Some(Bug::ComputedTooEarly) => self.compute(&mut transaction),
+            Some(Bug::LateTimestamp) => view.at = self.uncommitted_state().changes(),
+            Some(Bug::ComputedTooEarly) => self.precompute_writes(&mut transaction),
             _ => {}
         }
         let only_reads = transaction.only_reads();
         transaction.view = Some(view);
         if only_reads {
-            // It changes nothing, so it may be repeated.
+            // A read-only transaction is idempotent, so it needs no deduplication.
             transaction.session = None;
         }
         if only_reads && !self.bug(Bug::ReadsInLog) {

@@ -1,8 +1,8 @@
-//! The log in memory, and how its records lie on disk.
+//! The in-memory log and its on-disk layout.
 //!
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §3.5. Indices start at 1; index 0 with
-//! term 0 comes before the first entry, so that every entry has a predecessor to match. When a
-//! snapshot has replaced the first entries (§5.1), the last of them is that predecessor.
+//! term 0 precedes the first entry, so that every entry has a predecessor for the consistency
+//! check. After compaction (§5.1), the last entry that the snapshot covers is that predecessor.
 
 use std::sync::Arc;
 
@@ -22,29 +22,29 @@ pub type Index = u64;
 /// The content of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing: a leader begins its term with such an entry, to find out what is committed (§6.4).
+    /// A no-op, which a leader appends at the start of its term to learn the commit index (§6.4).
     Noop,
     /// A command for the state machine.
     Command(Arc<kv::Command>),
     /// A transaction for the state machine.
     Transaction(Arc<kv::Transaction>),
-    /// The members of the cluster from this entry on (§4.1).
+    /// A cluster configuration, in effect from this entry on (§4.1).
     Members(Arc<Membership>),
 }
 
 /// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Its index.
+    /// Position of the entry in the log.
     pub index: Index,
-    /// The term of the leader that made it.
+    /// Term of the leader that created the entry.
     pub term: Term,
-    /// Its content.
+    /// Content of the entry.
     pub payload: Payload,
 }
 
 impl Entry {
-    /// Its size in bytes, roughly, for limits on messages.
+    /// Returns the approximate size in bytes, for limiting message sizes.
     pub fn size(&self) -> usize {
         const OVERHEAD: usize = 64;
         OVERHEAD
@@ -58,7 +58,7 @@ impl Entry {
 }
 
 impl Payload {
-    /// Executes it on a state machine; `None` if it is not meant for one.
+    /// Applies the payload to `store`. Returns `None` for no-op and configuration entries.
     pub fn execute(&self, store: &mut kv::Store) -> Option<kv::Output> {
         match self {
             Payload::Command(command) => Some(store.apply(command)),
@@ -71,48 +71,49 @@ impl Payload {
 /// The index and term of an entry, which together identify it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
-    /// Its index.
+    /// The entry's index.
     pub index: Index,
-    /// Its term.
+    /// The entry's term.
     pub term: Term,
 }
 
 /// The entries of this node's log after its snapshot, without gaps.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
-    /// The last entry that the snapshot covers; 0 of term 0 if there is none.
+    /// The last entry that the snapshot covers; index 0 and term 0 without a snapshot.
     base: Place,
     entries: Vec<Entry>,
 }
 
 impl Log {
-    /// A log without entries, after a snapshot up to this place.
-    pub(super) fn behind(base: Place) -> Self {
+    /// Creates an empty log that follows a snapshot ending at `base`.
+    pub(super) fn after_snapshot(base: Place) -> Self {
         Log { base, entries: Vec::new() }
     }
 
-    /// The last entry that the snapshot covers; 0 of term 0 if there is none. It is committed.
+    /// Returns the last entry that the snapshot covers, which is committed; index 0 and term 0
+    /// without a snapshot.
     pub fn base(&self) -> Place {
         self.base
     }
 
-    /// The entries after the snapshot.
+    /// Returns the entries after the snapshot.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
-    /// The index of the last entry, or of the last that the snapshot covers; 0 if there is neither.
+    /// Returns the index of the last entry, counting compacted entries, or 0 if there is none.
     pub fn last_index(&self) -> Index {
         self.base.index + self.entries.len() as Index
     }
 
-    /// The term of the entry at the last index; 0 if there is none.
+    /// Returns the term of the entry at the last index, or 0 if there is none.
     pub fn last_term(&self) -> Term {
         self.entries.last().map_or(self.base.term, |entry| entry.term)
     }
 
-    /// The term at an index; `None` beyond the end, and before the last entry that the snapshot
-    /// covers.
+    /// Returns the term at `index`, or `None` if `index` is past the end of the log or before its
+    /// [`base`](Self::base).
     pub fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.index {
             return Some(self.base.term);
@@ -120,18 +121,18 @@ impl Log {
         self.get(index).map(|entry| entry.term)
     }
 
-    /// The entry at an index; `None` where the snapshot covers it.
+    /// Returns the entry at `index`, or `None` if it is compacted or past the end.
     pub fn get(&self, index: Index) -> Option<&Entry> {
         self.entries.get(self.position(index)?)
     }
 
-    /// The position in `entries` of an index after the snapshot.
+    /// Converts a log index after the snapshot to a position in `entries`.
     fn position(&self, index: Index) -> Option<usize> {
         Some(index.checked_sub(self.base.index + 1)? as usize)
     }
 
-    /// At most `count_max` entries from an index on, together not larger than `bytes_max` unless
-    /// the first alone is.
+    /// Returns at most `count_max` entries starting at `from`. Their total size is at most
+    /// `bytes_max`, unless the first entry alone exceeds it.
     pub fn batch_from(&self, from: Index, count_max: u64, bytes_max: usize) -> Vec<Entry> {
         let start = self.position(from).unwrap_or_default();
         let mut bytes = 0;
@@ -147,20 +148,19 @@ impl Log {
         }
     }
 
-    /// Adds an entry at the end; its index must be the next one.
+    /// Appends `entry`, whose index must directly follow the last index.
     pub(super) fn push(&mut self, entry: Entry) {
         assert_eq!(entry.index, self.last_index() + 1);
         self.entries.push(entry);
     }
 
-    /// Removes the entry at an index and all after it; what the snapshot covers stays.
+    /// Removes the entries from index `from` on. The snapshot is unaffected.
     pub(super) fn truncate(&mut self, from: Index) {
         self.entries.truncate(self.position(from).unwrap_or_default());
     }
 
-    /// Removes all entries up to a place, which a snapshot now covers. If the log does not have the
-    /// entry at that place, its later entries contradict the leader's log and are removed, too
-    /// (§5.3).
+    /// Removes the entries up to `base`, which a snapshot covers. If the log does not contain that
+    /// entry, the later entries conflict with the leader's log and are removed too (§5.3).
     pub(super) fn compact(&mut self, base: Place) {
         if self.term_at(base.index) == Some(base.term) {
             self.entries.drain(..(base.index - self.base.index) as usize);
@@ -170,14 +170,14 @@ impl Log {
         self.base = base;
     }
 
-    /// The first index after the snapshot with an entry of this term or a later one; beyond the end
-    /// if there is none. Terms never decrease along a log, so this is a binary search.
+    /// Returns the first index after the snapshot whose term is at least `term`, or one past the
+    /// end if there is none. Uses binary search, since terms never decrease along a log.
     pub fn first_of_term(&self, term: Term) -> Index {
         let before = self.entries.partition_point(|entry| entry.term < term);
         self.base.index + before as Index + 1
     }
 
-    /// The last index with an entry of this term, if it is known that there is one.
+    /// Returns the index of the last entry of `term`, if such an entry is known.
     pub fn last_of_term(&self, term: Term) -> Option<Index> {
         let end = self.entries.partition_point(|entry| entry.term <= term);
         let index = self.base.index + end as Index;
@@ -185,12 +185,12 @@ impl Log {
     }
 }
 
-/// The part of the state that must survive besides the log (§3.8).
+/// The persistent state other than the log: the current term and vote (§3.8).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardState {
     /// The latest term this node has seen.
     pub term: Term,
-    /// The candidate that it voted for in that term.
+    /// The candidate that this node voted for in that term.
     pub vote: Option<NodeId>,
 }
 
@@ -211,29 +211,29 @@ pub const HARD: Slot = Slot::Numbered(0, 0);
 pub const SNAPSHOT: Slot = Slot::Numbered(1, 0);
 const LOG_AREA: u8 = 2;
 
-/// The slot of the entry at an index.
+/// Returns the slot of the entry at `index`.
 pub fn entry_slot(index: Index) -> Slot {
     Slot::Numbered(LOG_AREA, index)
 }
 
-/// The write that stores term and vote.
+/// Returns the write that stores term and vote.
 pub(super) fn write_hard(hard: HardState) -> Write<Record> {
     Write::Put(HARD, Record::Hard(hard))
 }
 
-/// The write that stores an entry.
+/// Returns the write that stores `entry`.
 pub(super) fn write_entry(entry: &Entry) -> Write<Record> {
     Write::Put(entry_slot(entry.index), Record::Entry(entry.clone()))
 }
 
-/// The write that removes the entry at an index and all after it.
+/// Returns the write that removes the entries from index `from` on.
 pub(super) fn write_truncation(from: Index) -> Write<Record> {
     Write::Erase(entry_slot(from), entry_slot(Index::MAX))
 }
 
-/// The writes that replace the entries that a snapshot covers, or all entries if the later ones are
-/// not to be kept. They belong in one batch, so that the disk has either the snapshot or the
-/// entries.
+/// Returns the writes that store `snapshot` and erase the entries it covers, or all entries unless
+/// `keep_rest` is set. They must go in one batch, so that the disk always has either the snapshot
+/// or the entries.
 pub(super) fn write_snapshot(snapshot: &Arc<Snapshot>, keep_rest: bool) -> Vec<Write<Record>> {
     let last = if keep_rest { snapshot.last.index } else { Index::MAX };
     vec![
@@ -242,12 +242,12 @@ pub(super) fn write_snapshot(snapshot: &Arc<Snapshot>, keep_rest: bool) -> Vec<W
     ]
 }
 
-/// The write that removes everything but term and vote.
-pub(super) fn write_nothing() -> Vec<Write<Record>> {
+/// Returns the writes that erase everything except term and vote.
+pub(super) fn write_erase_all() -> Vec<Write<Record>> {
     vec![Write::Erase(SNAPSHOT, SNAPSHOT), write_truncation(0)]
 }
 
-/// The content of a disk.
+/// The persistent state recovered from disk.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Recovered {
     pub(super) hard: HardState,
@@ -255,30 +255,32 @@ pub(super) struct Recovered {
     pub(super) log: Log,
 }
 
-/// Reads back what was written, in the order of slots.
+/// Rebuilds and validates the persistent state from records in slot order.
 pub(super) fn read_disk(disk: Vec<(Slot, Record)>) -> Result<Recovered, RecoverError> {
-    let mut found = Recovered::default();
+    let mut recovered = Recovered::default();
     for (slot, record) in disk {
         match (slot, record) {
-            (HARD, Record::Hard(stored)) => found.hard = stored,
+            (HARD, Record::Hard(stored)) => recovered.hard = stored,
             (SNAPSHOT, Record::Snapshot(snapshot)) => {
-                found.log = Log::behind(snapshot.last);
-                found.snapshot = Some(snapshot);
+                recovered.log = Log::after_snapshot(snapshot.last);
+                recovered.snapshot = Some(snapshot);
             }
             (Slot::Numbered(LOG_AREA, at), Record::Entry(entry)) => {
-                check_entry(at, &entry, &found.log, found.hard)?;
-                found.log.push(entry);
+                check_entry(at, &entry, &recovered.log, recovered.hard)?;
+                recovered.log.push(entry);
             }
             (slot, record) => {
-                return Err(RecoverError(format!("{record:?} does not belong into {slot:?}")));
+                return Err(RecoverError(format!("unexpected record {record:?} in {slot:?}")));
             }
         }
     }
-    if found.log.base.term > found.hard.term {
-        let (of, current) = (found.log.base.term, found.hard.term);
-        return Err(RecoverError(format!("a snapshot of term {of}, in term {current}")));
+    if recovered.log.base.term > recovered.hard.term {
+        let (snapshot_term, current) = (recovered.log.base.term, recovered.hard.term);
+        return Err(RecoverError(format!(
+            "the snapshot has term {snapshot_term}, but the current term is {current}"
+        )));
     }
-    Ok(found)
+    Ok(recovered)
 }
 
 fn check_entry(at: Index, entry: &Entry, log: &Log, hard: HardState) -> Result<(), RecoverError> {
@@ -290,7 +292,8 @@ fn check_entry(at: Index, entry: &Entry, log: &Log, hard: HardState) -> Result<(
     if entry.term < log.last_term() || entry.term > hard.term {
         let (term, before, current) = (entry.term, log.last_term(), hard.term);
         return Err(RecoverError(format!(
-            "entry {next} has term {term}, after term {before} and in term {current}"
+            "entry {next} has term {term}, but the previous entry has term {before} and the \
+             current term is {current}"
         )));
     }
     Ok(())
@@ -318,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_of_a_term_are_found_from_both_ends() {
+    fn finds_first_and_last_index_of_a_term() {
         let log = log(&[1, 1, 4, 4, 4, 6]);
         assert_eq!(log.first_of_term(1), 1);
         assert_eq!(log.first_of_term(4), 3);
@@ -344,12 +347,15 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_read_back_or_refused() {
+    fn recovery_accepts_valid_disks_and_rejects_invalid_ones() {
         let hard = HardState { term: 3, vote: Some(NodeId(2)) };
-        let found = read_disk(disk(&[1, 1, 3], hard)).expect("a sound disk");
-        assert_eq!((found.hard, found.log.last_index(), found.log.last_term()), (hard, 3, 3));
-        let found = read_disk(Vec::new()).expect("an empty disk");
-        assert_eq!((found.hard, found.log.last_index()), (HardState::default(), 0));
+        let recovered = read_disk(disk(&[1, 1, 3], hard)).expect("a valid disk");
+        assert_eq!(
+            (recovered.hard, recovered.log.last_index(), recovered.log.last_term()),
+            (hard, 3, 3)
+        );
+        let recovered = read_disk(Vec::new()).expect("an empty disk");
+        assert_eq!((recovered.hard, recovered.log.last_index()), (HardState::default(), 0));
 
         let mut gap = disk(&[1, 1, 3], hard);
         gap.remove(2);
@@ -357,11 +363,11 @@ mod tests {
         assert!(read_disk(disk(&[1, 3, 1], hard)).is_err(), "terms decrease");
         assert!(read_disk(disk(&[4], hard)).is_err(), "an entry from the future");
         let misplaced = vec![(Slot::Named(0, "x".into()), Record::Hard(hard))];
-        assert!(read_disk(misplaced).is_err(), "a record in the wrong place");
+        assert!(read_disk(misplaced).is_err(), "a record in the wrong slot");
     }
 
     #[test]
-    fn a_log_behind_a_snapshot_is_read_back_or_refused() {
+    fn recovery_validates_the_log_after_a_snapshot() {
         let hard = HardState { term: 3, vote: None };
         let last = Place { index: 2, term: 1 };
         let snapshot =
@@ -369,25 +375,26 @@ mod tests {
         let mut compacted = disk(&[1, 1, 3], hard);
         compacted.drain(1..3);
         compacted.insert(1, (SNAPSHOT, Record::Snapshot(snapshot.clone())));
-        let found = read_disk(compacted.clone()).expect("a sound disk");
-        assert_eq!((found.log.base(), found.log.last_index()), (last, 3));
-        assert_eq!(found.snapshot, Some(snapshot.clone()));
+        let recovered = read_disk(compacted.clone()).expect("a valid disk");
+        assert_eq!((recovered.log.base(), recovered.log.last_index()), (last, 3));
+        assert_eq!(recovered.snapshot, Some(snapshot.clone()));
         compacted.pop();
-        let found = read_disk(compacted.clone()).expect("a sound disk");
-        assert_eq!((found.log.last_index(), found.log.last_term()), (2, 1));
+        let recovered = read_disk(compacted.clone()).expect("a valid disk");
+        assert_eq!((recovered.log.last_index(), recovered.log.last_term()), (2, 1));
         assert!(read_disk(compacted.split_off(1)).is_err(), "a snapshot from the future");
-        let mut double = disk(&[1, 1, 3], hard);
-        double.insert(1, (SNAPSHOT, Record::Snapshot(snapshot)));
-        assert!(read_disk(double).is_err(), "entries that the snapshot covers are gone");
+        let mut overlapping = disk(&[1, 1, 3], hard);
+        overlapping.insert(1, (SNAPSHOT, Record::Snapshot(snapshot)));
+        assert!(read_disk(overlapping).is_err(), "entries overlap the snapshot");
     }
 
-    /// Whatever is asked of a log, one whose first entries are compacted says the same of the rest.
+    /// A compacted log gives the same results as the full log for every query after the snapshot.
     #[test]
-    fn compacting_changes_nothing_behind_the_snapshot() {
+    fn compaction_preserves_entries_after_the_snapshot() {
         let whole = log(&[1, 1, 4, 4, 4, 6, 6]);
         for covered in 0..=7 {
             let mut rest = whole.clone();
-            let base = Place { index: covered, term: whole.term_at(covered).expect("it is there") };
+            let base =
+                Place { index: covered, term: whole.term_at(covered).expect("the entry exists") };
             rest.compact(base);
             assert_eq!((rest.base(), rest.last_index(), rest.last_term()), (base, 7, 6));
             for index in 0..=8 {
@@ -415,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_another_entry_than_the_snapshots_last_goes() {
+    fn compaction_drops_a_log_that_conflicts_with_the_snapshot() {
         let place = |index, term| Place { index, term };
         for (base, last) in [(place(3, 2), 5), (place(3, 1), 3), (place(6, 2), 6)] {
             let mut log = log(&[1, 1, 2, 2, 2]);

@@ -1,19 +1,19 @@
-//! The members of the cluster, and how they change: one server at a time (§4.1).
+//! Cluster membership, changed one server at a time (§4.1).
 //!
-//! A configuration is an entry of the log and holds from the moment it is in a node's log,
-//! committed or not; when it is truncated, the one before holds again. Majorities of two
-//! configurations that differ by one voter always have a node in common, so joint consensus (§4.3)
-//! is not needed. The thesis has a bug here (Ongaro, "bug in single-server membership changes",
-//! raft-dev, 2015): two leaders in turn may each begin a change from the same configuration. So a
-//! leader begins no change before an entry of its own term is committed; after that, no other node
-//! can commit a change that this leader does not have. And it begins one change at a time.
+//! A configuration is a log entry and takes effect as soon as it is in a node's log, committed or
+//! not. If it is truncated, the previous configuration applies again. Majorities of two
+//! configurations that differ by one voter always intersect, so joint consensus (§4.3) is not
+//! needed. The thesis has a bug here (Ongaro, "bug in single-server membership changes", raft-dev,
+//! 2015): two successive leaders may each start a change from the same configuration. A leader
+//! therefore starts no change until an entry of its own term is committed; after that, no other
+//! node can commit a change that this leader lacks. It also runs only one change at a time.
 //!
-//! A server that is added gets the log first, in rounds, as a learner without a vote (§4.2.1); when
-//! a round took less than an election time-out, it becomes a voter. A leader that is removed leads
-//! on, without counting itself, until its removal is committed, and then steps down (§4.2.2). A
-//! server that does not know of its removal causes no elections (§4.2.3), because of pre-votes and
-//! because nodes with a leader ignore candidates. Votes are given to candidates that are not
-//! members, too: the candidate may have a configuration that the voter does not have yet.
+//! A new server first catches up in rounds, as a non-voting learner (§4.2.1), and becomes a voter
+//! after a round that is shorter than an election timeout. A removed leader continues to lead,
+//! without counting itself, until its removal is committed, and then steps down (§4.2.2). A server
+//! that is unaware of its removal causes no elections (§4.2.3), because of pre-vote and because
+//! nodes with a leader ignore candidates. Nodes also vote for non-members, since the candidate may
+//! have a configuration that the voter has not yet received.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -31,33 +31,33 @@ use crate::replica::{Admin, Effects, NodeId, NodeSet, Refusal, RequestId, Time};
 /// A configuration of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
-    /// The servers whose majority elects leaders and commits entries.
+    /// Servers that count towards majorities in elections and commits.
     pub voters: NodeSet,
-    /// The servers that only get the log.
+    /// Servers that receive the log but do not vote.
     pub learners: NodeSet,
-    /// The addresses of servers that were added, as far as they were given.
+    /// Addresses of added servers, where the request supplied one.
     pub addresses: BTreeMap<NodeId, Arc<str>>,
 }
 
 impl Membership {
-    /// A cluster of these voters.
+    /// Creates a configuration with these voters and no learners.
     pub fn of(voters: impl IntoIterator<Item = NodeId>) -> Self {
         Membership { voters: voters.into_iter().collect(), ..Membership::default() }
     }
 
-    /// Whether a node is a voter.
+    /// Returns `true` if `node` is a voter.
     pub fn is_voter(&self, node: NodeId) -> bool {
         self.voters.contains(&node)
     }
 
-    /// Its size in bytes, roughly.
+    /// Returns the approximate size in bytes.
     pub(super) fn size(&self) -> usize {
-        const EACH: usize = 8;
+        const BYTES_PER_MEMBER: usize = 8;
         let addresses: usize = self.addresses.values().map(|address| address.len()).sum();
-        EACH * self.all().count() + addresses
+        BYTES_PER_MEMBER * self.all().count() + addresses
     }
 
-    /// Voters and learners.
+    /// Iterates over voters and learners in id order.
     fn all(&self) -> impl Iterator<Item = NodeId> {
         self.voters.iter().chain(self.learners.iter()).copied().collect::<NodeSet>().into_iter()
     }
@@ -82,7 +82,8 @@ impl Membership {
     }
 }
 
-/// The configurations of a node: the one before its log, and those in the log.
+/// A node's configuration history: the base configuration before the log, and the configuration
+/// entries in the log.
 #[derive(Clone, Debug)]
 pub(super) struct Configurations {
     base: Arc<Membership>,
@@ -94,24 +95,24 @@ impl Configurations {
         Configurations { base, in_log: Vec::new() }
     }
 
-    /// The current one.
+    /// Returns the current configuration.
     #[inline]
     fn latest(&self) -> &Arc<Membership> {
         self.in_log.last().map_or(&self.base, |(_, members)| members)
     }
 
-    /// The index of the current one; 0 if it is not in the log.
+    /// Returns the log index of the current configuration, or 0 if it is the base configuration.
     pub(super) fn latest_index(&self) -> Index {
         self.in_log.last().map_or(0, |(index, _)| *index)
     }
 
-    /// The one that was current when the log ended at an index.
+    /// Returns the configuration in effect at `index`.
     pub(super) fn at(&self, index: Index) -> &Arc<Membership> {
         let known = self.in_log.iter().rev().find(|(at, _)| *at <= index);
         known.map_or(&self.base, |(_, members)| members)
     }
 
-    /// The one before the log.
+    /// Returns the base configuration, from the snapshot or the initial members.
     pub(super) fn before_log(&self) -> &Arc<Membership> {
         &self.base
     }
@@ -130,55 +131,55 @@ impl Configurations {
     }
 }
 
-/// A change that a leader has begun.
+/// A membership change in progress on the leader.
 #[derive(Clone, Debug)]
 pub(super) struct Change {
-    /// The request that is answered at its end.
+    /// The admin request to reply to when the change ends.
     pub(super) request: RequestId,
     stage: Stage,
 }
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// The server catches up with the log (§4.2.1).
+    /// The new server is catching up with the log (§4.2.1).
     CatchUp {
         node: NodeId,
-        /// How many rounds are left.
-        left: u32,
-        /// When the round began.
-        began: Time,
-        /// The last index of the round: the end of the log when the round began.
-        up_to: Index,
+        /// Number of remaining catch-up rounds.
+        rounds_left: u32,
+        /// Start time of the current round.
+        round_start: Time,
+        /// Index that the server must reach: the leader's last index at the start of the round.
+        target_index: Index,
     },
-    /// The entry at an index has to be committed.
+    /// Waiting for the configuration entry at this index to commit.
     Commit(Index),
 }
 
-/// How many rounds a server that is added may take to catch up (§4.2.1).
-const ROUNDS: u32 = 10;
+/// Maximum number of catch-up rounds for a new server (§4.2.1).
+const CATCH_UP_ROUNDS: u32 = 10;
 
 impl Raft {
-    /// The current configuration of this node: the latest in its log.
+    /// Returns this node's current configuration: the latest in its log.
     #[inline]
     pub fn members(&self) -> &Membership {
         self.configurations.latest()
     }
 
-    /// The same, to be kept.
+    /// Returns the current configuration as an `Arc`, for callers that retain it.
     #[inline]
     pub fn configuration(&self) -> &Arc<Membership> {
         self.configurations.latest()
     }
 
-    /// Whether this node may stand for election: as a voter, or as one whose removal is not
-    /// committed as far as it knows, because it may be needed to commit it (§4.2.2).
-    pub(super) fn may_stand(&self) -> bool {
+    /// Returns `true` if this node may start an election: it is a voter, or its removal is not
+    /// known to be committed and it may be needed to commit it (§4.2.2).
+    pub(super) fn may_campaign(&self) -> bool {
         self.members().is_voter(self.id) || self.configurations.at(self.commit).is_voter(self.id)
     }
 
-    /// The nodes whose votes and logs count.
+    /// Returns the nodes that count towards a quorum.
     #[inline(always)]
-    pub(super) fn counted(&self) -> Cow<'_, NodeSet> {
+    pub(super) fn quorum_members(&self) -> Cow<'_, NodeSet> {
         let Membership { voters, learners, .. } = self.members();
         let with = |more: &[NodeId]| Cow::Owned(voters.iter().chain(more).copied().collect());
         match (self.options.bug, &self.state) {
@@ -188,43 +189,47 @@ impl Raft {
         }
     }
 
-    /// The greatest value that a majority of voters has reached.
+    /// Returns the highest value that a majority of voters has reached, or `None` if it is below
+    /// `minimum`.
     ///
-    /// `None` if that is less than `least`. Most answers of followers change nothing, and one pass shows that.
-    pub(super) fn reached(
+    /// `own` is the leader's value, and `value_of` extracts a follower's. Most responses change
+    /// nothing, and `minimum` lets a single pass detect that.
+    pub(super) fn quorum_value(
         &self,
-        least: u64,
+        minimum: u64,
         own: u64,
-        of: impl Fn(&Progress) -> u64,
+        value_of: impl Fn(&Progress) -> u64,
     ) -> Option<u64> {
         let State::Leader(leader) = &self.state else { return None };
-        let (counted, quorum) = (self.counted(), self.quorum());
-        let (mut reached, mut least) = (None, least);
+        let (quorum_members, quorum) = (self.quorum_members(), self.quorum());
+        let (mut quorum_value, mut minimum) = (None, minimum);
         loop {
-            let values = counted.iter().map(|voter| leader.followers.get(*voter).map_or(own, &of));
+            let values = quorum_members
+                .iter()
+                .map(|voter| leader.followers.get(*voter).map_or(own, &value_of));
             let (count, lowest) = values
-                .filter(|value| *value >= least)
+                .filter(|value| *value >= minimum)
                 .fold((0, u64::MAX), |(count, lowest), value| (count + 1, lowest.min(value)));
             if count < quorum.max(1) {
-                return reached;
+                return quorum_value;
             }
             if count == quorum || lowest == u64::MAX {
                 return Some(lowest);
             }
-            (reached, least) = (Some(lowest), lowest + 1);
+            (quorum_value, minimum) = (Some(lowest), lowest + 1);
         }
     }
 
-    /// Carries out an operator's request, if this node leads.
-    pub(super) fn administer(&mut self, request: RequestId, order: Admin, out: &mut Effects<Self>) {
-        match order {
+    /// Handles an admin request, or rejects it if this node is not the leader.
+    pub(super) fn administer(&mut self, request: RequestId, admin: Admin, out: &mut Effects<Self>) {
+        match admin {
             Admin::Transfer { to } => self.transfer(request, to, out),
             Admin::AddServer { node, address } => self.add_server(request, node, address, out),
             Admin::RemoveServer { node } => self.remove_server(request, node, out),
         }
     }
 
-    /// Whether a change may begin; if not, answers the request.
+    /// Returns `true` if a membership change may start. Otherwise rejects `request`.
     fn may_change(&self, request: RequestId, out: &mut Effects<Self>) -> bool {
         let refusal = match &self.state {
             State::Leader(leader) => {
@@ -232,8 +237,8 @@ impl Raft {
                     leader.change.is_some() || self.configurations.latest_index() > self.commit;
                 let busy =
                     leader.handover.is_some() || changing && !self.bug(Bug::TwoChangesAtOnce);
-                let early = !self.knows_what_is_committed();
-                if !busy && (!early || self.bug(Bug::EarlyReconfiguration)) {
+                let no_commit_in_term = !self.has_committed_in_term();
+                if !busy && (!no_commit_in_term || self.bug(Bug::EarlyReconfiguration)) {
                     return true;
                 }
                 Refusal::Busy
@@ -261,8 +266,11 @@ impl Raft {
             let members = self.members().clone().with_learner(node, address);
             self.propose_members(members, out);
         }
-        let (began, up_to) = (self.now, self.log.last_index());
-        self.begin_change(request, Stage::CatchUp { node, left: ROUNDS, began, up_to });
+        let (round_start, target_index) = (self.now, self.log.last_index());
+        self.begin_change(
+            request,
+            Stage::CatchUp { node, rounds_left: CATCH_UP_ROUNDS, round_start, target_index },
+        );
     }
 
     fn remove_server(&mut self, request: RequestId, node: NodeId, out: &mut Effects<Self>) {
@@ -279,7 +287,7 @@ impl Raft {
         }
         let index = self.propose_members(members, out);
         self.begin_change(request, Stage::Commit(index));
-        // Without the removed node, the others may be a majority.
+        // The smaller configuration may already have a majority for pending entries.
         self.advance_commit(out);
     }
 
@@ -290,41 +298,42 @@ impl Raft {
     }
 
     fn propose_members(&mut self, members: Membership, out: &mut Effects<Self>) -> Index {
-        let index = self.append_own(Payload::Members(Arc::new(members)), out);
+        let index = self.append_as_leader(Payload::Members(Arc::new(members)), out);
         self.send_entries(out);
         index
     }
 
-    /// Continues to bring a server up to date (§4.2.1): makes it a voter after a short round, and
-    /// gives up after too many rounds or when one does not end.
+    /// Advances a new server's catch-up (§4.2.1). Promotes it to voter after a short round, and
+    /// aborts after too many rounds or a round that takes too long.
     pub(super) fn catch_up(&mut self, out: &mut Effects<Self>) {
         let (now, last_index) = (self.now, self.log.last_index());
-        let settled = self.configurations.latest_index() <= self.commit;
-        let (short, long) = (self.options.election_min, ROUNDS * self.options.election_max);
+        let config_committed = self.configurations.latest_index() <= self.commit;
+        let (promote_within, abort_after) =
+            (self.options.election_min, CATCH_UP_ROUNDS * self.options.election_max);
         let State::Leader(leader) = &mut self.state else { return };
         let Some(Change { request, stage }) = &mut leader.change else { return };
-        let Stage::CatchUp { node, left, began, up_to } = stage else { return };
-        let (request, node, took) = (*request, *node, now.saturating_sub(*began));
-        let here = leader.followers.get(node).is_some_and(|p| p.matched >= *up_to);
-        if here && took <= short || self.options.bug == Some(Bug::EagerVoter) {
-            if settled {
+        let Stage::CatchUp { node, rounds_left, round_start, target_index } = stage else { return };
+        let (request, node, elapsed) = (*request, *node, now.saturating_sub(*round_start));
+        let caught_up = leader.followers.get(node).is_some_and(|p| p.matched >= *target_index);
+        if caught_up && elapsed <= promote_within || self.options.bug == Some(Bug::EagerVoter) {
+            if config_committed {
                 let members = self.members().clone().with_voter(node);
                 let index = self.propose_members(members, out);
                 self.begin_change(request, Stage::Commit(index));
             }
-        } else if took > long || here && *left == 0 {
+        } else if elapsed > abort_after || caught_up && *rounds_left == 0 {
             leader.change = None;
             let why = format!("{node} does not catch up; it stays a learner");
             out.reply_at_once(request, Err(Refusal::Unfinished { why }));
-        } else if here {
-            (*left, *began, *up_to) = (*left - 1, now, last_index);
+        } else if caught_up {
+            (*rounds_left, *round_start, *target_index) = (*rounds_left - 1, now, last_index);
         }
     }
 
-    /// Ends a change that is committed; a leader that was removed steps down (§4.2.2).
-    pub(super) fn conclude_change(&mut self, out: &mut Effects<Self>) {
-        let settled = self.configurations.latest_index() <= self.commit;
-        let removed = settled && !self.members().is_voter(self.id);
+    /// Completes a committed membership change. A removed leader then steps down (§4.2.2).
+    pub(super) fn finish_change(&mut self, out: &mut Effects<Self>) {
+        let config_committed = self.configurations.latest_index() <= self.commit;
+        let removed = config_committed && !self.members().is_voter(self.id);
         let State::Leader(leader) = &mut self.state else { return };
         if let Some(Change { request, stage: Stage::Commit(index) }) = leader.change
             && index <= self.commit
@@ -338,34 +347,39 @@ impl Raft {
         }
     }
 
-    /// Reads the configurations of the log on the disk.
-    pub(super) fn recall_members(&mut self, out: &mut Effects<Self>) {
+    /// Loads the configuration entries from the recovered log.
+    pub(super) fn load_configurations(&mut self, out: &mut Effects<Self>) {
         for entry in self.log.entries() {
             if let Payload::Members(members) = &entry.payload {
                 self.configurations.push(entry.index, members.clone());
             }
         }
-        self.meet(out);
+        self.apply_configuration(out);
     }
 
-    /// Adds the configuration of a new entry.
-    pub(super) fn adopt(&mut self, index: Index, payload: &Payload, out: &mut Effects<Self>) {
+    /// Activates the configuration in a newly appended entry, if it contains one.
+    pub(super) fn adopt_configuration(
+        &mut self,
+        index: Index,
+        payload: &Payload,
+        out: &mut Effects<Self>,
+    ) {
         if let Payload::Members(members) = payload {
             self.configurations.push(index, members.clone());
-            self.meet(out);
+            self.apply_configuration(out);
         }
     }
 
-    /// Returns to the configuration before the truncated entries.
-    pub(super) fn abandon(&mut self, from: Index, out: &mut Effects<Self>) {
+    /// Reverts to the configuration in effect before index `from`, after a log truncation.
+    pub(super) fn revert_configuration(&mut self, from: Index, out: &mut Effects<Self>) {
         if self.configurations.latest_index() >= from {
             self.configurations.truncate(from);
-            self.meet(out);
+            self.apply_configuration(out);
         }
     }
 
-    /// Takes the configuration of a snapshot in place of those up to an index. If the later entries
-    /// are dropped, so are their configurations.
+    /// Replaces the configurations up to index `base` with a snapshot's `members`. Unless
+    /// `keep_rest` is set, later configurations are dropped with their entries.
     pub(super) fn rebase_members(
         &mut self,
         base: Index,
@@ -379,12 +393,12 @@ impl Raft {
         }
         self.configurations.compact(base, members);
         if *self.members() != before {
-            self.meet(out);
+            self.apply_configuration(out);
         }
     }
 
-    /// Updates the rest of the state to the latest configuration.
-    fn meet(&mut self, out: &mut Effects<Self>) {
+    /// Updates the peer list and the leader's follower progress to match the current configuration.
+    fn apply_configuration(&mut self, out: &mut Effects<Self>) {
         let members = self.configurations.latest().clone();
         self.others = members.all().filter(|node| *node != self.id).collect();
         if let State::Leader(leader) = &mut self.state {

@@ -1,5 +1,5 @@
-//! The messages between Raft nodes. The remote procedure calls of the paper are pairs of one-way
-//! messages here, so that a network can lose, delay or repeat each half by itself.
+//! The messages between Raft nodes. Each RPC of the paper is a pair of one-way messages, so the
+//! network can lose, delay or duplicate the request and the response independently.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,9 +8,9 @@ use super::log::{Entry, Index, Place, Term};
 /// A message; every one carries its sender's term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// The sender's term when it sent this.
+    /// The sender's term at the time of sending.
     pub term: Term,
-    /// Its content.
+    /// Content of the message.
     pub body: Body,
 }
 
@@ -19,35 +19,35 @@ pub struct Message {
 pub enum Body {
     /// A node asks for a pre-vote: whether the receiver would vote for it in the next term (§9.6).
     RequestPreVote {
-        /// The index of its last entry.
+        /// Index of the sender's last log entry.
         last_index: Index,
-        /// The term of its last entry.
+        /// Term of the sender's last log entry.
         last_term: Term,
     },
-    /// The answer to [`Body::RequestPreVote`].
+    /// The response to [`Body::RequestPreVote`].
     PreVote {
         /// Whether the vote would be granted.
         granted: bool,
     },
     /// A candidate asks for a vote (§3.4, RequestVote).
     RequestVote {
-        /// The index of its last entry.
+        /// Index of the candidate's last log entry.
         last_index: Index,
-        /// The term of its last entry.
+        /// Term of the candidate's last log entry.
         last_term: Term,
-        /// Whether the leader asked for this election (§3.10).
+        /// Whether the election is part of a leadership transfer (§3.10).
         transfer: bool,
     },
-    /// The answer to [`Body::RequestVote`].
+    /// The response to [`Body::RequestVote`].
     Vote {
         /// Whether the vote was granted.
         granted: bool,
     },
     /// A leader sends entries, or a heartbeat if there are none (§3.5, AppendEntries).
     Append {
-        /// The index before the first entry sent.
+        /// Index of the entry that precedes `entries`.
         prev_index: Index,
-        /// The term of the leader's entry there.
+        /// Term of the leader's entry at `prev_index`.
         prev_term: Term,
         /// The entries, in order and without a gap.
         entries: Vec<Entry>,
@@ -56,47 +56,46 @@ pub enum Body {
         /// The leader's latest heartbeat round.
         round: u64,
     },
-    /// The answer to [`Body::Append`].
+    /// The response to [`Body::Append`].
     Appended {
-        /// The round of the message that is answered.
+        /// Heartbeat round echoed from the request.
         round: u64,
-        /// Whether the follower took the entries.
+        /// Whether the follower accepted the entries.
         outcome: Outcome,
     },
-    /// A leader sends a part of its snapshot (§5.3, InstallSnapshot).
+    /// A leader sends a chunk of its snapshot (§5.3, InstallSnapshot).
     InstallSnapshot {
-        /// The part.
+        /// The snapshot chunk.
         chunk: Chunk,
-        /// As in [`Body::Append`].
+        /// The leader's latest heartbeat round.
         round: u64,
     },
-    /// The answer to [`Body::InstallSnapshot`] while parts are missing; the answer to the last is
-    /// [`Body::Appended`].
+    /// The response to [`Body::InstallSnapshot`] while the snapshot is incomplete. The final chunk
+    /// is acknowledged with [`Body::Appended`].
     ChunkReceived {
         /// The last entry that the snapshot covers.
         last: Place,
-        /// Where the chunk that is answered begins.
+        /// Byte offset of the received chunk.
         at: usize,
-        /// Where the next one should begin: the follower has everything before.
+        /// Byte offset of the next chunk needed; the follower has all earlier bytes.
         wanted: usize,
-        /// The round of the message that is answered.
+        /// Heartbeat round echoed from the request.
         round: u64,
     },
-    /// A leader tells a follower to stand for election at once (§3.10).
+    /// A leader instructs a follower to start an election immediately (§3.10).
     TimeoutNow,
-    /// The answer to a request or an append of an old term: its only content is the term of this
-    /// message.
+    /// The response to a request from an earlier term. It carries only the current term, in
+    /// [`Message::term`].
     Stale,
 }
 
 impl Body {
-    /// Whether its sender stands for election by itself, not because the leader asked it to.
-    pub(super) fn asks_for_a_vote(&self) -> bool {
+    /// Returns `true` for a pre-vote or vote request that is not part of a leadership transfer.
+    pub(super) fn is_unsolicited_vote_request(&self) -> bool {
         matches!(self, Body::RequestPreVote { .. } | Body::RequestVote { transfer: false, .. })
     }
 
-    /// Whether it is the first half of a remote procedure call: its receiver answers also if the
-    /// sender's term is old.
+    /// Returns `true` for an RPC request, which gets a response even if the sender's term is stale.
     pub fn wants_an_answer(&self) -> bool {
         match self {
             Body::RequestPreVote { .. }
@@ -113,56 +112,60 @@ impl Body {
     }
 }
 
-/// A part of a snapshot's text.
+/// A chunk of a serialized snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
     /// The last entry that the snapshot covers.
     pub last: Place,
-    /// Where the part begins, in bytes.
+    /// Byte offset of the chunk in the serialized snapshot.
     pub offset: usize,
-    /// The part.
+    /// Content of the chunk.
     pub text: String,
-    /// Whether it is the last.
+    /// Whether this is the final chunk.
     pub done: bool,
 }
 
 /// The result of an [`Body::Append`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The follower has the leader's log up to this index on its disk.
+    /// The follower's log matches the leader's and is durable up to `index`.
     Match {
-        /// That index.
+        /// The last matching index.
         index: Index,
     },
-    /// The follower's log does not have the leader's entry before the ones sent.
+    /// The consistency check failed: the follower lacks the leader's entry at `prev_index`.
     Conflict {
-        /// The index at which that entry should have been.
+        /// The `prev_index` of the rejected request.
         prev_index: Index,
-        /// The term of the entry it has there, if any.
+        /// Term of the follower's entry at `prev_index`, if it has one.
         term: Option<Term>,
-        /// The first index from which the leader might have to send: where the run of entries of
-        /// that term starts, or the end of a log that is too short.
+        /// Hint for where the leader should resume: the first index of the conflicting term, or one
+        /// past the end of a log that is too short.
         index: Index,
     },
 }
 
-/// Checks whether a correct leader of this term could have sent this append.
+/// Checks that a correct leader of `term` could have sent this AppendEntries request.
 pub(super) fn check_append(
     term: Term,
     prev_index: Index,
     prev_term: Term,
     entries: &[Entry],
 ) -> Result<(), &'static str> {
-    let (mut index, mut before) = (prev_index, prev_term);
+    let (mut index, mut last_term) = (prev_index, prev_term);
     for entry in entries {
         index += 1;
         if entry.index != index {
             return Err("its entries are not in sequence");
         }
-        if entry.term < before {
+        if entry.term < last_term {
             return Err("the terms of its entries decrease");
         }
-        before = entry.term;
+        last_term = entry.term;
     }
-    if before > term { Err("it has entries of a later term than its own") } else { Ok(()) }
+    if last_term > term {
+        Err("it has entries from a later term than the sender's")
+    } else {
+        Ok(())
+    }
 }

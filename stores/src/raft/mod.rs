@@ -1,29 +1,28 @@
-//! Raft: a replicated log under one elected leader, as a core without I/O.
+//! Raft: a replicated log with an elected leader, implemented as a core without I/O.
 //!
-//! The source is Diego Ongaro's dissertation, *Consensus: Bridging Theory and Practice* (Stanford,
-//! 2014), cited as § throughout; the 2014 paper with John Ousterhout (*In Search of an
-//! Understandable Consensus Algorithm*) is its short form.
+//! The implementation follows Diego Ongaro's thesis, *Consensus: Bridging Theory and Practice*
+//! (Stanford, 2014), which § references cite throughout. The 2014 paper with John Ousterhout (*In
+//! Search of an Understandable Consensus Algorithm*) is its short form.
 //!
 //! | module | role |
 //! |---|---|
-//! | [`mod@self`] | the state of a node, its steps, terms |
-//! | `election` | leader election: time-outs, pre-votes, votes (§3.4, §3.6.1, §4.2.3, §9.6) |
-//! | `contact` | whether a leader still has its majority, and its lease (§6.2, §6.4.1) |
-//! | `replication` | appending, matching, committing, applying (§3.5, §3.6.2, §10.2) |
-//! | [`read`] | linearizable reads by a quorum round or by the lease (§6.4) |
-//! | `isolation` | transactions at an isolation level |
-//! | [`log`] | the log in memory, and the records on disk (§3.8) |
-//! | [`membership`] | the members of the cluster, and how they change (§4) |
+//! | [`mod@self`] | node state, input dispatch, term changes |
+//! | `election` | leader election: timeouts, pre-votes, votes (§3.4, §3.6.1, §4.2.3, §9.6) |
+//! | `contact` | check quorum and leases (§6.2, §6.4.1) |
+//! | `replication` | log replication, commitment and applying entries (§3.5, §3.6.2, §10.2) |
+//! | [`read`] | linearizable reads by read index or lease (§6.4) |
+//! | `isolation` | transactions at a chosen isolation level |
+//! | [`log`] | the in-memory log and the records on disk (§3.8) |
+//! | [`membership`] | cluster membership changes (§4) |
 //! | `transfer` | leadership transfer (§3.10) |
-//! | [`snapshot`] | compacting the log, and sending snapshots to followers (§5) |
+//! | [`snapshot`] | log compaction, and sending snapshots to followers (§5) |
 //! | [`message`] | the messages between nodes |
 //! | [`mutants`] | planted bugs |
 //!
-//! Votes and answers to appends wait until everything persisted before them is durable. A leader's
-//! own appends do not: they are sent while the leader still writes the same entries to its disk
-//! (§10.2.1), and it counts itself towards a commit only when they are durable. The term in such a
-//! message is durable already, because the leader asked for votes in that term only after storing
-//! it.
+//! Votes and AppendEntries responses wait until all earlier writes are durable. A leader's
+//! AppendEntries requests do not: it sends them while writing the same entries to its own disk
+//! (§10.2.1), and counts itself towards a commit only once they are durable. The term in such a
+//! request is already durable, because the leader persisted it before requesting votes.
 
 mod contact;
 mod election;
@@ -58,61 +57,63 @@ pub use isolation::Isolation;
 use log::{HardState, Index, Log, Payload, Place, Record, Recovered, Term};
 use membership::{Change, Configurations, Membership};
 use message::{Body, Message};
-use mutants::{Bug, Memory};
+use mutants::{Bug, BugState};
 pub use note::Note;
 pub use read::ReadMode;
-use read::{Reads, Wanted};
+use read::{ReadTarget, Reads};
 use replication::Progress;
 pub use settings::{Election, Settings};
-use snapshot::{Incoming, Snapshot};
-use transfer::Handover;
+use snapshot::{IncomingSnapshot, Snapshot};
+use transfer::LeadershipTransfer;
 
 /// The settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// How often a leader sends to every follower, entries or not, and a candidate to every voter
-    /// that has not answered.
+    /// Interval between a leader's heartbeats, and between a candidate's retries of unanswered vote
+    /// requests.
     pub heartbeat: Duration,
-    /// The least time without a leader after which a node stands for election, and for which it
-    /// ignores candidates because there is a leader (§4.2.3).
+    /// Minimum election timeout. A node also ignores candidates for this long after hearing from a
+    /// leader (§4.2.3).
     pub election_min: Duration,
-    /// The greatest such time; each time-out is drawn from between the two.
+    /// Maximum election timeout. Each timeout is chosen at random between the minimum and the
+    /// maximum.
     pub election_max: Duration,
-    /// Whether a node asks for pre-votes before it stands for election (§9.6).
+    /// Whether a node collects pre-votes before it starts an election (§9.6).
     pub pre_vote: bool,
-    /// Whether a leader without contact to a majority steps down (§6.2).
+    /// Whether a leader steps down when it loses contact with a majority (§6.2).
     pub check_quorum: bool,
-    /// How reads are answered.
+    /// Method used to serve reads.
     pub reads: ReadMode,
     /// The isolation level of transactions; without one they are strictly serializable.
     pub isolation: Option<Isolation>,
-    /// How much faster or slower than true a node's clock may run, in parts per million, for leases
-    /// to be safe (§6.4.1).
+    /// Maximum clock drift that leases must tolerate, in parts per million (§6.4.1).
     pub clock_drift_ppm: u32,
-    /// The size of the entries in one append, in bytes; a single larger entry goes alone.
+    /// Maximum total size of the entries in one AppendEntries request, in bytes. A larger entry is
+    /// sent on its own.
     pub append_bytes_max: usize,
-    /// How many entries may be sent to a follower before it acknowledges the first of them.
+    /// Maximum number of unacknowledged entries in flight to one follower.
     pub append_window: u64,
-    /// Whether a leader sends no entries while it looks for the place where a follower's log
-    /// diverges, to save bandwidth (§3.5).
+    /// Whether a leader omits entries while probing for the point where a follower's log diverges,
+    /// to save bandwidth (§3.5).
     pub bare_probes: bool,
-    /// How many writes, and how many reads, may be pending at once.
+    /// Maximum number of pending writes, and separately of pending reads.
     pub requests_max: usize,
-    /// The size of a small table of sessions that is full from the start; see [`kv::Store::crowded`].
+    /// Capacity of a reduced session table that starts out full; see [`kv::Store::crowded`].
     pub sessions_max: Option<usize>,
-    /// After how many applied entries a snapshot takes their place (§5.1).
+    /// Number of applied entries after which the log is compacted into a snapshot (§5.1).
     pub snapshot_every: u64,
-    /// A large state is written less often: after one entry for so many bytes of the snapshot before (§5.1.3).
+    /// Makes snapshots of a large state rarer: the next snapshot waits for at least one entry per
+    /// this number of bytes in the previous one (§5.1.3).
     pub snapshot_bytes_per_entry: usize,
-    /// The size of one chunk of a snapshot on its way to a follower, in bytes (§5.3).
+    /// Size of the chunks in which a snapshot is sent to a follower, in bytes (§5.3).
     pub snapshot_chunk_bytes: usize,
-    /// A planted bug, if the core is to be wrong.
+    /// The planted bug to enable, if any.
     pub bug: Option<Bug>,
 }
 
 impl Default for Options {
-    /// Heartbeats every 50 ms, elections after 300 to 600 ms: longer than the paper's 150 to 300
-    /// ms, so that a busy machine with real disks does not cause elections.
+    /// Uses a 50 ms heartbeat and election timeouts of 300 to 600 ms. These exceed the paper's 150
+    /// to 300 ms, so that a busy machine with real disks does not cause spurious elections.
     fn default() -> Self {
         Options {
             heartbeat: Duration::from_millis(50),
@@ -139,9 +140,10 @@ impl Default for Options {
 /// The timers of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// There was no leader for too long.
+    /// The election timeout.
     Election,
-    /// A leader sends heartbeats, and a candidate repeats requests that were not answered.
+    /// The interval at which a leader sends heartbeats and a candidate retries unanswered vote
+    /// requests.
     Heartbeat,
 }
 
@@ -158,32 +160,33 @@ pub struct Raft {
     log: Log,
     /// The snapshot that covers the entries before the log.
     snapshot: Option<Arc<Snapshot>>,
-    /// The least number of entries before the next one, by the size of the last that this incarnation made.
+    /// Minimum number of entries before the next snapshot, derived from the size of the last
+    /// snapshot taken since startup.
     snapshot_distance: u64,
-    /// The leader's snapshot, as far as it has arrived.
-    incoming: Option<Incoming>,
+    /// A partially received snapshot from the leader.
+    incoming: Option<IncomingSnapshot>,
     commit: Index,
     applied: Index,
     store: kv::Store,
-    /// The last entry of the log that is on the disk.
+    /// Index of the last log entry that is durable on this node.
     durable: Index,
-    /// The log's last index after each batch that is not durable yet.
+    /// Ticket of each pending batch, with the log's last index after that batch.
     unsynced: VecDeque<(Ticket, Index)>,
     state: State,
     leader: Option<NodeId>,
-    /// When the last message of a leader arrived.
-    heard: Option<Time>,
-    /// The time of the step under way.
+    /// Arrival time of the last message from a leader.
+    last_leader_contact: Option<Time>,
+    /// Time of the current step.
     now: Time,
     counters: Counters,
-    /// What a planted bug remembers.
-    memory: Memory,
+    /// Extra state used only by planted bugs.
+    bug_state: BugState,
 }
 
 #[derive(Clone, Debug)]
 enum State {
     Follower,
-    /// Asks for pre-votes; these nodes have granted theirs.
+    /// Collecting pre-votes; holds the nodes that have granted one.
     PreCandidate(BTreeSet<NodeId>),
     Candidate(Candidate),
     Leader(Box<Leader>),
@@ -192,26 +195,26 @@ enum State {
 #[derive(Clone, Debug)]
 struct Candidate {
     votes: BTreeSet<NodeId>,
-    /// The batch with the vote for itself, which counts when it is durable.
-    ballot: Ticket,
-    /// The voters that have not answered yet.
+    /// Ticket of the write with the candidate's own vote, which counts only once it is durable.
+    vote_ticket: Ticket,
+    /// Peers that have not yet responded to the vote request.
     unanswered: Vec<NodeId>,
-    /// Whether the leader asked for this election (§3.10).
+    /// Whether the election is part of a leadership transfer (§3.10).
     transfer: bool,
 }
 
 #[derive(Clone, Debug)]
 struct Leader {
     followers: NodeMap<Progress>,
-    /// Clients that wait for the entry at an index. All are of this leader's own term.
+    /// Pending client writes by log index. All belong to the current term.
     writes: BTreeMap<Index, RequestId>,
     reads: Reads,
-    /// When a majority last followed.
+    /// Heartbeat rounds and the time of last contact with a majority.
     contact: Contact,
-    handover: Option<Handover>,
+    handover: Option<LeadershipTransfer>,
     change: Option<Change>,
-    /// The text of the snapshot that was sent last, and the last entry it covers: all followers
-    /// share it.
+    /// Cache of the serialized snapshot last sent, with the last entry it covers. Shared by all
+    /// followers.
     snapshot_text: Option<(Place, Arc<str>)>,
 }
 
@@ -239,12 +242,14 @@ impl Replica for Raft {
         now: Time,
         out: &mut Effects<Self>,
     ) -> Result<Self, RecoverError> {
-        // A lease may depend on messages that this node got before its restart; see `contact`.
-        let began_before = !disk.is_empty();
-        let promised = began_before && options.bug != Some(Bug::LeaseForgotten);
-        let heard = (promised && options.reads == ReadMode::Lease).then_some(now);
-        let found = mutants::recalled(options.bug, log::read_disk(disk)?, out);
-        let Recovered { hard, snapshot, log } = found;
+        // A leader's lease may rely on messages that this node received before it restarted; see
+        // `contact`.
+        let restarted = !disk.is_empty();
+        let protects_lease = restarted && options.bug != Some(Bug::LeaseForgotten);
+        let last_leader_contact =
+            (protects_lease && options.reads == ReadMode::Lease).then_some(now);
+        let recovered = mutants::apply_recovery_bug(options.bug, log::read_disk(disk)?, out);
+        let Recovered { hard, snapshot, log } = recovered;
         let store = match &snapshot {
             Some(snapshot) => snapshot.state.clone(),
             None if options.isolation.is_some() => {
@@ -270,31 +275,32 @@ impl Replica for Raft {
             snapshot,
             snapshot_distance: 0,
             incoming: None,
-            // The next leader tells which entries after the snapshot are committed (§3.8).
+            // The commit index is not persisted; the node learns it from the next leader (§3.8).
             commit: applied,
             applied,
             store,
             unsynced: VecDeque::new(),
             state: State::Follower,
             leader: None,
-            heard,
+            last_leader_contact,
             now,
             counters: Counters::default(),
-            memory: Memory::default(),
+            bug_state: BugState::default(),
         };
-        raft.recall_members(out);
+        raft.load_configurations(out);
         raft.reset_election_timer(now, out);
         Ok(raft)
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         self.now = now;
-        // Not when an entry is applied, so that invariants see every entry after its step.
+        // Compact at the start of a step, not when applying, so that invariant checkers see every
+        // entry after the step that applied it.
         self.compact_if_long(out);
         match input {
             Input::Message { from, message } => self.on_message(now, from, message, out),
             Input::Request { id, request: Request::Read(key) } => {
-                self.read(id, Wanted::Key(key), out);
+                self.read(id, ReadTarget::Key(key), out);
             }
             Input::Request { id, request: Request::Write(command) } => {
                 self.propose(id, Payload::Command(Arc::new(command)), out);
@@ -302,8 +308,8 @@ impl Replica for Raft {
             Input::Request { id, request: Request::Transaction(transaction) } => {
                 self.transact(id, transaction, out);
             }
-            Input::Request { id, request: Request::Admin(order) } => {
-                self.administer(id, order, out);
+            Input::Request { id, request: Request::Admin(admin) } => {
+                self.administer(id, admin, out);
             }
             Input::Request { id, request: Request::Causal { .. } } => {
                 out.reply_at_once(id, Err(Refusal::no_contexts()));
@@ -314,7 +320,7 @@ impl Replica for Raft {
         }
         if self.bug(Bug::DurableAtOnce) {
             self.on_stored(now, out.last_ticket(), out);
-            out.wait_for_nothing();
+            out.skip_durability_waits();
         }
     }
 
@@ -357,9 +363,9 @@ impl Replica for Raft {
     }
 }
 
-/// State for invariants, which are checked from outside.
+/// Accessors for invariant checkers.
 impl Raft {
-    /// The node's role.
+    /// Returns the node's role.
     pub fn role(&self) -> Role {
         match self.state {
             State::Follower => Role::Follower,
@@ -368,27 +374,27 @@ impl Raft {
         }
     }
 
-    /// Its term and vote; on the disk once everything persisted is.
+    /// Returns the current term and vote, which may not be durable yet.
     pub fn hard_state(&self) -> HardState {
         self.hard
     }
 
-    /// Its log.
+    /// Returns the log.
     pub fn log(&self) -> &Log {
         &self.log
     }
 
-    /// The last entry it knows to be committed.
+    /// Returns the highest index known to be committed.
     pub fn commit_index(&self) -> Index {
         self.commit
     }
 
-    /// The last entry of its log that is on its disk.
+    /// Returns the index of the last log entry that is durable on this node.
     pub fn durable_index(&self) -> Index {
         self.durable
     }
 
-    /// The state machine after the last applied entry.
+    /// Returns the state machine as of the last applied entry.
     pub fn store(&self) -> &kv::Store {
         &self.store
     }
@@ -397,11 +403,12 @@ impl Raft {
 impl Raft {
     fn on_message(&mut self, now: Time, from: NodeId, message: Message, out: &mut Effects<Self>) {
         let Message { term, body } = message;
-        if body.asks_for_a_vote() && self.hears_a_leader(now) {
+        if body.is_unsolicited_vote_request() && self.has_recent_leader(now) {
             return;
         }
-        if term < self.hard.term && !self.takes_old(&body) {
-            // The sender needs the new term. The sender of an old answer gets it otherwise.
+        if term < self.hard.term && !self.accepts_stale_term(&body) {
+            // Report the current term to the sender of a stale request. Stale responses are
+            // ignored.
             if body.wants_an_answer() {
                 self.send(from, Body::Stale, out);
             }
@@ -427,14 +434,14 @@ impl Raft {
                     return;
                 }
                 let outcome = self.append_from_leader(prev_index, prev_term, entries, commit, out);
-                let answer = Body::Appended { round, outcome };
+                let response = Body::Appended { round, outcome };
                 if self.bug(Bug::AckBeforeFsync) {
-                    return self.send_at_once(from, answer, out);
+                    return self.send_at_once(from, response, out);
                 }
                 if self.bug(Bug::AnsweredTwice) {
-                    self.send(from, answer.clone(), out);
+                    self.send(from, response.clone(), out);
                 }
-                self.send(from, answer, out);
+                self.send(from, response, out);
             }
             Body::Appended { round, outcome } => self.on_appended(from, round, outcome, out),
             Body::InstallSnapshot { chunk, round } => {
@@ -465,12 +472,12 @@ impl Raft {
         let State::Leader(mut leader) = std::mem::replace(&mut self.state, State::Follower) else {
             return;
         };
-        self.remember_leadership(&mut leader);
+        self.save_leader_state(&mut leader);
         let Leader { writes, reads, handover, change, .. } = *leader;
         let reads = reads.into_requests();
         let term = self.hard.term;
         out.note(Note::SteppedDown { term, writes: writes.len(), reads: reads.len() });
-        // The next leader may still commit the entries, so the outcome is unknown.
+        // The next leader may still commit the pending entries, so their outcome is indeterminate.
         let change = change.map(|change| change.request);
         let leader = self.leader;
         let refusal = match self.options.bug {
@@ -480,11 +487,11 @@ impl Raft {
         for id in writes.into_values() {
             out.reply_at_once(id, Err(refusal.clone()));
         }
-        for (id, wanted) in reads {
-            let refusal = match wanted {
-                Wanted::Key(_) => refusal.clone(),
-                // It is in no log yet, so it certainly has not taken effect.
-                Wanted::Transaction(_) => Refusal::NotLeader { leader },
+        for (id, target) in reads {
+            let refusal = match target {
+                ReadTarget::Key(_) => refusal.clone(),
+                // The transaction has not been proposed, so it has definitely not taken effect.
+                ReadTarget::Transaction(_) => Refusal::NotLeader { leader },
             };
             out.reply_at_once(id, Err(refusal));
         }
@@ -492,12 +499,13 @@ impl Raft {
             out.reply_at_once(id, Err(refusal));
         }
         if let Some(handover) = handover {
-            handover.answer(out);
+            handover.reply(out);
         }
         self.reset_election_timer(now, out);
     }
 
-    /// Follows the sender of an append in the current term, and says whether it may.
+    /// Accepts `leader` as the leader of the current term. Returns `false` if this node is itself
+    /// that term's leader.
     fn follow(&mut self, now: Time, leader: NodeId, out: &mut Effects<Self>) -> bool {
         if matches!(self.state, State::Leader(_)) {
             let why = "another node claims to lead the term that this one leads";
@@ -513,7 +521,7 @@ impl Raft {
                 out.persist(vec![log::write_hard(self.hard)]);
             }
         }
-        self.heard = Some(now);
+        self.last_leader_contact = Some(now);
         self.reset_election_timer(now, out);
         true
     }
@@ -533,7 +541,7 @@ impl Raft {
             self.durable = self.durable.max(index);
         }
         match &self.state {
-            State::Candidate(candidate) if candidate.ballot <= ticket => {
+            State::Candidate(candidate) if candidate.vote_ticket <= ticket => {
                 self.on_vote(now, self.id, true, out);
             }
             State::Leader(_) => self.advance_commit(out),
@@ -541,7 +549,7 @@ impl Raft {
         }
     }
 
-    /// The number of voters that make a majority.
+    /// Returns the number of voters in a majority.
     fn quorum(&self) -> usize {
         let voters = self.members().voters.len();
         match self.options.bug {
@@ -550,13 +558,13 @@ impl Raft {
         }
     }
 
-    /// Sends in the current term, once everything persisted is durable.
+    /// Sends `body` in the current term once all earlier writes are durable.
     #[inline]
     fn send(&self, to: NodeId, body: Body, out: &mut Effects<Self>) {
         out.send(to, Message { term: self.hard.term, body });
     }
 
-    /// Sends in the current term without waiting for the disk; see the top of the module.
+    /// Sends `body` in the current term without waiting for the disk; see the module documentation.
     #[inline]
     fn send_at_once(&self, to: NodeId, body: Body, out: &mut Effects<Self>) {
         out.send_at_once(to, Message { term: self.hard.term, body });

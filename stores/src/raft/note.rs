@@ -10,85 +10,85 @@ use crate::replica::NodeId;
 /// An event at a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// It asks for pre-votes.
+    /// The node started collecting pre-votes.
     PreElectionStarted {
-        /// The term it would lead.
+        /// The term for which it would campaign.
         term: Term,
     },
-    /// It stands for election.
+    /// The node started an election.
     ElectionStarted {
-        /// The term it wants to lead.
+        /// The term of the election.
         term: Term,
     },
-    /// It granted its vote.
+    /// The node granted its vote.
     VoteGranted {
         /// The term.
         term: Term,
         /// The candidate.
         candidate: NodeId,
     },
-    /// It won an election.
+    /// The node won an election.
     BecameLeader {
-        /// The term it leads.
+        /// The term that it won.
         term: Term,
-        /// Its last entry before those of this term.
+        /// Index of its last entry before this term's entries.
         last_index: Index,
     },
-    /// It stepped down as a leader.
+    /// The node stepped down as leader.
     SteppedDown {
-        /// The term that ended its own, or its own if it lost its majority.
+        /// The higher term that deposed the leader, or its own term if it stepped down by itself.
         term: Term,
-        /// Pending writes, whose outcome is unknown.
+        /// Number of pending writes, whose outcome is indeterminate.
         writes: usize,
-        /// Pending reads.
+        /// Number of pending reads.
         reads: usize,
     },
-    /// It follows a leader it did not follow before.
+    /// The node started following a new leader.
     Follows {
         /// The term.
         term: Term,
         /// The leader.
         leader: NodeId,
     },
-    /// It removed entries that contradict the leader's.
+    /// The node removed entries that conflict with the leader's log.
     Truncated {
-        /// The first of them.
+        /// Index of the first removed entry.
         from: Index,
-        /// The last of them.
+        /// Index of the last removed entry.
         to: Index,
     },
-    /// It replaced its first entries by a snapshot.
+    /// The node compacted its log into a snapshot.
     Compacted {
-        /// The last of them.
+        /// The last entry that the snapshot covers.
         last: Place,
     },
-    /// It begins to send its snapshot to a follower that needs entries which are compacted.
+    /// The leader started sending its snapshot to a follower that needs compacted entries.
     SnapshotSent {
         /// The follower.
         to: NodeId,
         /// The last entry that the snapshot covers.
         last: Place,
     },
-    /// It installed its leader's snapshot.
+    /// The node installed a snapshot from the leader.
     SnapshotInstalled {
         /// The last entry that the snapshot covers.
         last: Place,
     },
-    /// It tells a follower to stand for election.
+    /// The leader sent TimeoutNow to transfer its leadership.
     TimeoutNow {
         /// The follower.
         to: NodeId,
     },
-    /// It has a new configuration.
+    /// The node switched to a new configuration.
     MembersChanged {
         /// The configuration.
         members: Arc<Membership>,
     },
-    /// It refused a message that no correct leader sends: the protocol is broken somewhere.
+    /// The node rejected a message that no correct leader sends, which indicates a protocol bug.
     Nonsense {
         /// The sender.
         from: NodeId,
-        /// What is wrong with it.
+        /// Reason that the message is invalid.
         why: &'static str,
     },
 }
@@ -97,7 +97,7 @@ impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Note::PreElectionStarted { term } => {
-                write!(f, "asks who would elect it in term {term}")
+                write!(f, "requests pre-votes for term {term}")
             }
             Note::ElectionStarted { term } => write!(f, "stands for election in term {term}"),
             Note::VoteGranted { term, candidate } => {
@@ -108,13 +108,13 @@ impl fmt::Display for Note {
             }
             Note::SteppedDown { term, writes, reads } => write!(
                 f,
-                "steps down in term {term}, leaving {writes} writes unknown and {reads} reads \
-                 unanswered"
+                "steps down in term {term}, leaving {writes} writes indeterminate and {reads} \
+                 reads unanswered"
             ),
             Note::Follows { term, leader } => write!(f, "follows {leader} in term {term}"),
-            Note::Truncated { from, to } => write!(f, "drops its entries {from} to {to}"),
+            Note::Truncated { from, to } => write!(f, "truncates log entries {from} to {to}"),
             Note::Compacted { last } => {
-                write!(f, "puts a snapshot in the place of entries up to {}", last.index)
+                write!(f, "compacts its log up to entry {}", last.index)
             }
             Note::SnapshotSent { to, last } => {
                 write!(f, "sends {to} its snapshot of entries up to {}", last.index)
@@ -122,16 +122,16 @@ impl fmt::Display for Note {
             Note::SnapshotInstalled { last } => {
                 write!(f, "installs a snapshot of entries up to {}", last.index)
             }
-            Note::TimeoutNow { to } => write!(f, "tells {to} to stand for election"),
+            Note::TimeoutNow { to } => write!(f, "sends TimeoutNow to {to} to transfer leadership"),
             Note::MembersChanged { members } => {
                 let list = |nodes: &[NodeId]| {
                     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
                 };
                 let (voters, learners) = (list(&members.voters), list(&members.learners));
-                write!(f, "knows the voters {voters}")?;
-                if learners.is_empty() { Ok(()) } else { write!(f, " and the learners {learners}") }
+                write!(f, "uses a configuration with voters {voters}")?;
+                if learners.is_empty() { Ok(()) } else { write!(f, " and learners {learners}") }
             }
-            Note::Nonsense { from, why } => write!(f, "refuses a message of {from}: {why}"),
+            Note::Nonsense { from, why } => write!(f, "rejects a message from {from}: {why}"),
         }
     }
 }

@@ -1,41 +1,42 @@
-//! Linearizable reads without an entry in the log (§6.4).
+//! Linearizable reads that bypass the log (§6.4).
 //!
-//! A leader that has committed an entry of its term knows everything that was committed before the
-//! term began. To answer a read it must still know that no newer leader has taken over: it starts
-//! a *round*, a number carried by every append from then on, and when a majority has answered an
-//! append of that round or a later one, then at the start of the round it was still the leader.
-//! The state it has applied by then contains everything that was committed when the read arrived:
-//! entries are applied in the same step in which they are known to be committed.
+//! A leader that has committed an entry of its own term knows all entries committed in earlier
+//! terms. Before serving a read it must also confirm that no newer leader exists. It starts a
+//! *round*, a number carried by every later AppendEntries request. When a majority has acknowledged
+//! that round or a later one, the node was still the leader when the round started. Its state
+//! machine then includes everything that was committed when the read arrived, because entries are
+//! applied in the step that commits them.
 //!
-//! One round is under way at a time; reads that arrive meanwhile share the next one.
+//! Only one read round is in flight at a time; reads that arrive meanwhile share the next one.
 //!
-//! With [`ReadMode::Lease`] a leader whose lease holds (§6.4.1, see `contact`) need not ask.
+//! With [`ReadMode::Lease`], a leader with a valid lease skips the round (§6.4.1, see `contact`).
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::isolation::Reading;
+use super::isolation::ReadPhase;
 use super::mutants::Bug;
 use super::{Raft, State};
 use crate::catalogue::UnknownName;
 use crate::kv;
 use crate::replica::{Effects, Refusal, RequestId};
 
-/// How reads are answered.
+/// The method used to serve reads.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize,
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum ReadMode {
-    /// By the leader, after a round that a majority has answered (§6.4): linearizable.
+    /// The leader serves a read after a majority has confirmed its leadership (§6.4). Linearizable.
     #[default]
     ReadIndex,
-    /// By the leader, without asking while its lease holds (§6.4.1): linearizable as long as no
-    /// clock runs faster or slower than its margin.
+    /// The leader serves reads locally while it holds a lease (§6.4.1). Linearizable as long as
+    /// clock drift stays within the configured bound.
     Lease,
-    /// By every node, from its own state: fast and possibly stale, as many stores offer it.
+    /// Any node serves reads from its local state. Fast but possibly stale; many stores offer such
+    /// a mode.
     Local,
 }
 
@@ -43,7 +44,7 @@ impl ReadMode {
     /// Every mode.
     pub const ALL: [ReadMode; 3] = [ReadMode::ReadIndex, ReadMode::Lease, ReadMode::Local];
 
-    /// The name on command lines and in configuration files.
+    /// Returns the name used on command lines and in configuration files.
     pub fn name(self) -> &'static str {
         match self {
             ReadMode::ReadIndex => "read-index",
@@ -68,88 +69,89 @@ impl FromStr for ReadMode {
             .clone()
             .copied()
             .find(|mode| mode.name() == name)
-            .ok_or_else(|| UnknownName::new("way of reading", name, known.map(|mode| mode.name())))
+            .ok_or_else(|| UnknownName::new("read mode", name, known.map(|mode| mode.name())))
     }
 }
 
-/// What a client wants to read.
+/// The target of a pending read.
 #[derive(Clone, Debug)]
-pub(super) enum Wanted {
+pub(super) enum ReadTarget {
     /// A key.
     Key(kv::Key),
-    /// The next keys of a transaction, which is not proposed yet.
-    Transaction(Box<Reading>),
+    /// The next keys of a transaction that is still in its read phase.
+    Transaction(Box<ReadPhase>),
 }
 
-/// Reads that wait.
+/// The reads pending on a leader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reads {
-    /// For the next round.
-    waiting: Vec<(RequestId, Wanted)>,
-    /// For the round that is under way; empty if none is.
-    asking: Vec<(RequestId, Wanted)>,
-    /// That round.
+    /// Reads waiting for the next round.
+    waiting: Vec<(RequestId, ReadTarget)>,
+    /// Reads waiting for the current round to be acknowledged; empty if no round is in flight.
+    in_flight: Vec<(RequestId, ReadTarget)>,
+    /// Number of the round in flight.
     round: u64,
 }
 
 impl Reads {
     fn len(&self) -> usize {
-        self.waiting.len() + self.asking.len()
+        self.waiting.len() + self.in_flight.len()
     }
 
-    /// All of them.
-    pub(super) fn into_requests(self) -> Vec<(RequestId, Wanted)> {
-        self.asking.into_iter().chain(self.waiting).collect()
+    /// Returns all pending reads.
+    pub(super) fn into_requests(self) -> Vec<(RequestId, ReadTarget)> {
+        self.in_flight.into_iter().chain(self.waiting).collect()
     }
 }
 
 impl Raft {
-    pub(super) fn read(&mut self, id: RequestId, wanted: Wanted, out: &mut Effects<Self>) {
-        let alone = self.options.reads == ReadMode::Local || self.bug(Bug::FollowerRead);
-        if alone && matches!(wanted, Wanted::Key(_)) {
-            return self.answer_read(id, wanted, out);
+    pub(super) fn read(&mut self, id: RequestId, target: ReadTarget, out: &mut Effects<Self>) {
+        let local = self.options.reads == ReadMode::Local || self.bug(Bug::FollowerRead);
+        if local && matches!(target, ReadTarget::Key(_)) {
+            return self.serve_read(id, target, out);
         }
         let lease = self.options.reads == ReadMode::Lease && self.has_lease(self.now);
-        let committed_is_known = self.knows_what_is_committed();
-        let unasked = match wanted {
-            Wanted::Key(_) => self.bug(Bug::StaleRead) || self.bug(Bug::DirtyRead),
-            Wanted::Transaction(_) => self.bug(Bug::SnapshotUnasked),
+        let committed_in_term = self.has_committed_in_term();
+        let skip_quorum = match target {
+            ReadTarget::Key(_) => self.bug(Bug::StaleRead) || self.bug(Bug::DirtyRead),
+            ReadTarget::Transaction(_) => self.bug(Bug::SnapshotUnasked),
         };
         let State::Leader(leader) = &mut self.state else {
             return out.reply_at_once(id, Err(Refusal::NotLeader { leader: self.leader }));
         };
-        if unasked {
-            return self.answer_read(id, wanted, out);
+        if skip_quorum {
+            return self.serve_read(id, target, out);
         }
-        if lease && committed_is_known {
-            return self.answer_read(id, wanted, out);
+        if lease && committed_in_term {
+            return self.serve_read(id, target, out);
         }
         if leader.reads.len() >= self.options.requests_max {
             return out.reply_at_once(id, Err(Refusal::Busy));
         }
-        if self.options.bug == Some(Bug::RoundJoined) && !leader.reads.asking.is_empty() {
-            return leader.reads.asking.push((id, wanted));
+        if self.options.bug == Some(Bug::RoundJoined) && !leader.reads.in_flight.is_empty() {
+            return leader.reads.in_flight.push((id, target));
         }
-        leader.reads.waiting.push((id, wanted));
-        self.ask_quorum(out);
+        leader.reads.waiting.push((id, target));
+        self.start_read_round(out);
     }
 
-    /// Whether an entry of the current term is committed: then everything before it is (§6.4).
-    pub(super) fn knows_what_is_committed(&self) -> bool {
+    /// Returns `true` if an entry of the current term is committed, which makes the leader's commit
+    /// index up to date (§6.4).
+    pub(super) fn has_committed_in_term(&self) -> bool {
         self.log.term_at(self.commit) == Some(self.hard.term) || self.bug(Bug::ReadBeforeNoop)
     }
 
-    /// Starts a round if reads wait for one and none is under way.
-    pub(super) fn ask_quorum(&mut self, out: &mut Effects<Self>) {
-        let committed_is_known = self.knows_what_is_committed();
-        let twice = self.bug(Bug::ReadsAskTwice);
+    /// Starts a round if reads are waiting and no round is in flight.
+    pub(super) fn start_read_round(&mut self, out: &mut Effects<Self>) {
+        let committed_in_term = self.has_committed_in_term();
+        let two_rounds = self.bug(Bug::ReadsAskTwice);
         let State::Leader(leader) = &mut self.state else { return };
         let reads = &mut leader.reads;
-        if !committed_is_known || !reads.asking.is_empty() || reads.waiting.is_empty() {
+        if !committed_in_term || !reads.in_flight.is_empty() || reads.waiting.is_empty() {
             return;
         }
-        reads.asking = std::mem::take(&mut reads.waiting);
-        if twice {
+        reads.in_flight = std::mem::take(&mut reads.waiting);
+        if two_rounds {
             leader.contact.begin_round(self.now);
         }
         leader.contact.begin_round(self.now);
@@ -158,32 +160,33 @@ impl Raft {
         self.serve_reads(out);
     }
 
-    /// Answers the reads of the round under way once a majority, this node included, has taken
-    /// part in it.
+    /// Serves the reads of the current round once a majority, counting this node, has acknowledged
+    /// it.
     pub(super) fn serve_reads(&mut self, out: &mut Effects<Self>) {
-        let asked = match &self.state {
-            State::Leader(leader) if !leader.reads.asking.is_empty() => leader.reads.round,
+        let read_round = match &self.state {
+            State::Leader(leader) if !leader.reads.in_flight.is_empty() => leader.reads.round,
             _ => return,
         };
-        if self.followed_round(asked).is_none() {
+        if self.quorum_round(read_round).is_none() {
             return;
         }
         let State::Leader(leader) = &mut self.state else { return };
-        for (id, wanted) in std::mem::take(&mut leader.reads.asking) {
-            self.answer_read(id, wanted, out);
+        for (id, target) in std::mem::take(&mut leader.reads.in_flight) {
+            self.serve_read(id, target, out);
         }
-        self.ask_quorum(out);
+        self.start_read_round(out);
     }
 
-    /// A majority has the value on its disks, so the reply waits for no write.
-    fn answer_read(&mut self, id: RequestId, wanted: Wanted, out: &mut Effects<Self>) {
+    /// Serves a read from the local state. Applied entries are durable on a majority, so the reply
+    /// does not wait for the disk.
+    fn serve_read(&mut self, id: RequestId, target: ReadTarget, out: &mut Effects<Self>) {
         self.counters.reads_served += 1;
-        let key = match wanted {
-            Wanted::Key(key) => key,
-            Wanted::Transaction(reading) => return self.read_on(id, reading, out),
+        let key = match target {
+            ReadTarget::Key(key) => key,
+            ReadTarget::Transaction(phase) => return self.continue_read_phase(id, phase, out),
         };
         let value = match self.options.bug {
-            Some(Bug::DirtyRead) => self.uncommitted().get(&key),
+            Some(Bug::DirtyRead) => self.uncommitted_state().get(&key),
             _ => self.store.get(&key),
         };
         out.reply_at_once(id, Ok(kv::Output::Value(value)));

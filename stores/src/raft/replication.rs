@@ -1,6 +1,5 @@
-//! Appending, matching, committing and applying (§3.5, §3.6.2), with entries on their way to
-//! followers before earlier ones are acknowledged, and in parallel with the leader's own disk
-//! (§10.2).
+//! Log replication, commitment and applying entries (§3.5, §3.6.2). The leader pipelines entries to
+//! followers and writes to its own disk in parallel (§10.2).
 
 use super::contact::Contact;
 use super::log::{Entry, Index, Payload, Term};
@@ -15,37 +14,37 @@ use crate::replica::{Effects, NodeId, Refusal, RequestId, Time};
 /// A leader's view of a follower's log.
 #[derive(Clone, Debug)]
 pub(super) struct Progress {
-    /// The follower has the leader's log up to here, on its disk.
+    /// Highest index known to be durable and matching on the follower (the paper's `matchIndex`).
     pub(super) matched: Index,
-    /// The next entry to send.
+    /// Index of the next entry to send (the paper's `nextIndex`).
     next: Index,
-    /// How many entries may be under way, within the limit of the options. After a gap the leader
-    /// goes back and begins with one entry, and doubles the number with every success. Most gaps
-    /// are only reordered messages: if the leader repeated a full window for each, the repetitions
-    /// would be reordered in turn, and cause more and more of them.
+    /// Maximum number of entries in flight, further capped by `Options::append_window`. A rejection
+    /// resets it to 1, and every acknowledgement of new entries doubles it. Most rejections come
+    /// from reordered messages; resending a full window for each would cause more reordering and an
+    /// escalating number of retransmissions.
     window: u64,
-    /// Whether `next` is a guess, known to match, or compacted at the leader.
+    /// Whether the leader is probing, streaming entries or sending a snapshot.
     pub(super) mode: Mode,
-    /// The latest round that the follower has answered.
+    /// Latest heartbeat round that the follower has acknowledged.
     pub(super) round: u64,
 }
 
-/// How a leader sends its log to a follower.
+/// The leader's replication mode for one follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// Looks for the place where the logs diverge: one append at a time.
+    /// Searching for the point where the logs diverge, one request at a time.
     Probe {
-        /// One is on its way; the next waits for the answer, or for the next heartbeat.
+        /// Whether a probe is in flight. The next one waits for the response or the next heartbeat.
         sent: bool,
     },
-    /// The logs match up to `next`: entries are sent without waiting for answers.
+    /// The logs are known to match, so entries are pipelined without waiting for responses.
     Stream,
-    /// The follower needs entries that are compacted, and gets a snapshot.
+    /// The follower needs compacted entries and is receiving a snapshot.
     Snapshot(Transfer),
 }
 
 impl Progress {
-    /// The progress of an unknown follower, whose log is guessed to end at an index.
+    /// Creates the progress for a new follower, assuming that its log ends at `last_index`.
     pub(super) fn new(last_index: Index) -> Self {
         let mode = Mode::Probe { sent: false };
         Progress { matched: 0, next: last_index + 1, window: u64::MAX, mode, round: 0 }
@@ -53,7 +52,8 @@ impl Progress {
 }
 
 impl Leader {
-    /// At the beginning of a term the leader guesses that all logs are like its own (§3.5).
+    /// Creates the state of a new leader, which initially assumes that all logs match its own
+    /// (§3.5).
     pub(super) fn new(others: &[NodeId], last_index: Index, now: Time) -> Self {
         Leader {
             followers: others.iter().map(|id| (*id, Progress::new(last_index))).collect(),
@@ -68,33 +68,35 @@ impl Leader {
 }
 
 impl Raft {
-    /// Accepts a client's command or transaction, if this node leads.
+    /// Appends and replicates a client's command or transaction. Rejects it if this node is not the
+    /// leader or is busy.
     pub(super) fn propose(&mut self, id: RequestId, payload: Payload, out: &mut Effects<Self>) {
         let State::Leader(leader) = &self.state else {
             return out.reply_at_once(id, Err(Refusal::NotLeader { leader: self.leader }));
         };
-        // During a leadership transfer the log must not grow: the next leader needs all of it.
+        // During a leadership transfer the log must not grow, because the target has to catch up
+        // completely.
         if leader.writes.len() >= self.options.requests_max || leader.handover.is_some() {
             if self.bug(Bug::BusyButLogged) {
-                self.append_own(payload, out);
+                self.append_as_leader(payload, out);
                 self.send_entries(out);
             }
             return out.reply_at_once(id, Err(Refusal::Busy));
         }
         let payload = match self.options.bug {
-            Some(Bug::CasAtLeader) => match self.decided_early(payload) {
+            Some(Bug::CasAtLeader) => match self.evaluate_cas_early(payload) {
                 Ok(payload) => payload,
                 Err(output) => return out.reply_at_once(id, Ok(output)),
             },
             _ => payload,
         };
-        let (payload, rest) = self.split(payload);
-        let index = self.append_own(payload.clone(), out);
+        let (payload, rest) = self.split_transaction(payload);
+        let index = self.append_as_leader(payload.clone(), out);
         if let Some(rest) = rest {
-            self.append_own(rest, out);
+            self.append_as_leader(rest, out);
         }
         if self.bug(Bug::ProposedTwice) && mutants::has_session(&payload) {
-            self.append_own(payload, out);
+            self.append_as_leader(payload, out);
         }
         self.counters.writes_proposed += 1;
         if self.bug(Bug::AckBeforeCommit) {
@@ -107,8 +109,8 @@ impl Raft {
         self.send_entries(out);
     }
 
-    /// Adds an entry of the current term to this leader's log.
-    pub(super) fn append_own(&mut self, payload: Payload, out: &mut Effects<Self>) -> Index {
+    /// Appends and persists an entry of the current term on the leader. Returns its index.
+    pub(super) fn append_as_leader(&mut self, payload: Payload, out: &mut Effects<Self>) -> Index {
         let index = self.log.last_index() + 1;
         let entry = Entry { index, term: self.hard.term, payload };
         let ticket = out.persist(vec![log::write_entry(&entry)]);
@@ -117,43 +119,44 @@ impl Raft {
         index
     }
 
-    /// Adds an entry to the log; a configuration is in force from now on.
+    /// Appends an entry to the in-memory log. A configuration entry takes effect immediately.
     fn push(&mut self, entry: Entry, out: &mut Effects<Self>) {
         let (index, payload) = (entry.index, entry.payload.clone());
         self.log.push(entry);
-        self.adopt(index, &payload, out);
+        self.adopt_configuration(index, &payload, out);
     }
 
     /// Sends a heartbeat to every follower, with the entries that it has not acknowledged.
     pub(super) fn heartbeat(&mut self, now: Time, out: &mut Effects<Self>) {
         if let State::Leader(leader) = &mut self.state {
             leader.contact.begin_round(now);
-            // A leader that is a majority alone has contact to it, however late this is.
+            // A leader that is the only voter is always in contact with a majority, however late
+            // the timer fires.
             self.renew_contact();
         }
-        if self.step_down_if_alone(now, out) {
+        if self.step_down_if_quorum_lost(now, out) {
             return;
         }
-        let often = match self.options.bug {
+        let interval = match self.options.bug {
             Some(Bug::SlowHeartbeats) => self.options.election_min * 4 / 5,
             _ => self.options.heartbeat,
         };
         if matches!(self.state, State::Leader(_)) {
-            out.set_timer(Timer::Heartbeat, now + often);
-            self.hand_over(out);
+            out.set_timer(Timer::Heartbeat, now + interval);
+            self.advance_transfer(out);
             self.catch_up(out);
             self.broadcast(out);
         }
     }
 
-    /// Sends an append to every follower, with entries if there are any to send.
+    /// Sends an AppendEntries request to every follower, including any entries that are due.
     pub(super) fn broadcast(&mut self, out: &mut Effects<Self>) {
         for position in 0..self.others.len() {
             self.send_append(self.others[position], out);
         }
     }
 
-    /// Sends new entries to every follower that can take them now.
+    /// Sends new entries to every follower whose window has room.
     pub(super) fn send_entries(&mut self, out: &mut Effects<Self>) {
         for position in 0..self.others.len() {
             self.send_entries_to(self.others[position], out);
@@ -162,13 +165,13 @@ impl Raft {
 
     fn send_entries_to(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let last_index = self.log.last_index();
-        let most = self.options.append_window;
+        let window_max = self.options.append_window;
         while let State::Leader(leader) = &self.state
             && let Some(progress) = leader.followers.get(to)
             && progress.next <= last_index
             && match &progress.mode {
                 Mode::Probe { sent } => !sent,
-                Mode::Stream => progress.next <= progress.matched + most.min(progress.window),
+                Mode::Stream => progress.next <= progress.matched + window_max.min(progress.window),
                 Mode::Snapshot(transfer) => !transfer.sent,
             }
         {
@@ -177,7 +180,8 @@ impl Raft {
     }
 
     fn send_append(&mut self, to: NodeId, out: &mut Effects<Self>) {
-        let (one, waits) = (self.bug(Bug::OneByOne), self.bug(Bug::LeaderWaitsForDisk));
+        let (one_entry, wait_for_disk) =
+            (self.bug(Bug::OneByOne), self.bug(Bug::LeaderWaitsForDisk));
         let State::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.followers.get_mut(to) else { return };
         let prev_index = progress.next - 1;
@@ -188,7 +192,7 @@ impl Raft {
         {
             return self.send_chunk(to, out);
         }
-        // A probe looks for the place where the logs diverge; no other message is under way then.
+        // A probe is the only request in flight, so the follower's window does not apply.
         let count_max = match &mut progress.mode {
             Mode::Probe { sent } => {
                 *sent = true;
@@ -199,7 +203,7 @@ impl Raft {
                 (progress.matched + window).saturating_sub(prev_index)
             }
         };
-        let bytes_max = if one { 0 } else { self.options.append_bytes_max };
+        let bytes_max = if one_entry { 0 } else { self.options.append_bytes_max };
         let entries = self.log.batch_from(progress.next, count_max, bytes_max);
         if progress.mode == Mode::Stream {
             progress.next += entries.len() as Index;
@@ -211,14 +215,15 @@ impl Raft {
             commit: self.commit,
             round: leader.contact.round,
         };
-        if waits {
+        if wait_for_disk {
             return self.send(to, body, out);
         }
-        // An append promises nothing about the leader's own disk; see the top of `raft`.
+        // The request makes no claim about the leader's own disk; see the documentation of `raft`.
         self.send_at_once(to, body, out);
     }
 
-    /// Takes the leader's entries, if the log matches before the first of them (§3.5).
+    /// Runs the AppendEntries consistency check and, if it passes, stores the leader's entries
+    /// (§3.5).
     pub(super) fn append_from_leader(
         &mut self,
         mut prev_index: Index,
@@ -229,7 +234,7 @@ impl Raft {
     ) -> Outcome {
         let base = self.log.base();
         if prev_index < base.index {
-            // Entries that the snapshot covers are committed, so the leader has the same.
+            // Compacted entries are committed, so they match the leader's and can be skipped.
             let covered = entries.len().min((base.index - prev_index) as usize);
             entries.drain(..covered);
             (prev_index, prev_term) = (base.index, base.term);
@@ -237,8 +242,8 @@ impl Raft {
         let term = self.log.term_at(prev_index);
         let unchecked = self.bug(Bug::PrevTermUnchecked) && term.is_some();
         if term != Some(prev_term) && !unchecked {
-            // §3.5 at its end: say where the run of entries of the conflicting term begins, so
-            // that the leader skips a term and not an entry per round trip.
+            // Report the first index of the conflicting term, so that the leader skips a whole term
+            // per round trip instead of one entry (end of §3.5).
             if self.bug(Bug::SlowBackup) {
                 return Outcome::Conflict { prev_index, term: None, index: prev_index };
             }
@@ -250,19 +255,20 @@ impl Raft {
         }
         let last_sent = prev_index + entries.len() as Index;
         self.store_entries(prev_index, entries, out);
-        // Not simply the leader's commit: what follows the entries sent may contradict its log.
-        let known = if self.bug(Bug::CommitBeyondSent) { commit } else { commit.min(last_sent) };
+        // Cap the commit index at the last entry sent: later local entries may conflict with the
+        // leader's log.
+        let safe_commit =
+            if self.bug(Bug::CommitBeyondSent) { commit } else { commit.min(last_sent) };
         if self.bug(Bug::CommitGoesBack) {
-            self.commit = self.commit.min(known.max(base.index));
+            self.commit = self.commit.min(safe_commit.max(base.index));
         }
-        self.commit_up_to(known, out);
+        self.commit_up_to(safe_commit, out);
         let own_length = self.bug(Bug::OwnLengthMatched);
         Outcome::Match { index: if own_length { self.log.last_index() } else { last_sent } }
     }
 
-    /// Stores new entries. An entry that contradicts the leader's is removed with all after it.
-    /// Entries that match are kept, also those after the entries sent, because the message may be
-    /// an old one.
+    /// Stores new entries, truncating the log at the first conflict. Matching entries are kept,
+    /// including any after the last entry sent, because the request may be a delayed one.
     fn store_entries(&mut self, after: Index, entries: Vec<Entry>, out: &mut Effects<Self>) {
         let mut writes = Vec::new();
         if self.bug(Bug::TruncateAlways) && self.log.last_index() > after {
@@ -292,10 +298,11 @@ impl Raft {
         }
     }
 
-    /// Forgets removed entries in the record of batches that are being written.
+    /// Truncates the log at `from`, and rolls back the configuration and the durable index to
+    /// match.
     fn truncate(&mut self, from: Index, out: &mut Effects<Self>) {
         self.log.truncate(from);
-        self.abandon(from, out);
+        self.revert_configuration(from, out);
         self.durable = self.durable.min(from - 1);
         for (_, index) in &mut self.unsynced {
             *index = (*index).min(from - 1);
@@ -321,26 +328,26 @@ impl Raft {
                 }
                 progress.matched = progress.matched.max(index);
                 progress.next = progress.next.max(progress.matched + 1);
-                // An answer to what was sent before does not end a snapshot's transfer.
+                // A response to an earlier request must not abort a snapshot transfer.
                 if !matches!(&progress.mode, Mode::Snapshot(transfer) if !transfer.ends_at(index)) {
                     progress.mode = Mode::Stream;
                 }
                 self.advance_commit(out);
             }
             Outcome::Conflict { prev_index, term, index } => {
-                // Answers arrive late and twice: only what the follower is not known to have can
-                // be missing, and only the probe under way can fail.
+                // Responses may be delayed or duplicated. Ignore a rejection at or below the match
+                // index, or one that does not belong to the current probe.
                 let stale = match progress.mode {
                     Mode::Probe { .. } => prev_index != progress.next - 1,
                     Mode::Stream => false,
                     Mode::Snapshot(_) => true,
                 };
                 if !stale && prev_index > progress.matched {
-                    let own = term.and_then(|term| self.log.last_of_term(term));
+                    let last_in_term = term.and_then(|term| self.log.last_of_term(term));
                     let hint = match progress.mode {
-                        // Something of the stream is missing: it begins again where logs met.
+                        // A pipelined request was lost or reordered: resume after the match index.
                         Mode::Stream => progress.matched + 1,
-                        _ => own.map_or(index, |last| last + 1),
+                        _ => last_in_term.map_or(index, |last| last + 1),
                     };
                     progress.next = hint.min(prev_index).max(progress.matched + 1);
                     progress.mode = Mode::Probe { sent: false };
@@ -351,38 +358,43 @@ impl Raft {
         self.send_entries_to(from, out);
         self.renew_contact();
         self.serve_reads(out);
-        self.hand_over(out);
+        self.advance_transfer(out);
         self.catch_up(out);
     }
 
-    /// Commits what a majority has on its disks, if it is of the current term: entries of earlier
-    /// terms are committed by the ones that follow them, never by counting (§3.6.2).
+    /// Commits the highest entry that is durable on a majority, if it is from the current term.
+    /// Entries from earlier terms are committed only indirectly, never by counting replicas
+    /// (§3.6.2).
     pub(super) fn advance_commit(&mut self, out: &mut Effects<Self>) {
         let State::Leader(leader) = &self.state else { return };
         let own = match self.options.bug {
             Some(Bug::LeaderCountsUnsynced) => self.log.last_index(),
             _ => self.durable,
         };
-        // Only what is new matters, unless members change: then the majority may be another one.
+        // Only a higher index matters, except during a membership change, when the majority itself
+        // may change.
         let is_stable = leader.change.is_none() && self.members().is_voter(self.id);
-        let least = if is_stable { self.commit + 1 } else { 0 };
-        let Some(index) = self.reached(least, own, |progress| progress.matched) else { return };
+        let minimum = if is_stable { self.commit + 1 } else { 0 };
+        let Some(index) = self.quorum_value(minimum, own, |progress| progress.matched) else {
+            return;
+        };
         let own_term = self.log.term_at(index) == Some(self.hard.term);
         if own_term || self.bug(Bug::OldTermCommitted) {
             self.commit_up_to(index, out);
-            self.ask_quorum(out);
-            self.conclude_change(out);
+            self.start_read_round(out);
+            self.finish_change(out);
         }
     }
 
-    /// Applies what is committed, in order, and answers the clients that wait for it.
+    /// Advances the commit index to `index`, applies the newly committed entries in order, and
+    /// replies to the waiting clients.
     fn commit_up_to(&mut self, index: Index, out: &mut Effects<Self>) {
         self.commit = self.commit.max(index);
         while self.applied < self.commit
             && let Some(entry) = self.log.get(self.applied + 1)
         {
             self.applied = entry.index;
-            let payload = self.applied(entry);
+            let payload = self.payload_to_apply(entry);
             let sessions =
                 self.bug(Bug::NewestSessionDropped).then(|| self.store.sessions().clone());
             let Some(output) = payload.execute(&mut self.store) else { continue };
@@ -393,15 +405,15 @@ impl Raft {
                 payload.execute(&mut self.store);
             }
             if self.bug(Bug::ConflictWritten) {
-                mutants::write_anyway(&payload, &output, &mut self.store);
+                mutants::apply_aborted_writes(&payload, &output, &mut self.store);
             }
             if let State::Leader(leader) = &mut self.state
                 && let Some(id) = leader.writes.remove(&self.applied)
             {
-                // A majority has it on its disks, so the reply waits for no write.
+                // The entry is durable on a majority, so the reply does not wait for the disk.
                 out.reply_at_once(id, Ok(output));
             } else if self.bug(Bug::AnsweredByIndex) {
-                self.answer_by_index(self.applied, &output, out);
+                self.reply_by_index(self.applied, &output, out);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The settings of Raft as they are written with the store's name: `raft:reads=lease,election=2s..2.2s`.
+//! The Raft settings that can follow the store's name, as in `raft:reads=lease,election=2s..2.2s`.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -8,36 +8,36 @@ use std::time::Duration;
 use super::{Isolation, ReadMode};
 use crate::catalogue::UnknownName;
 
-/// How reads are answered, and how long live nodes wait for a leader.
+/// User-selectable Raft settings: read mode, election timeouts and isolation level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Settings {
-    /// How reads are answered.
+    /// Method used to serve reads.
     pub reads: ReadMode,
-    /// The range that live nodes draw their election time-outs from, if not the usual one. Simulated nodes
-    /// draw the range too.
+    /// Range of election timeouts for live nodes, if not the default. Simulated runs use a random
+    /// range instead.
     pub election: Option<Election>,
     /// The isolation level of transactions; without one they are strictly serializable.
     pub isolation: Option<Isolation>,
 }
 
-/// A range of election time-outs, in milliseconds.
+/// A range of election timeouts, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Election {
-    /// The least.
+    /// Minimum timeout.
     pub min_ms: u64,
-    /// The most.
+    /// Maximum timeout.
     pub max_ms: u64,
 }
 
 impl Settings {
-    /// Linearizable reads by a round of the quorum, and the usual time-outs.
+    /// Read-index reads, default timeouts and strictly serializable transactions.
     pub const DEFAULT: Settings =
         Settings { reads: ReadMode::ReadIndex, election: None, isolation: None };
 }
 
 impl Election {
-    /// The bounds of both, in milliseconds: with less no node leads for long on a busy machine, with more a
-    /// run may end before one does.
+    /// Allowed range for both timeouts, in milliseconds. With less, no leader lasts on a busy
+    /// machine; with more, a run may end before a leader is elected.
     pub const BOUNDS_MS: RangeInclusive<u64> = 50..=10_000;
 }
 
@@ -77,11 +77,7 @@ impl FromStr for Settings {
                         "isolation=snapshot",
                         "isolation=serializable",
                     ];
-                    return Err(UnknownName::new(
-                        "setting of the store raft",
-                        word,
-                        known.into_iter(),
-                    ));
+                    return Err(UnknownName::new("Raft setting", word, known.into_iter()));
                 }
             }
         }
@@ -100,12 +96,11 @@ impl FromStr for Election {
             fits.then_some(Election { min_ms, max_ms })
         });
         let known = ["two durations from 50ms to 10s, the smaller one first, as in 2s..2.2s"];
-        range
-            .ok_or_else(|| UnknownName::new("range of election time-outs", text, known.into_iter()))
+        range.ok_or_else(|| UnknownName::new("election timeout range", text, known.into_iter()))
     }
 }
 
-/// `2s`, `2.2s` or `150ms`.
+/// Parses a duration such as `2s`, `2.2s` or `150ms` into milliseconds.
 fn milliseconds(text: &str) -> Option<u64> {
     let (number, unit) = match text.strip_suffix("ms") {
         Some(number) => (number, 0.001),
@@ -120,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_are_written_and_read() {
+    fn settings_round_trip_and_invalid_ones_are_rejected() {
         for text in [
             "reads=lease",
             "reads=local,election=2000ms..2200ms",

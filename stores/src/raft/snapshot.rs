@@ -1,14 +1,15 @@
-//! Snapshots: they keep the log short (§5), and bring followers up to date that need entries which
-//! the leader has compacted (§5.3).
+//! Snapshots, which bound the log's size (§5) and catch up followers that need compacted entries
+//! (§5.3).
 //!
-//! Every node compacts its own log (§5.1): after a number of applied entries, the state after the
-//! last of them, with the client sessions, replaces them on the disk and in memory, in one batch.
+//! Every node compacts its log independently (§5.1). After a configured number of applied entries,
+//! a snapshot of the state machine, including client sessions, replaces them in memory and, in one
+//! atomic batch, on disk.
 //!
-//! A leader that no longer has the entries that a follower needs sends its snapshot, as text, in
-//! chunks, one at a time (InstallSnapshot, §5.3). The follower says where the next chunk should
-//! begin. So a transfer continues after a loss, and also under another leader, because all nodes
-//! have the same text for a snapshot up to the same entry. A transfer continues when the leader
-//! compacts again meanwhile; otherwise a log that grows fast would make it start again for ever.
+//! A leader that has compacted entries which a follower needs sends its snapshot as JSON, one chunk
+//! at a time (InstallSnapshot, §5.3). The follower responds with the offset that it needs next. A
+//! transfer can therefore resume after message loss, and even under another leader, because all
+//! nodes serialize a snapshot at a given index identically. A transfer also continues if the leader
+//! compacts again; otherwise a fast-growing log would restart it for ever.
 
 use std::sync::Arc;
 
@@ -23,10 +24,10 @@ use super::{Note, Raft, State};
 use crate::kv;
 use crate::replica::{Effects, NodeId};
 
-/// The state that replaces the first entries of a log.
+/// The state that replaces a prefix of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The last entry that it covers.
+    /// The last entry that the snapshot covers.
     pub last: Place,
     /// The configuration after that entry (§4.1).
     pub members: Arc<Membership>,
@@ -35,32 +36,33 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Its text, which is the same on all nodes.
+    /// Serializes the snapshot to JSON. The result is identical on all nodes.
     pub fn text(&self) -> String {
-        // Maps from text and numbers and plain values have a JSON form.
-        serde_json::to_string(self).expect("a snapshot has a JSON form")
+        // Serialization cannot fail: all map keys are strings or numbers.
+        serde_json::to_string(self).expect("a snapshot serializes to JSON")
     }
 }
 
-/// A snapshot on its way to a follower.
+/// A snapshot transfer to a follower, on the leader's side.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Transfer {
-    /// The last entry that it covers.
+    /// The last entry that the snapshot covers.
     last: Place,
     text: Arc<str>,
-    /// Where the next chunk begins.
+    /// Byte offset of the next chunk.
     offset: usize,
-    /// A chunk is on its way; the next waits for the answer, or for the next heartbeat.
+    /// Whether a chunk is in flight. The next one waits for the response or the next heartbeat.
     pub(super) sent: bool,
 }
 
 impl Transfer {
-    /// Whether a follower that has the leader's log up to an index does not need this.
+    /// Returns `true` if a follower that matches up to `index` has no need for this snapshot.
     pub(super) fn ends_at(&self, index: Index) -> bool {
         index >= self.last.index
     }
 
-    /// The next chunk, of about this many bytes, but at least one character.
+    /// Returns the next chunk: about `bytes_max` bytes, extended to a character boundary and to at
+    /// least one character.
     fn chunk(&self, bytes_max: usize) -> Chunk {
         let mut end = (self.offset + bytes_max.max(1)).min(self.text.len());
         while !self.text.is_char_boundary(end) {
@@ -75,15 +77,15 @@ impl Transfer {
     }
 }
 
-/// A snapshot that has arrived in part.
+/// A partially received snapshot.
 #[derive(Clone, Debug)]
-pub(super) struct Incoming {
+pub(super) struct IncomingSnapshot {
     last: Place,
     text: String,
 }
 
 impl Raft {
-    /// Replaces the applied entries by a snapshot, if there are enough of them (§5.1).
+    /// Compacts the applied entries into a snapshot if enough have accumulated (§5.1).
     pub(super) fn compact_if_long(&mut self, out: &mut Effects<Self>) {
         let index = self.applied;
         let every = if self.bug(Bug::EagerSnapshots) { 1 } else { self.options.snapshot_every };
@@ -121,21 +123,22 @@ impl Raft {
         if keep_rest {
             self.log.compact(last);
         } else {
-            self.log = Log::behind(last);
+            self.log = Log::after_snapshot(last);
         }
         self.rebase_members(index, members, true, out);
         self.snapshot = Some(snapshot);
     }
 
-    /// Sends a follower the next chunk of its snapshot, or begins with the latest snapshot.
+    /// Sends the next snapshot chunk to a follower, starting a transfer of the latest snapshot if
+    /// none is in progress.
     pub(super) fn send_chunk(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let State::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.followers.get_mut(to) else { return };
         if !matches!(progress.mode, Mode::Snapshot(_)) {
             let Some(snapshot) = &self.snapshot else { return };
             let last = snapshot.last;
-            let known = leader.snapshot_text.as_ref().filter(|(covers, _)| *covers == last);
-            let text = known.map_or_else(|| Arc::from(snapshot.text()), |(_, text)| text.clone());
+            let cached = leader.snapshot_text.as_ref().filter(|(covers, _)| *covers == last);
+            let text = cached.map_or_else(|| Arc::from(snapshot.text()), |(_, text)| text.clone());
             leader.snapshot_text = Some((last, text.clone()));
             progress.mode = Mode::Snapshot(Transfer { last, text, offset: 0, sent: false });
             out.note(Note::SnapshotSent { to, last });
@@ -146,16 +149,18 @@ impl Raft {
         if self.options.bug == Some(Bug::CutInCharacter)
             && chunk.text.len() > self.options.snapshot_chunk_bytes
         {
-            // The bytes of the last character arrive in two chunks, and none of them can be read.
-            let whole = chunk.text.char_indices().last().map_or(0, |(place, _)| place);
-            chunk.text = chunk.text[..whole].to_owned() + &"?".repeat(chunk.text.len() - whole);
+            // Simulates a multi-byte character that is split across two chunks, so that neither
+            // part decodes.
+            let intact_len = chunk.text.char_indices().last().map_or(0, |(position, _)| position);
+            chunk.text =
+                chunk.text[..intact_len].to_owned() + &"?".repeat(chunk.text.len() - intact_len);
         }
         let body = Body::InstallSnapshot { chunk, round: leader.contact.round };
-        // The entries were committed before the snapshot was made, so this waits for no write.
+        // The snapshot contains only committed entries, so it need not wait for the disk.
         self.send_at_once(to, body, out);
     }
 
-    /// A follower has received a chunk, or asks for another part.
+    /// Handles a follower's response to a chunk by sending the chunk at the requested offset.
     pub(super) fn on_chunk_received(
         &mut self,
         from: NodeId,
@@ -166,7 +171,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.followers.get_mut(from) else { return };
         progress.round = progress.round.max(round);
-        // Answers arrive late and twice: only the one to the chunk on its way counts.
+        // Responses may be delayed or duplicated; only the response to the chunk in flight counts.
         if let Mode::Snapshot(transfer) = &mut progress.mode
             && (transfer.last, transfer.offset) == (last, at)
             && transfer.text.is_char_boundary(wanted)
@@ -179,7 +184,7 @@ impl Raft {
         self.serve_reads(out);
     }
 
-    /// Takes a chunk of the leader's snapshot, and the snapshot when that was the last one.
+    /// Buffers a chunk of the leader's snapshot, and installs the snapshot after the final chunk.
     pub(super) fn on_chunk(
         &mut self,
         from: NodeId,
@@ -190,17 +195,18 @@ impl Raft {
         let Chunk { last, offset, text, done } = chunk;
         let outcome = Outcome::Match { index: last.index };
         if last.index <= self.commit && !self.bug(Bug::StaleSnapshot) {
-            // It is old: this node has the entries, and they are durable when the answer leaves.
+            // The snapshot is obsolete: this node has the entries, and they are durable by the time
+            // the response is sent.
             self.incoming = None;
             return self.send(from, Body::Appended { round, outcome }, out);
         }
-        let known = self.incoming.take().filter(|incoming| incoming.last == last);
-        let mut incoming = known.unwrap_or(Incoming { last, text: String::new() });
-        let fits = offset == incoming.text.len();
-        if fits {
+        let partial = self.incoming.take().filter(|incoming| incoming.last == last);
+        let mut incoming = partial.unwrap_or(IncomingSnapshot { last, text: String::new() });
+        let is_next = offset == incoming.text.len();
+        if is_next {
             incoming.text.push_str(&text);
         }
-        if !(fits && done) {
+        if !(is_next && done) {
             let wanted = incoming.text.len();
             self.incoming = Some(incoming);
             let body = Body::ChunkReceived { last, at: offset, wanted, round };
@@ -211,19 +217,20 @@ impl Raft {
                 self.install(Arc::new(snapshot), out);
                 self.send(from, Body::Appended { round, outcome }, out);
             }
-            _ => out.note(Note::Nonsense { from, why: "its snapshot cannot be read" }),
+            _ => out.note(Note::Nonsense { from, why: "its snapshot is malformed" }),
         }
     }
 
-    /// Replaces the log up to the snapshot's last entry, or all of it if that entry is not in the
-    /// log (§5.3).
+    /// Installs `snapshot`, replacing the log up to its last entry, or the whole log if that entry
+    /// is not in it (§5.3).
     fn install(&mut self, snapshot: Arc<Snapshot>, out: &mut Effects<Self>) {
         let last = snapshot.last;
         let keep_rest = self.log.term_at(last.index) == Some(last.term);
         let ticket = out.persist(log::write_snapshot(&snapshot, keep_rest));
         out.note(Note::SnapshotInstalled { last });
         if !keep_rest {
-            // Batches that are being written may contain entries that are removed now.
+            // Pending batches may contain the discarded entries, so they must not advance the
+            // durable index.
             self.durable = 0;
             self.unsynced.clear();
             self.unsynced.push_back((ticket, last.index));
@@ -238,7 +245,7 @@ impl Raft {
         self.snapshot = Some(snapshot);
     }
 
-    /// The latest snapshot, if there is one; its last entry is the base of the log.
+    /// Returns the latest snapshot, if any. Its last entry is the base of the log.
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.snapshot.as_ref()
     }

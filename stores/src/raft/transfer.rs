@@ -1,10 +1,10 @@
-//! Leadership transfer (§3.10): an election without a time-out.
+//! Leadership transfer (§3.10): an election that does not wait for a timeout.
 //!
-//! The leader accepts no more writes, brings the other node up to date, and tells it to stand for
-//! election at once (TimeoutNow). Requests for votes say that the leader asked for this election,
-//! so voters do not ignore them although there is a leader (§4.2.3). Therefore the leader has no
-//! lease for the rest of its term. If the transfer takes longer than an election time-out, it is
-//! given up, and the leader continues.
+//! The leader stops accepting writes, brings the target up to date, and sends it TimeoutNow, which
+//! starts an election immediately. The target's vote requests are marked as part of a transfer, so
+//! voters do not ignore them even though they have a leader (§4.2.3). The leader therefore gives up
+//! its lease for the rest of its term. If the transfer takes longer than an election timeout, the
+//! leader aborts it and resumes normal operation.
 
 use super::message::Body;
 use super::mutants::Bug;
@@ -12,62 +12,65 @@ use super::{Note, Raft, State};
 use crate::kv::Output;
 use crate::replica::{Effects, NodeId, Refusal, RequestId, Time};
 
-/// A leadership transfer under way.
+/// A leadership transfer in progress.
 #[derive(Clone, Debug)]
-pub(super) struct Handover {
-    /// The request that is answered at its end.
+pub(super) struct LeadershipTransfer {
+    /// The admin request to reply to when the transfer ends.
     request: RequestId,
-    /// The next leader.
+    /// The target of the transfer.
     to: NodeId,
-    /// When it is given up.
-    until: Time,
-    /// Whether the other has been told to stand for election.
-    pub(super) told: bool,
+    /// Time at which the transfer is aborted.
+    deadline: Time,
+    /// Whether TimeoutNow has been sent to the target.
+    pub(super) timeout_now_sent: bool,
 }
 
 impl Raft {
-    /// Begins a transfer, if this node leads and the other is a voter.
+    /// Starts a leadership transfer, if this node is the leader and `to` is another voter.
     pub(super) fn transfer(&mut self, request: RequestId, to: NodeId, out: &mut Effects<Self>) {
-        let may_lead = to != self.id && self.members().is_voter(to);
-        let until = self.now + self.options.election_max;
+        let valid_target = to != self.id && self.members().is_voter(to);
+        let deadline = self.now + self.options.election_max;
         let State::Leader(leader) = &mut self.state else {
             return out.reply_at_once(request, Err(Refusal::NotLeader { leader: self.leader }));
         };
         if leader.handover.is_some() || leader.change.is_some() {
             return out.reply_at_once(request, Err(Refusal::Busy));
         }
-        if !may_lead {
+        if !valid_target {
             let why = format!("{to} is not another voter");
             return out.reply_at_once(request, Err(Refusal::Inapplicable { why }));
         }
-        leader.handover = Some(Handover { request, to, until, told: false });
-        self.hand_over(out);
+        leader.handover =
+            Some(LeadershipTransfer { request, to, deadline, timeout_now_sent: false });
+        self.advance_transfer(out);
     }
 
-    /// Continues a transfer: tells the other node to stand for election once it has all of the log,
-    /// and gives up when the time is over.
-    pub(super) fn hand_over(&mut self, out: &mut Effects<Self>) {
+    /// Advances a transfer: sends TimeoutNow once the target has the whole log, and aborts at the
+    /// deadline.
+    pub(super) fn advance_transfer(&mut self, out: &mut Effects<Self>) {
         let State::Leader(leader) = &mut self.state else { return };
         let Some(handover) = &mut leader.handover else { return };
         let (request, to) = (handover.request, handover.to);
-        if self.now >= handover.until {
+        if self.now >= handover.deadline {
             leader.handover = None;
             let why = format!("{to} did not take over in time");
             return out.reply_at_once(request, Err(Refusal::Unfinished { why }));
         }
         let matched = leader.followers.get(to).map(|progress| progress.matched);
-        let has_all = matched == Some(self.log.last_index());
-        if !handover.told && (has_all || self.options.bug == Some(Bug::EagerTransfer)) {
-            handover.told = true;
+        let caught_up = matched == Some(self.log.last_index());
+        if !handover.timeout_now_sent && (caught_up || self.options.bug == Some(Bug::EagerTransfer))
+        {
+            handover.timeout_now_sent = true;
             if self.options.bug != Some(Bug::TransferKeepsLease) {
-                leader.contact.give_up_lease();
+                leader.contact.revoke_lease();
             }
             out.note(Note::TimeoutNow { to });
             self.send_at_once(to, Body::TimeoutNow, out);
         }
     }
 
-    /// The leader tells this node to stand for election.
+    /// Handles TimeoutNow by starting an election, if the sender is the leader and this node is a
+    /// voter.
     pub(super) fn on_timeout_now(&mut self, from: NodeId, out: &mut Effects<Self>) {
         if self.leader == Some(from) && self.members().is_voter(self.id) {
             self.start_election(self.now, true, out);
@@ -75,10 +78,13 @@ impl Raft {
     }
 }
 
-impl Handover {
-    /// Answers the request of the transfer when this node has stepped down.
-    pub(super) fn answer(&self, out: &mut Effects<Raft>) {
+impl LeadershipTransfer {
+    /// Replies to the transfer request after this node has stepped down.
+    pub(super) fn reply(&self, out: &mut Effects<Raft>) {
         let lost = Refusal::LostLeadership { leader: None };
-        out.reply_at_once(self.request, if self.told { Ok(Output::Done) } else { Err(lost) });
+        out.reply_at_once(
+            self.request,
+            if self.timeout_now_sent { Ok(Output::Done) } else { Err(lost) },
+        );
     }
 }

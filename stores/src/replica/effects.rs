@@ -4,23 +4,25 @@ use std::io;
 
 use super::{Effect, NodeId, Replica, Reply, RequestId, Ticket, Time, Write};
 
-/// Collects the effects of a step. One is used for a whole incarnation of the core, because it also
-/// numbers the tickets.
+/// Collects the effects of a step. One instance lasts for a whole incarnation of the core, because
+/// it also assigns the tickets.
 #[derive(Clone, Debug)]
 pub struct Effects<R: Replica> {
     list: Vec<Effect<R>>,
     last_ticket: Ticket,
-    /// The size of all effects after the first [`UNWEIGHED`], in bytes.
+    /// Total size in bytes of the effects after the first [`UNMEASURED_EFFECTS`].
     bytes: usize,
     endless: bool,
 }
 
-/// A step with this many effects is in an endless loop: the busiest have some thousands.
+/// Number of effects at which a step is treated as an infinite loop. The busiest real steps produce
+/// a few thousand.
 const EFFECTS_MAX: usize = 100_000;
-/// So is a step whose effects have this many bytes.
+/// Total size of effects at which a step is treated as an infinite loop.
 const BYTES_MAX: usize = 64 << 20;
-/// The first effects of a step are not measured, because that takes time and few steps have more.
-const UNWEIGHED: usize = 1_000;
+/// Number of effects per step whose size is not measured. Measuring is slow, and few steps produce
+/// more.
+const UNMEASURED_EFFECTS: usize = 1_000;
 
 impl<R: Replica> Default for Effects<R> {
     fn default() -> Self {
@@ -29,14 +31,14 @@ impl<R: Replica> Default for Effects<R> {
 }
 
 impl<R: Replica> Effects<R> {
-    /// Persists a batch; everything sent or replied from now on waits for it by default.
+    /// Persists a batch. By default, later messages and replies wait until it is durable.
     pub fn persist(&mut self, writes: Vec<Write<R::Record>>) -> Ticket {
         self.last_ticket = Ticket(self.last_ticket.0 + 1);
         self.push(Effect::Persist { ticket: self.last_ticket, writes });
         self.last_ticket
     }
 
-    /// The ticket of the latest batch, or [`Ticket::NONE`].
+    /// Returns the ticket of the latest batch, or [`Ticket::NONE`].
     pub fn last_ticket(&self) -> Ticket {
         self.last_ticket
     }
@@ -47,7 +49,7 @@ impl<R: Replica> Effects<R> {
         self.push(Effect::Send { after: self.last_ticket, to, message });
     }
 
-    /// Sends without waiting for the disk: only for messages that depend on no write under way.
+    /// Sends without waiting for the disk. Use only for messages that depend on no pending write.
     #[inline]
     pub fn send_at_once(&mut self, to: NodeId, message: R::Message) {
         self.push(Effect::Send { after: Ticket::NONE, to, message });
@@ -58,18 +60,19 @@ impl<R: Replica> Effects<R> {
         self.push(Effect::Reply { after: self.last_ticket, to, reply });
     }
 
-    /// Replies once this ticket is durable: only for replies that depend on no later write.
+    /// Replies once the ticket `after` is durable. Use only for replies that depend on no later
+    /// write.
     pub fn reply_after(&mut self, after: Ticket, to: RequestId, reply: Reply) {
         self.push(Effect::Reply { after, to, reply });
     }
 
-    /// Replies without waiting for the disk: only for replies that are safe for another reason.
+    /// Replies without waiting for the disk. Use only for replies that depend on no pending write.
     #[inline]
     pub fn reply_at_once(&mut self, to: RequestId, reply: Reply) {
         self.push(Effect::Reply { after: Ticket::NONE, to, reply });
     }
 
-    /// Sets or moves a timer.
+    /// Sets or reschedules a timer.
     #[inline]
     pub fn set_timer(&mut self, timer: R::Timer, at: Time) {
         self.push(Effect::SetTimer { timer, at });
@@ -80,8 +83,8 @@ impl<R: Replica> Effects<R> {
         self.push(Effect::Note(note));
     }
 
-    /// Lets everything leave without waiting for the disk: for a planted bug.
-    pub(crate) fn wait_for_nothing(&mut self) {
+    /// Makes all collected messages and replies skip waiting for the disk. Used by a planted bug.
+    pub(crate) fn skip_durability_waits(&mut self) {
         for effect in &mut self.list {
             if let Effect::Send { after, .. } | Effect::Reply { after, .. } = effect {
                 *after = Ticket::NONE;
@@ -89,7 +92,7 @@ impl<R: Replica> Effects<R> {
         }
     }
 
-    /// Whether there are none to take.
+    /// Returns `true` if there are no collected effects.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }
@@ -100,13 +103,15 @@ impl<R: Replica> Effects<R> {
         self.list.drain(..)
     }
 
-    /// The same for hosts with a list to spare, which must be empty: no effect is moved.
+    /// Takes the collected effects by swapping buffers with `spare`, which must be empty. Unlike
+    /// [`drain`](Self::drain), this moves no effect.
     pub fn swap(&mut self, spare: &mut Vec<Effect<R>>) {
         self.bytes = 0;
         std::mem::swap(&mut self.list, spare);
     }
 
-    /// Whether a step was ended because it had more effects than any needs.
+    /// Returns `true` if a step was aborted as an infinite loop because it produced too many
+    /// effects.
     pub fn is_endless(&self) -> bool {
         self.endless
     }
@@ -114,18 +119,18 @@ impl<R: Replica> Effects<R> {
     #[inline(always)]
     fn push(&mut self, effect: Effect<R>) {
         self.list.push(effect);
-        if self.list.len() > UNWEIGHED {
-            self.weigh();
+        if self.list.len() > UNMEASURED_EFFECTS {
+            self.check_limits();
         }
     }
 
-    /// Counts the latest effect of many.
+    /// Adds the size of the latest effect to the total and enforces the per-step limits.
     ///
     /// # Panics
-    /// When there are so many that the step must be in an endless loop. Nothing else can end it, and it
-    /// would take all memory.
+    /// Panics if a limit is reached. A panic is the only way to stop a looping step before it
+    /// exhausts memory.
     #[cold]
-    fn weigh(&mut self) {
+    fn check_limits(&mut self) {
         self.bytes += self.list.last().map_or(0, Effect::size);
         let (count, megabytes) = (self.list.len(), self.bytes >> 20);
         self.endless = count >= EFFECTS_MAX || self.bytes >= BYTES_MAX;
@@ -134,10 +139,10 @@ impl<R: Replica> Effects<R> {
 }
 
 impl<R: Replica> Effect<R> {
-    /// Its approximate size in bytes.
+    /// Returns the approximate size in bytes.
     fn size(&self) -> usize {
-        let mut size = Size(0);
-        // Writing to it never fails, and what cannot be serialized cannot be sent either.
+        let mut size = ByteCounter(0);
+        // The counter never fails, and an effect that cannot be serialized cannot be sent either.
         let _ = match self {
             Effect::Persist { writes, .. } => serde_json::to_writer(&mut size, writes),
             Effect::Send { message, .. } => serde_json::to_writer(&mut size, message),
@@ -148,10 +153,10 @@ impl<R: Replica> Effect<R> {
     }
 }
 
-/// Counts the bytes that are written to it.
-struct Size(usize);
+/// A writer that only counts bytes.
+struct ByteCounter(usize);
 
-impl io::Write for Size {
+impl io::Write for ByteCounter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0 += bytes.len();
         Ok(bytes.len())
@@ -172,42 +177,42 @@ mod tests {
     use crate::replica::Refusal;
 
     #[test]
-    fn effects_wait_for_what_was_persisted_before_them() {
+    fn replies_wait_for_earlier_writes() {
         let mut out = Effects::<Raft>::default();
         out.reply(RequestId(1), Err(Refusal::Busy));
         let ticket = out.persist(Vec::new());
         out.reply(RequestId(2), Err(Refusal::Busy));
         out.reply_at_once(RequestId(3), Err(Refusal::Busy));
-        let afters: Vec<_> = out
+        let tickets: Vec<_> = out
             .drain()
             .filter_map(|effect| match effect {
                 Effect::Reply { after, .. } => Some(after),
                 _ => None,
             })
             .collect();
-        assert_eq!(afters, [Ticket::NONE, ticket, Ticket::NONE]);
+        assert_eq!(tickets, [Ticket::NONE, ticket, Ticket::NONE]);
     }
 
-    /// Whether so many replies of a size are ended as an endless loop.
+    /// Returns `true` if `count` replies of `bytes` bytes each trigger the infinite-loop guard.
     fn is_endless(count: u64, bytes: usize) -> bool {
         let mut out = Effects::<Raft>::default();
         let value = Output::Value(Value::text(&"x".repeat(bytes)));
         let replies = || (0..count).for_each(|id| out.reply(RequestId(id), Ok(value.clone())));
-        let ended = panic::catch_unwind(AssertUnwindSafe(replies)).is_err();
-        assert_eq!(ended, out.is_endless());
-        ended
+        let panicked = panic::catch_unwind(AssertUnwindSafe(replies)).is_err();
+        assert_eq!(panicked, out.is_endless());
+        panicked
     }
 
     #[test]
-    fn a_step_that_goes_on_for_ever_is_ended_before_memory_is() {
-        assert!(!is_endless(50_000, 1), "clients may be many");
+    fn infinite_loop_panics_before_memory_runs_out() {
+        assert!(!is_endless(50_000, 1), "many small replies are allowed");
         assert!(is_endless(u64::MAX, 1));
-        assert!(!is_endless(1_000, 1 << 20), "and states may be large");
+        assert!(!is_endless(1_000, 1 << 20), "a few large replies are allowed");
         assert!(is_endless(2_000, 1 << 20));
     }
 
     #[test]
-    fn what_is_taken_is_no_longer_counted() {
+    fn drained_effects_do_not_count_towards_the_limit() {
         let mut out = Effects::<Raft>::default();
         for _ in 0..3 {
             (0..60_000).for_each(|id| out.reply(RequestId(id), Err(Refusal::Busy)));

@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 
 use super::{Effect, NodeId, Replica, Ticket};
 
-/// Holds sends and replies back until the writes that they depend on are durable, for every host.
+/// Holds messages and replies back until the writes that they depend on are durable. Used by every
+/// host.
 #[derive(Clone, Debug)]
 pub struct Gate<R: Replica> {
     durable: Ticket,
-    /// In the order of tickets, which is nearly always that of arrival.
+    /// Held effects, sorted by ticket. This is nearly always their arrival order.
     held: VecDeque<(Ticket, Effect<R>)>,
 }
 
@@ -19,14 +20,14 @@ impl<R: Replica> Default for Gate<R> {
 }
 
 impl<R: Replica> Gate<R> {
-    /// Returns the effect if it may be carried out now, and keeps it otherwise.
+    /// Returns `effect` if it can be executed now; otherwise holds it until its ticket is durable.
     pub fn admit(&mut self, effect: Effect<R>) -> Option<Effect<R>> {
         let Some(after) = self.waits_for(&effect) else { return Some(effect) };
-        self.held.insert(self.up_to(after), (after, effect));
+        self.held.insert(self.count_up_to(after), (after, effect));
         None
     }
 
-    /// The ticket that an effect has to wait for, if any.
+    /// Returns the ticket that `effect` must still wait for, if any.
     #[inline]
     pub fn waits_for(&self, effect: &Effect<R>) -> Option<Ticket> {
         match effect {
@@ -37,19 +38,19 @@ impl<R: Replica> Gate<R> {
         }
     }
 
-    /// Notes that everything up to the ticket is durable, and releases the effects that waited for
-    /// it, in the order of tickets and, within one ticket, of arrival.
+    /// Marks everything up to `ticket` as durable and releases the effects that waited for it,
+    /// ordered by ticket and then by arrival.
     pub fn stored(&mut self, ticket: Ticket) -> impl Iterator<Item = Effect<R>> {
         self.durable = self.durable.max(ticket);
-        self.held.drain(..self.up_to(self.durable)).map(|(_, effect)| effect)
+        self.held.drain(..self.count_up_to(self.durable)).map(|(_, effect)| effect)
     }
 
-    /// How many effects wait for this ticket or an earlier one.
-    fn up_to(&self, ticket: Ticket) -> usize {
+    /// Returns the number of held effects that wait for `ticket` or an earlier one.
+    fn count_up_to(&self, ticket: Ticket) -> usize {
         self.held.partition_point(|(after, _)| *after <= ticket)
     }
 
-    /// The messages that wait, each with its receiver.
+    /// Iterates over the held messages and their recipients.
     pub fn messages(&self) -> impl Iterator<Item = (NodeId, &R::Message)> {
         self.held.iter().filter_map(|(_, effect)| match effect {
             Effect::Send { to, message, .. } => Some((*to, message)),
@@ -71,15 +72,15 @@ mod tests {
     fn targets(effects: Vec<Effect<Raft>>) -> Vec<u64> {
         let target = |effect| match effect {
             Effect::Reply { to, .. } => to.0,
-            other => panic!("{other:?} is no reply"),
+            other => panic!("{other:?} is not a reply"),
         };
         effects.into_iter().map(target).collect()
     }
 
     #[test]
-    fn the_gate_holds_back_what_is_not_durable() {
+    fn gate_holds_effects_until_their_ticket_is_durable() {
         let mut gate = Gate::default();
-        assert!(gate.admit(reply(0, 1)).is_some(), "it waits for nothing");
+        assert!(gate.admit(reply(0, 1)).is_some(), "ticket 0 needs no wait");
         for (after, to) in [(2, 2), (1, 3), (3, 4), (2, 5)] {
             assert!(gate.admit(reply(after, to)).is_none());
         }
@@ -88,8 +89,8 @@ mod tests {
             [3, 2, 5],
             "by ticket, then by arrival"
         );
-        assert!(gate.admit(reply(2, 6)).is_some(), "what it waits for is durable");
-        assert!(gate.stored(Ticket(1)).next().is_none(), "an old report changes nothing");
+        assert!(gate.admit(reply(2, 6)).is_some(), "ticket 2 is already durable");
+        assert!(gate.stored(Ticket(1)).next().is_none(), "an older ticket releases nothing");
         assert!(gate.admit(reply(2, 7)).is_some());
         assert_eq!(targets(gate.stored(Ticket(9)).collect()), [4]);
     }

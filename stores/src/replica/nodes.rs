@@ -1,5 +1,5 @@
-//! Sets and maps of nodes. Nodes are few, their numbers small, and every message looks at some: a tree would take
-//! more time than the protocol.
+//! Array-based sets and maps of nodes. Clusters are small, node ids are low, and every message
+//! needs lookups, so a B-tree would cost more time than the protocol itself.
 
 use std::fmt;
 use std::ops::Deref;
@@ -9,21 +9,21 @@ use smallvec::SmallVec;
 
 use super::NodeId;
 
-/// Some nodes, in order.
+/// A sorted set of nodes.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct NodeSet(SmallVec<[NodeId; 8]>);
 
 impl NodeSet {
-    /// Adds a node, if it is not there.
+    /// Inserts `node` if it is absent.
     pub fn insert(&mut self, node: NodeId) {
         if self.last().is_none_or(|last| *last < node) {
             self.0.push(node);
-        } else if let Err(place) = self.binary_search(&node) {
-            self.0.insert(place, node);
+        } else if let Err(index) = self.binary_search(&node) {
+            self.0.insert(index, node);
         }
     }
 
-    /// Takes a node out, if it is there.
+    /// Removes `node` if it is present.
     pub fn remove(&mut self, node: NodeId) {
         self.0.retain(|other| *other != node);
     }
@@ -73,7 +73,7 @@ impl<'de> Deserialize<'de> for NodeSet {
     }
 }
 
-/// A value for some nodes, each at the place of its number.
+/// A map from nodes to values, stored in a vector indexed by node id.
 #[derive(Clone, Debug)]
 pub struct NodeMap<V>(Vec<Option<V>>);
 
@@ -84,26 +84,26 @@ impl<V> Default for NodeMap<V> {
 }
 
 impl<V> NodeMap<V> {
-    /// The value of a node.
+    /// Returns the value for `node`.
     #[inline]
     pub fn get(&self, node: NodeId) -> Option<&V> {
         self.0.get(usize::from(node.0))?.as_ref()
     }
 
-    /// The same to be changed.
+    /// Returns a mutable reference to the value for `node`.
     #[inline]
     pub fn get_mut(&mut self, node: NodeId) -> Option<&mut V> {
         self.0.get_mut(usize::from(node.0))?.as_mut()
     }
 
-    /// The place for the value of a node.
+    /// Returns the slot for the value of `node`, growing the map if necessary.
     #[inline]
     pub fn entry(&mut self, node: NodeId) -> &mut Option<V> {
-        let place = usize::from(node.0);
-        if place >= self.0.len() {
-            self.grow(place + 1);
+        let index = usize::from(node.0);
+        if index >= self.0.len() {
+            self.grow(index + 1);
         }
-        &mut self.0[place]
+        &mut self.0[index]
     }
 
     #[cold]
@@ -111,10 +111,10 @@ impl<V> NodeMap<V> {
         self.0.resize_with(length, || None);
     }
 
-    /// The nodes that have a value, in order.
+    /// Iterates mutably over the entries in node order.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (NodeId, &mut V)> {
-        let places = self.0.iter_mut().zip(0..=u16::MAX);
-        places.filter_map(|(value, number)| Some((NodeId(number), value.as_mut()?)))
+        let slots = self.0.iter_mut().zip(0..=u16::MAX);
+        slots.filter_map(|(value, number)| Some((NodeId(number), value.as_mut()?)))
     }
 }
 
@@ -137,7 +137,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_hold_what_trees_hold(changes in vec((0..14_u16, any::<Option<u8>>()), 0..40)) {
+        fn behave_like_btrees(changes in vec((0..14_u16, any::<Option<u8>>()), 0..40)) {
             let (mut set, mut map, mut tree) = (NodeSet::default(), NodeMap::default(), BTreeMap::new());
             for (number, value) in changes {
                 let node = NodeId(number);

@@ -1,4 +1,5 @@
-//! Controls: changes that look like bugs and break no promise. A tester that reports one is wrong.
+//! Controls: changes that look like bugs but violate no guarantee. Reporting one is a false
+//! positive.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +10,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "eager-voter",
             area: Area::Membership,
-            broken: "a server is a voter as soon as it is added, before it has the log",
+            broken: "a new server becomes a voter before it has caught up",
             wild: "Raft without §4.2.1",
-            shows: Shows::Nothing("it slows commits down, but what it lacks it cannot confirm"),
-            fault: "members that come and go",
+            shows: Shows::Nothing(
+                "commits slow down, but the server acknowledges only entries that it has",
+            ),
+            fault: "membership changes",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition,kill",
@@ -26,10 +29,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "eager-transfer",
             area: Area::Membership,
-            broken: "a follower is told to stand for election before it has all of the log",
+            broken: "the leader sends TimeoutNow before the transfer target has caught up",
             wild: "Raft without the second step of §3.10",
-            shows: Shows::Nothing("it asks for votes, and gets them if its log is good enough"),
-            fault: "leadership handed over",
+            shows: Shows::Nothing(
+                "the target still needs votes, and gets them only if its log is up to date",
+            ),
+            fault: "leadership transfers",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition,link",
@@ -43,10 +48,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "slow-heartbeats",
             area: Area::Elections,
-            broken: "heartbeats come as seldom as followers can just bear",
+            broken: "the heartbeat interval is just below the election timeout",
             wild: "a common setting on busy machines",
-            shows: Shows::Nothing("more elections, but who leads is decided by votes"),
-            fault: "any of them",
+            shows: Shows::Nothing("there are more elections, but safety does not depend on timing"),
+            fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
     ),
@@ -58,7 +63,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a candidate raises its term by ten",
             wild: "terms with gaps, as after lost elections",
             shows: Shows::Nothing("terms need only increase (Ongaro §3.3)"),
-            fault: "any of them",
+            fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
     ),
@@ -67,10 +72,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "disruptable",
             area: Area::Elections,
-            broken: "candidates are not ignored while there is a leader",
+            broken: "nodes do not ignore candidates while they have a leader",
             wild: "Raft without §4.2.3 and pre-vote",
-            shows: Shows::Nothing("more elections, but each is sound; reads ask a quorum"),
-            fault: "any of them",
+            shows: Shows::Nothing(
+                "there are more elections, but each is safe, and reads still need a quorum",
+            ),
+            fault: "any fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,link,clock",
@@ -84,10 +91,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "proposed-twice",
             area: Area::Replication,
-            broken: "every command is put into the log twice",
+            broken: "every command with a session is appended to the log twice",
             wild: "at-least-once delivery",
-            shows: Shows::Nothing("the second is recognised by its session and changes nothing"),
-            fault: "any of them",
+            shows: Shows::Nothing("the session table detects the duplicate, so it has no effect"),
+            fault: "any fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -96,10 +103,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "answered-twice",
             area: Area::Replication,
-            broken: "every append is answered twice",
+            broken: "every AppendEntries response is sent twice",
             wild: "at-least-once delivery",
-            shows: Shows::Nothing("answers say what is so, not what is new"),
-            fault: "any of them",
+            shows: Shows::Nothing("responses are idempotent"),
+            fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
     ),
@@ -108,10 +115,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "one-by-one",
             area: Area::Replication,
-            broken: "an append carries one entry at most",
+            broken: "an AppendEntries request carries at most one entry",
             wild: "no batching",
-            shows: Shows::Nothing("slower, that is all"),
-            fault: "any of them",
+            shows: Shows::Nothing("replication is only slower"),
+            fault: "any fault",
             hunt: Hunt::ANYWHERE,
         },
     ),
@@ -120,10 +127,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "slow-backup",
             area: Area::Replication,
-            broken: "a follower that lacks an entry says nothing of where its log parts from the leader's",
+            broken: "a follower rejects AppendEntries without a hint about where the logs diverge",
             wild: "Raft without the optimisation at the end of §3.5",
-            shows: Shows::Nothing("more round trips, the same place"),
-            fault: "any of them",
+            shows: Shows::Nothing("the leader finds the same match point with more round trips"),
+            fault: "any fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",
@@ -137,9 +144,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "leader-waits-for-disk",
             area: Area::Durability,
-            broken: "a leader sends entries only once its own disk has them",
+            broken: "a leader sends entries only after they are durable on its own disk",
             wild: "Raft without §10.2.1",
-            shows: Shows::Nothing("slower, that is all"),
+            shows: Shows::Nothing("replication is only slower"),
             fault: "slow disks",
             hunt: Hunt {
                 workload: "register",
@@ -154,10 +161,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "reads-ask-twice",
             area: Area::Reads,
-            broken: "a read waits for a round more than it must",
+            broken: "a read waits for one more heartbeat round than necessary",
             wild: "overcautious reads",
-            shows: Shows::Nothing("a later quorum proves at least as much"),
-            fault: "any of them",
+            shows: Shows::Nothing("a later round confirms the leadership just as well"),
+            fault: "any fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,pause",
@@ -171,12 +178,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "eager-snapshots",
             area: Area::Snapshots,
-            broken: "every entry is compacted away as soon as it is applied",
-            wild: "a threshold set much too low",
+            broken: "every entry is compacted as soon as it is applied",
+            wild: "a compaction threshold set much too low",
             shows: Shows::Nothing(
-                "the snapshot replaces the entries; a follower that needs one gets the snapshot",
+                "a follower that needs a compacted entry gets the snapshot instead",
             ),
-            fault: "any of them",
+            fault: "any fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -185,10 +192,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "short-lease",
             area: Area::Leases,
-            broken: "leases are a quarter as long as they may be, while clocks run at different rates",
+            broken: "leases last only a quarter of the election timeout, under clock drift",
             wild: "an overcautious setting",
-            shows: Shows::Nothing("a lease that ends early is only asked for more often"),
-            fault: "clocks and pauses",
+            shows: Shows::Nothing("a shorter lease only causes more quorum rounds"),
+            fault: "clock faults and process pauses",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,clock,pause",
@@ -202,10 +209,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "all-validated",
             area: Area::Transactions,
-            broken: "at snapshot isolation all keys of a transaction are validated, also those that it only reads",
+            broken: "snapshot isolation validates a transaction's read set as well as its write \
+                     set",
             wild: "an overcautious setting",
             shows: Shows::Nothing("more conflicts, and fewer anomalies than the level allows"),
-            fault: "any of them",
+            fault: "any fault",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -214,10 +222,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "reads-in-log",
             area: Area::Transactions,
-            broken: "transactions that only read are put into the log like all others",
-            wild: "a store without a path for reads",
-            shows: Shows::Nothing("slower, and they can conflict; what they read is the same"),
-            fault: "any of them",
+            broken: "read-only transactions go through the log",
+            wild: "a store without a fast path for reads",
+            shows: Shows::Nothing("they are slower and can conflict, but return the same values"),
+            fault: "any fault",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -226,10 +234,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "pipelined-snapshot",
             area: Area::Transactions,
-            broken: "a transaction that changes something reads what is before it in the leader's log, committed or not",
-            wild: "dirty reads, at first sight",
-            shows: Shows::Nothing("it commits only if everything before it in the log does"),
-            fault: "any of them",
+            broken: "a writing transaction reads all earlier entries in the leader's log, \
+                     committed or not",
+            wild: "resembles a dirty read",
+            shows: Shows::Nothing("the transaction commits only if all earlier entries do"),
+            fault: "any fault",
             hunt: Hunt {
                 workload: "list-append",
                 nemesis: "partition,kill,link",

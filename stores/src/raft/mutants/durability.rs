@@ -1,4 +1,4 @@
-//! Bugs in what survives a crash.
+//! Planted bugs in persistence and crash recovery.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +9,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "ack-before-fsync",
             area: Area::Durability,
-            broken: "a follower confirms entries that are not on its disk yet",
+            broken: "a follower acknowledges entries before they are durable",
             wild: "etcd#14143; dragonboat#201",
             shows: Shows::Anomaly("acknowledged writes are lost"),
-            fault: "slow disks, and crash a majority",
+            fault: "slow disks, then crash a majority",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
     ),
@@ -21,10 +21,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "durable-at-once",
             area: Area::Durability,
-            broken: "every batch counts as durable before it is written",
+            broken: "every write is treated as durable before it reaches the disk",
             wild: "nats-server#7564",
             shows: Shows::Anomaly("acknowledged writes are lost"),
-            fault: "slow disks, and cut the power of a majority",
+            fault: "slow disks, then a power loss on a majority",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
     ),
@@ -33,10 +33,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "leader-counts-unsynced",
             area: Area::Durability,
-            broken: "a leader counts itself towards a commit before the entry is on its disk",
-            wild: "Ongaro §10.2.1: the leader may write in parallel, but not count early",
+            broken: "a leader counts itself towards a commit before its own write is durable",
+            wild: "Ongaro §10.2.1: the leader may write in parallel, but counts itself only \
+                   afterwards",
             shows: Shows::Anomaly("acknowledged writes are lost"),
-            fault: "slow disks, and crash the leader with another node",
+            fault: "slow disks, then crash the leader and another node",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
     ),
@@ -45,7 +46,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "vote-before-fsync",
             area: Area::Durability,
-            broken: "a vote is sent before it is on the disk",
+            broken: "a vote is sent before it is durable",
             wild: "Ongaro, figure 3.1: updated on stable storage before responding; nodedb#161",
             shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "slow disks, and crashes during elections",
@@ -57,7 +58,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "vote-forgotten",
             area: Area::Durability,
-            broken: "a restarted node does not know its vote",
+            broken: "a restarted node forgets its vote",
             wild: "nodedb#161; Ongaro §3.8",
             shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
             fault: "crash and restart nodes during elections",
@@ -69,10 +70,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "term-forgotten",
             area: Area::Durability,
-            broken: "a restarted node takes its term from the end of its log, and has not voted in it",
+            broken: "a restarted node takes its term from its last log entry and forgets its vote",
             wild: "nodedb#161; Ongaro §3.8",
             shows: Shows::Anomaly("a term is used twice: acknowledged writes are lost"),
-            fault: "crash all nodes, and cut the network",
+            fault: "crash all nodes and partition the network",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "kill,partition,link",
@@ -86,7 +87,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "tail-forgotten",
             area: Area::Durability,
-            broken: "recovery takes the last entry for a torn write and drops it",
+            broken: "recovery mistakes the last log entry for a torn write and drops it",
             wild: "Alagappan et al., Protocol-Aware Recovery (FAST 2018): truncating at a mismatch loses committed entries",
             shows: Shows::Anomaly("acknowledged writes are lost"),
             fault: "crash all nodes",
@@ -98,7 +99,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "amnesia",
             area: Area::Durability,
-            broken: "a restarted node begins with nothing, under its old name",
+            broken: "a restarted node loses all its state but rejoins under its old id",
             wild: "RethinkDB 2.2.3 (Jepsen, 2016); Protocol-Aware Recovery (FAST 2018)",
             shows: Shows::Anomaly("acknowledged writes are lost"),
             fault: "crash a majority",

@@ -1,4 +1,4 @@
-//! Bugs in who leads.
+//! Planted bugs in leader election.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +9,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "second-vote",
             area: Area::Elections,
-            broken: "a node votes again in a term in which it has voted",
+            broken: "a node votes for more than one candidate in a term",
             wild: "Ongaro §3.4, figure 3.1: votedFor; MIT 6.824, lab 2A",
             shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
-            fault: "two candidates at a time: crashed leaders, late messages",
+            fault: "concurrent candidates, caused by leader crashes and delayed messages",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "kill,link,partition",
@@ -26,12 +26,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "vote-unchecked",
             area: Area::Elections,
-            broken: "a vote is given without comparing logs",
+            broken: "a node grants its vote without comparing logs",
             wild: "Ongaro §3.6.1, the election restriction; MIT 6.824, lab 2C",
             shows: Shows::Anomaly(
-                "a leader without committed entries: acknowledged writes are lost",
+                "a new leader lacks committed entries: acknowledged writes are lost",
             ),
-            fault: "a minority that missed writes, then isolate the leader",
+            fault: "let a minority miss writes, then isolate the leader",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -43,7 +43,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "logs are compared by length before the term of their last entries",
             wild: "Ongaro §3.6.1; MIT 6.824 lab 2B, TestBackup",
             shows: Shows::Anomaly("a long stale log wins: acknowledged writes are lost"),
-            fault: "isolate a leader with writes pending, heal, and crash the next one",
+            fault: "isolate a leader with pending writes, heal, then crash the next leader",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -58,9 +58,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             name: "half-is-enough",
             area: Area::Elections,
             broken: "half of an even number of nodes counts as a majority",
-            wild: "Ongaro §3.4 asks for a majority; n/2 is right only where n is odd",
+            wild: "Ongaro §3.4 requires a majority; rounding n/2 up works only for odd n",
             shows: Shows::Anomaly("split brain: two halves accept writes"),
-            fault: "cut four nodes into two and two",
+            fault: "partition four nodes into two halves",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 4, reads: "read-index" },
         },
     ),
@@ -69,10 +69,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "vote-counted-twice",
             area: Area::Elections,
-            broken: "a vote that arrives twice counts twice",
+            broken: "a duplicated vote is counted twice",
             wild: "Ongaro §3.4: a majority of nodes, not of messages; MIT 6.824, students' guide",
             shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
-            fault: "messages that arrive twice, while several stand for election",
+            fault: "duplicated messages while several candidates compete",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition,kill",
@@ -86,10 +86,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "old-vote-counted",
             area: Area::Elections,
-            broken: "votes of an earlier term count in this one",
+            broken: "votes from an earlier term count in the current election",
             wild: "MIT 6.824, students' guide: term confusion",
             shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
-            fault: "votes held back until the candidate stands again",
+            fault: "delay votes until the candidate starts another election",
             hunt: Hunt { workload: "append", nemesis: "link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -98,11 +98,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "term-adopted",
             area: Area::Elections,
-            broken: "a leader that gets a message of a later term stays leader in that term",
+            broken: "a leader that sees a higher term adopts it without stepping down",
             wild: "hashicorp/raft#695: a heartbeat raised the term under a leader",
-            shows: Shows::Anomaly(
-                "two leaders in a term: equal terms, different entries, lost writes",
-            ),
+            shows: Shows::Anomaly("two leaders in a term: conflicting entries and lost writes"),
             fault: "isolate the leader and heal",
             hunt: Hunt { workload: "append", nemesis: "partition", nodes: 5, reads: "read-index" },
         },
@@ -112,12 +110,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "old-leader-heard",
             area: Area::Elections,
-            broken: "a follower takes entries of a leader whose term is over",
+            broken: "a follower accepts entries from a leader of an earlier term",
             wild: "Ongaro §3.3 and figure 3.1: reply false if term < currentTerm",
             shows: Shows::Anomaly(
                 "committed entries are overwritten: acknowledged writes are lost",
             ),
-            fault: "hold the old leader's messages back, or let it stand still",
+            fault: "delay the old leader's messages, or pause it",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,pause,link",
@@ -131,12 +129,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "vote-erased",
             area: Area::Elections,
-            broken: "a follower forgets its vote when it hears the leader of the term",
+            broken: "a follower clears its vote when it first hears from the leader of the term",
             wild: "camunda#5356; CCF#8094; akka-raft#56",
             shows: Shows::Invariant(
-                "two leaders of a term must both commit before a client can tell",
+                "a node can vote twice; clients notice only if two leaders of a term both commit",
             ),
-            fault: "candidates that ask again after the election",
+            fault: "vote requests that are retried after the election",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill,link",
@@ -153,7 +151,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a candidate does not record its vote for itself",
             wild: "xraft#29",
             shows: Shows::Anomaly("two leaders in a term: acknowledged writes are lost"),
-            fault: "two candidates at a time",
+            fault: "concurrent candidates",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

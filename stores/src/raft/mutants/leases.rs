@@ -1,11 +1,12 @@
-//! Bugs in leases: reads by the clock.
+//! Planted bugs in lease-based reads.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
 
-/// One follower misses the leader, and a while later all do, at the very moment at which another
-/// has crashed; that one is back at once, and the first has nothing to wait for any more.
-pub(super) const PROMISE_FORGOTTEN: &str = "\
+/// Fault schedule for `lease-forgotten`. One follower is cut off from the leader. Shortly
+/// afterwards the leader is isolated while a random node crashes and restarts, so that the first
+/// follower can win its vote before the lease expires.
+pub(super) const LEASE_FORGOTTEN_SCHEDULE: &str = "\
     at 0.8s cut leader | random 1; at 0.85s cut leader | rest; at 0.85s kill random 1; \
     at 0.86s restart; at 1.8s heal; \
     at 2.5s cut leader | random 1; at 2.6s cut leader | rest; at 2.6s kill random 1; \
@@ -23,12 +24,13 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "lease-without-margin",
             area: Area::Leases,
-            broken: "a lease lasts as long as followers refuse to vote, by the leader's own clock",
+            broken: "a lease lasts the full minimum election timeout, with no margin for clock \
+                     drift",
             wild: "Ongaro §6.4.1: divide by the clock drift bound; etcd#6005",
             shows: Shows::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "clocks that run at different rates, and isolate the leader",
+            fault: "clock drift, and isolate the leader",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,clock",
@@ -42,7 +44,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "lease-too-long",
             area: Area::Leases,
-            broken: "a lease outlasts the time after which another leader may be elected",
+            broken: "a lease lasts longer than the election timeout",
             wild: "etcd#6005; Ongaro §6.4.1",
             shows: Shows::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
@@ -61,12 +63,13 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "lease-from-answer",
             area: Area::Leases,
-            broken: "a lease is counted from the arrival of answers, not from when they were asked for",
+            broken: "a lease starts when heartbeat responses arrive, not when the heartbeats were \
+                     sent",
             wild: "Ongaro §6.4.1: from the start of the round of heartbeats",
             shows: Shows::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "answers that are held back or late, then isolate the leader",
+            fault: "delay responses, then isolate the leader",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "link,partition,pause",
@@ -80,12 +83,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "lease-by-role",
             area: Area::Leases,
-            broken: "a lease is never compared with the clock: who leads may read",
+            broken: "a lease never expires while the node considers itself the leader",
             wild: "sofa-jraft#25; tikv#964",
             shows: Shows::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "isolate the leader, or let it stand still",
+            fault: "isolate or pause the leader",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,pause",
@@ -99,12 +102,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "lease-unprotected",
             area: Area::Leases,
-            broken: "followers vote although their leader may have a lease",
-            wild: "Ongaro §6.4.1 counts on §4.2.3",
+            broken: "followers grant votes while their leader may hold a lease",
+            wild: "Ongaro §6.4.1 relies on §4.2.3",
             shows: Shows::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "cut some nodes off, so that they stand for election",
+            fault: "partition some nodes away, so that they start elections",
             hunt: Hunt { workload: "register", nemesis: "partition", nodes: 3, reads: "lease" },
         },
     ),
@@ -113,8 +116,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "lease-forgotten",
             area: Area::Leases,
-            broken: "a restarted node votes at once, although its leader may have a lease",
-            wild: "Ongaro §6.4.1: the promise must outlast a crash",
+            broken: "a restarted node votes immediately, although its leader may hold a lease",
+            wild: "Ongaro §6.4.1: the promise not to vote must survive a crash",
             shows: Shows::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
@@ -132,7 +135,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "lease-from-check",
             area: Area::Leases,
-            broken: "a lease is counted from when the leader last checked that it has a majority, not from the answers",
+            broken: "a lease starts at the leader's last quorum check, not at the acknowledged \
+                     heartbeat",
             wild: "sofa-jraft#34",
             shows: Shows::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",

@@ -1,4 +1,4 @@
-//! Bugs in who belongs to the cluster, and in how leadership is handed over.
+//! Planted bugs in membership changes and leadership transfer.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +9,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "early-reconfiguration",
             area: Area::Membership,
-            broken: "a leader begins a change before an entry of its own term is committed",
+            broken: "a leader starts a membership change before an entry of its own term is \
+                     committed",
             wild: "Ongaro, bug in single-server membership changes (raft-dev, 2015)",
-            shows: Shows::Anomaly("two majorities that do not meet: acknowledged writes are lost"),
-            fault: "removals that meet changes of leader, in a cluster of even size",
+            shows: Shows::Anomaly("disjoint majorities: acknowledged writes are lost"),
+            fault: "remove servers during leader changes, in a cluster of even size",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition",
@@ -26,10 +27,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "two-changes-at-once",
             area: Area::Membership,
-            broken: "a leader begins a change while an earlier one is not committed",
+            broken: "a leader starts a membership change while an earlier one is uncommitted",
             wild: "Ongaro §4.1: one change at a time; figure 4.3",
-            shows: Shows::Anomaly("two majorities that do not meet: acknowledged writes are lost"),
-            fault: "several removals ordered from a leader in a minority",
+            shows: Shows::Anomaly("disjoint majorities: acknowledged writes are lost"),
+            fault: "request several removals from a leader on the minority side",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition",
@@ -43,8 +44,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "removed-leader-leads",
             area: Area::Membership,
-            broken: "a leader that is removed leads on, and counts itself",
-            wild: "Ongaro §4.2.2: it steps down, and does not count itself before",
+            broken: "a removed leader stays leader and counts itself towards majorities",
+            wild: "Ongaro §4.2.2: a removed leader does not count itself, and then steps down",
             shows: Shows::Anomaly("commit without a majority: acknowledged writes are lost"),
             fault: "remove the leader, then isolate it with another node",
             hunt: Hunt {
@@ -60,10 +61,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "learner-counts",
             area: Area::Membership,
-            broken: "a learner elects and commits like a voter, but is not counted as one",
+            broken: "a learner's votes and acknowledgements count, but the quorum size ignores it",
             wild: "Ongaro §4.2.1: not yet counted towards majorities",
-            shows: Shows::Anomaly("majorities that are none: acknowledged writes are lost"),
-            fault: "add servers while the network is cut",
+            shows: Shows::Anomaly(
+                "a quorum without a majority of voters: acknowledged writes are lost",
+            ),
+            fault: "add servers during a partition",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition",
@@ -77,10 +80,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "config-not-in-snapshot",
             area: Area::Membership,
-            broken: "a snapshot says that the members are the first ones",
+            broken: "a snapshot stores the initial configuration instead of the current one",
             wild: "Ongaro §4.1 and §5.1: the latest configuration is a part of the snapshot",
-            shows: Shows::Anomaly("majorities that do not meet: acknowledged writes are lost"),
-            fault: "members that come and go, then crashes",
+            shows: Shows::Anomaly("disjoint majorities: acknowledged writes are lost"),
+            fault: "membership changes, then crashes",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition,kill",
@@ -94,12 +97,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "transfer-unchecked",
             area: Area::Membership,
-            broken: "the target of a leadership transfer gets votes without comparing logs",
+            broken: "voters skip the log comparison for the target of a leadership transfer",
             wild: "openraft, reject stale transfer-leader target (2026); Ongaro §3.10",
             shows: Shows::Anomaly(
-                "a leader without committed entries: acknowledged writes are lost",
+                "a new leader lacks committed entries: acknowledged writes are lost",
             ),
-            fault: "hand leadership over while messages are held back",
+            fault: "transfer leadership while messages are delayed",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "membership,partition",
@@ -113,12 +116,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "transfer-keeps-lease",
             area: Area::Membership,
-            broken: "a leader answers reads by its lease though it has told another to take over",
-            wild: "Ongaro §6.4.1 counts on §4.2.3, which handing over (§3.10) suspends",
+            broken: "a leader keeps serving lease reads after sending TimeoutNow",
+            wild: "Ongaro §6.4.1 relies on §4.2.3, which a leadership transfer (§3.10) suspends",
             shows: Shows::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "hand leadership over while messages are lost or late",
+            fault: "transfer leadership while messages are lost or delayed",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "membership,partition",

@@ -1,15 +1,15 @@
-//! Planted bugs: what a tester must be able to catch, and controls: what it must not report.
+//! Planted bugs, which a tester must detect, and controls, which it must not report.
 //!
-//! Each is switched on by name and has one guarded place in the core, which calls `Raft::bug`. The
-//! tables, one file an area, describe them for people, and have the settings in which to look for
-//! them.
+//! Each is enabled by name and guarded at one place in the core by a call to `Raft::bug`. The
+//! tables, one file per area, hold the descriptions and the test configurations that expose the
+//! bugs.
 
+mod bug_state;
 mod controls;
 mod durability;
 mod elections;
 mod leases;
 mod membership;
-mod memory;
 mod reads;
 mod replication;
 mod sessions;
@@ -27,13 +27,13 @@ use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::{self, Command, Op, Session};
 use crate::replica::Effects;
 
-/// A bug that can be planted in the Raft core, or a control; its entry in [`table`] has the same
-/// name, in lower case and with dashes.
+/// A planted bug or control in the Raft core. Its entry in [`table`] has the same name in kebab
+/// case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     /// Votes twice in a term.
     SecondVote,
-    /// Forgets its vote when it hears the leader of the term.
+    /// Clears its vote when it first hears from the leader of the term.
     VoteErased,
     /// Does not record its vote for itself.
     OwnVoteUnrecorded,
@@ -41,195 +41,195 @@ pub enum Bug {
     VoteUnchecked,
     /// Compares logs by their length first.
     LengthFirst,
-    /// Takes half of the nodes for a majority.
+    /// Treats half of the nodes as a majority.
     HalfIsEnough,
-    /// Counts a vote as often as it arrives.
+    /// Counts duplicate votes.
     VoteCountedTwice,
     /// Counts votes of an earlier term.
     OldVoteCounted,
     /// Stays leader in a later term without an election.
     TermAdopted,
-    /// Takes entries of a leader whose term is over.
+    /// Accepts entries from a leader of an earlier term.
     OldLeaderHeard,
-    /// Takes answers to an earlier leadership for answers to this one.
+    /// Accepts AppendEntries responses from an earlier term.
     OldAnswerCounted,
-    /// Commits entries of earlier terms by counting.
+    /// Commits entries from earlier terms by counting replicas.
     OldTermCommitted,
-    /// Does not compare the term before the entries sent.
+    /// Skips the `prevLogTerm` comparison in the consistency check.
     PrevTermUnchecked,
-    /// Cuts the log after the entries sent, always.
+    /// Truncates the log on every AppendEntries request, even without a conflict.
     TruncateAlways,
-    /// Keeps entries that contradict the leader's.
+    /// Keeps entries that conflict with the leader's.
     ConflictKept,
-    /// Keeps a last entry that contradicts the leader's.
+    /// Keeps a conflicting entry if it is the last in the log.
     LastEntryKept,
-    /// Commits beyond what is known to match.
+    /// Advances a follower's commit index beyond the entries known to match.
     CommitBeyondSent,
     /// Counts sent entries as received.
     OptimisticMatch,
-    /// Confirms its whole log.
+    /// Reports its whole log as matching the leader's.
     OwnLengthMatched,
-    /// Acknowledges a write that only it has.
+    /// Acknowledges a write before it is replicated.
     AckBeforeCommit,
-    /// Lets its commit index follow every message.
+    /// Lets a delayed message lower the commit index.
     CommitGoesBack,
-    /// Confirms entries that are not on its disk.
+    /// Acknowledges entries before they are durable.
     AckBeforeFsync,
-    /// Takes every batch for durable before it is written.
+    /// Treats every batch as durable before it is written.
     DurableAtOnce,
-    /// Counts its own entries before they are on its disk.
+    /// Counts the leader's own entries towards a commit before they are durable.
     LeaderCountsUnsynced,
-    /// Sends its vote before it is on its disk.
+    /// Sends its vote before it is durable.
     VoteBeforeFsync,
     /// Forgets its vote in a crash.
     VoteForgotten,
     /// Forgets its term in a crash.
     TermForgotten,
-    /// Loses the end of its log in a crash.
+    /// Loses its last log entry in a crash.
     TailForgotten,
-    /// Loses everything in a crash and goes on.
+    /// Loses all its state in a crash and rejoins under the same id.
     Amnesia,
-    /// Executes a repeated command again.
+    /// Executes a retried command again.
     NoSessions,
-    /// Recognises repetitions only while it leads.
+    /// Deduplicates commands only while it is the leader.
     LeaderOnlySessions,
-    /// Takes a client's next command for a repetition.
+    /// Treats a client's next command as a duplicate.
     SessionWithoutSequence,
-    /// Answers clients by the index of their entry alone.
+    /// Matches applied entries to waiting clients by index only, ignoring the term.
     AnsweredByIndex,
-    /// Refuses a write for want of room, and puts it into its log.
+    /// Rejects a write as overloaded, but appends it to the log anyway.
     BusyButLogged,
-    /// Recognises repetitions by what a command does.
+    /// Deduplicates commands by content instead of sequence number.
     RepetitionByContent,
-    /// A full table of sessions drops the newest.
+    /// Evicts the newest session from a full session table.
     NewestSessionDropped,
-    /// A write without a session is executed twice.
+    /// Executes a write without a session twice.
     SessionlessTwice,
-    /// A chunk of a snapshot ends within a character.
+    /// Splits a multi-byte character across snapshot chunks.
     CutInCharacter,
-    /// A leader that is elected again keeps what followers had matched.
+    /// Keeps its followers' match indices when it is re-elected.
     MatchRemembered,
-    /// Reports a write as failed that is in its log.
+    /// Reports a write as definitely failed although it is in the log.
     CertainFailure,
-    /// Decides a compare-and-set before it is in the log.
+    /// Evaluates a compare-and-set on the leader, before it is in the log.
     CasAtLeader,
-    /// Answers reads as a leader without a quorum.
+    /// Serves reads as the leader without confirming its leadership.
     StaleRead,
-    /// Answers reads as a follower.
+    /// Serves reads as a follower.
     FollowerRead,
-    /// Answers reads from entries that are not committed.
+    /// Serves reads from uncommitted entries.
     DirtyRead,
-    /// Answers reads before an entry of its term is committed.
+    /// Serves reads before an entry of its term is committed.
     ReadBeforeNoop,
-    /// Counts answers to an earlier round for a read.
+    /// Confirms a read with responses to an earlier heartbeat round.
     OldRoundRead,
-    /// Lets a read join a round that is under way.
+    /// Adds a read to a heartbeat round that is already in flight.
     RoundJoined,
     /// Leaves the sessions out of its snapshots.
     SessionsNotInSnapshot,
     /// Writes a snapshot's position before its content.
     SnapshotInTwoSteps,
-    /// Installs snapshots that are older than what it has.
+    /// Installs snapshots that are older than its commit index.
     StaleSnapshot,
-    /// Throws its whole log away for a snapshot.
+    /// Discards the entries after a snapshot when compacting.
     SnapshotDropsLog,
     /// Installs a snapshot's position, but not its state.
     SnapshotWithoutState,
-    /// Leaves the last entry out of a snapshot that is said to cover it.
+    /// Omits the last included entry from a snapshot's state.
     SnapshotLacksLast,
-    /// Sends no snapshot to a follower that lacks its last entry alone.
+    /// Sends no snapshot to a follower whose next entry is the snapshot's last one.
     SnapshotWithheld,
     /// Skips the entry after its snapshot.
     EntrySkipped,
-    /// Leaves no margin for clocks that run at different rates.
+    /// Leaves no margin for clock drift in its lease.
     LeaseWithoutMargin,
-    /// Trusts its lease for longer than an election takes.
+    /// Holds a lease for longer than the election timeout.
     LeaseTooLong,
-    /// Counts its lease from when answers arrive.
+    /// Starts its lease when responses arrive, not when the round started.
     LeaseFromAnswer,
-    /// Counts its lease from when it last checked that it has a majority.
+    /// Starts its lease at the last quorum check.
     LeaseFromCheck,
-    /// Trusts its lease as long as it leads.
+    /// Treats its lease as valid for as long as it is the leader.
     LeaseByRole,
     /// Votes while a leader may have a lease.
     LeaseUnprotected,
-    /// Forgets in a crash that a leader may have a lease.
+    /// Votes immediately after a restart, although a leader may hold a lease.
     LeaseForgotten,
-    /// Begins a change of members before an entry of its own term is committed.
+    /// Starts a membership change before an entry of its own term is committed.
     EarlyReconfiguration,
-    /// Begins a change of members while another is under way.
+    /// Starts a membership change while another is in progress.
     TwoChangesAtOnce,
-    /// Goes on leading, and counting itself, when it is removed.
+    /// Remains leader and counts itself after its removal.
     RemovedLeaderLeads,
     /// Counts learners as if they were voters.
     LearnerCounts,
-    /// Leaves the members out of its snapshots.
+    /// Leaves the current configuration out of its snapshots.
     ConfigNotInSnapshot,
     /// Votes without comparing logs in a leadership transfer.
     TransferUnchecked,
     /// Keeps its lease during a leadership transfer.
     TransferKeepsLease,
-    /// Executes a repeated transaction again.
+    /// Executes a retried transaction again.
     TransactionTwice,
-    /// Applies a transaction of an earlier term without its last change.
+    /// Drops the last write of a transaction from an earlier term.
     HalfTransaction,
-    /// Puts the last change of a transaction into an entry of its own.
+    /// Puts the last write of a transaction in a separate log entry.
     SplitTransaction,
-    /// Answers the reads of a transaction before it makes its changes.
+    /// Executes all reads of a transaction before its writes.
     OwnChangesUnseen,
-    /// Does not validate what a transaction changes.
+    /// Does not validate a transaction's write set.
     FirstCommitterForgotten,
-    /// Does not validate what a transaction appends to.
+    /// Does not validate the keys that a transaction appends to.
     AppendsUnvalidated,
-    /// Does not validate what a transaction reads.
+    /// Does not validate a transaction's read set.
     ReadsUnvalidated,
-    /// Validates transactions only while it leads.
+    /// Validates transactions only while it is the leader.
     LeaderOnlyValidation,
-    /// Leaves out of its snapshots when keys were changed.
+    /// Leaves key versions out of its snapshots.
     VersionsNotInSnapshot,
-    /// Takes the time of a snapshot too late.
+    /// Assigns a transaction a snapshot timestamp later than its reads.
     LateTimestamp,
-    /// Makes the changes of a transaction that it calls failed.
+    /// Applies the writes of a transaction that aborted with a conflict.
     ConflictWritten,
-    /// Reads the keys of one snapshot at several moments.
+    /// Reads the keys of one transaction snapshot at different times.
     TornSnapshot,
-    /// Takes a snapshot without asking a quorum.
+    /// Takes a transaction snapshot without confirming its leadership.
     SnapshotUnasked,
-    /// Takes a snapshot of what is not committed.
+    /// Includes uncommitted entries in a transaction snapshot.
     DirtySnapshot,
-    /// Computes new values from a snapshot that nobody validates.
+    /// Computes new values during the read phase and writes them without validation.
     ComputedTooEarly,
     /// A control: every key of a transaction is validated.
     AllValidated,
-    /// A control: transactions that only read are in the log.
+    /// A control: read-only transactions go through the log.
     ReadsInLog,
-    /// A control: a transaction reads what is before it in the log, committed or not.
+    /// A control: a writing transaction reads all earlier log entries, committed or not.
     PipelinedSnapshot,
-    /// A control: heartbeats come seldom.
+    /// A control: heartbeats are infrequent.
     SlowHeartbeats,
-    /// A control: terms are counted in tens.
+    /// A control: terms increase in steps of ten.
     TermsInTens,
-    /// A control: every command is in the log twice.
+    /// A control: every command with a session is appended to the log twice.
     ProposedTwice,
-    /// A control: every append is answered twice.
+    /// A control: every AppendEntries response is sent twice.
     AnsweredTwice,
-    /// A control: every append carries at most one entry.
+    /// A control: every AppendEntries request carries at most one entry.
     OneByOne,
-    /// A control: a leader sends only what is on its disk.
+    /// A control: a leader sends entries only after they are durable on its own disk.
     LeaderWaitsForDisk,
-    /// A control: the place where logs diverge is looked for one entry at a time.
+    /// A control: a leader backtracks one entry at a time after a conflict.
     SlowBackup,
-    /// A control: candidates are not ignored although there is a leader.
+    /// A control: nodes do not ignore candidates while they have a leader.
     Disruptable,
     /// A control: reads wait for two rounds.
     ReadsAskTwice,
-    /// A control: every entry is compacted away at once.
+    /// A control: every entry is compacted as soon as it is applied.
     EagerSnapshots,
-    /// A control: leases are much shorter than they may be.
+    /// A control: leases are much shorter than necessary.
     ShortLease,
-    /// A control: a server is a voter before it has the log.
+    /// A control: a new server becomes a voter before it has caught up.
     EagerVoter,
-    /// A control: a follower is told to stand for election before it has the log.
+    /// A control: TimeoutNow is sent before the target has caught up.
     EagerTransfer,
 }
 
@@ -250,16 +250,16 @@ fn entries() -> impl Iterator<Item = &'static (Bug, Mutant)> {
     AREAS.iter().copied().flatten()
 }
 
-/// The schedule of faults under which a bug shows, if random schedules show it too seldom.
+/// Returns a fault schedule that exposes the named bug, if random schedules trigger it too rarely.
 pub fn schedule(name: &str) -> Option<&'static str> {
-    (name == "lease-forgotten").then_some(leases::PROMISE_FORGOTTEN)
+    (name == "lease-forgotten").then_some(leases::LEASE_FORGOTTEN_SCHEDULE)
 }
 
-pub(super) use memory::Memory;
+pub(super) use bug_state::BugState;
+pub(super) use transactions::apply_aborted_writes;
 pub use transactions::isolation;
-pub(super) use transactions::write_anyway;
 
-/// The catalogue: the mutants by area, then the controls.
+/// Returns the catalogue: the planted bugs by area, then the controls.
 pub fn table() -> impl Iterator<Item = &'static Mutant> {
     entries().map(|(_, mutant)| mutant)
 }
@@ -275,13 +275,13 @@ impl FromStr for Bug {
     }
 }
 
-/// The records that a restarted node reads from its disk.
-pub(super) fn recalled(
+/// Applies a planted recovery bug to the state that a restarted node read from disk.
+pub(super) fn apply_recovery_bug(
     bug: Option<Bug>,
-    mut found: Recovered,
+    mut recovered: Recovered,
     out: &mut Effects<Raft>,
 ) -> Recovered {
-    let Recovered { hard, log, .. } = &mut found;
+    let Recovered { hard, log, .. } = &mut recovered;
     match bug {
         Some(Bug::VoteForgotten) => hard.vote = None,
         Some(Bug::TermForgotten) => *hard = HardState { term: log.last_term(), vote: None },
@@ -289,15 +289,15 @@ pub(super) fn recalled(
             log.truncate(log.last_index());
         }
         Some(Bug::Amnesia) => {
-            out.persist(log::write_nothing());
+            out.persist(log::write_erase_all());
             return Recovered::default();
         }
         _ => {}
     }
-    found
+    recovered
 }
 
-/// Whether an entry takes effect once, however often it is in the log.
+/// Returns `true` if the payload has a session, so that duplicates of it take effect only once.
 pub(super) fn has_session(payload: &Payload) -> bool {
     match payload {
         Payload::Command(command) => command.session.is_some(),
@@ -307,13 +307,13 @@ pub(super) fn has_session(payload: &Payload) -> bool {
 }
 
 impl Raft {
-    /// Whether this bug is planted.
+    /// Returns `true` if `bug` is enabled.
     pub(super) fn bug(&self, bug: Bug) -> bool {
         self.options.bug == Some(bug)
     }
 
-    /// Whether a message of an old term is taken.
-    pub(super) fn takes_old(&self, body: &Body) -> bool {
+    /// Returns `true` if a planted bug accepts this message from an earlier term.
+    pub(super) fn accepts_stale_term(&self, body: &Body) -> bool {
         match self.options.bug {
             Some(Bug::OldVoteCounted) => matches!(body, Body::Vote { .. }),
             Some(Bug::OldLeaderHeard) => matches!(body, Body::Append { .. }),
@@ -322,15 +322,15 @@ impl Raft {
         }
     }
 
-    /// What the state machine executes of an entry.
-    pub(super) fn applied<'a>(&self, entry: &'a Entry) -> Cow<'a, Payload> {
+    /// Returns the payload to execute for `entry`, as altered by the planted bug, if any.
+    pub(super) fn payload_to_apply<'a>(&self, entry: &'a Entry) -> Cow<'a, Payload> {
         let payload = &entry.payload;
         let command = match (payload, self.options.bug) {
             (Payload::Command(command), _) => command,
             (
-                Payload::Transaction(planned),
+                Payload::Transaction(transaction),
                 Some(Bug::TransactionTwice | Bug::HalfTransaction | Bug::LeaderOnlyValidation),
-            ) => return Cow::Owned(self.transacted(entry.term, planned)),
+            ) => return Cow::Owned(self.altered_transaction(entry.term, transaction)),
             _ => return Cow::Borrowed(payload),
         };
         let session = match (self.options.bug, &command.session) {
@@ -339,14 +339,15 @@ impl Raft {
             (Some(Bug::SessionWithoutSequence), Some(session)) => {
                 Some(Session { client: session.client.clone(), sequence: 1 })
             }
-            (Some(Bug::RepetitionByContent), Some(_)) => memory::named_by_content(command),
+            (Some(Bug::RepetitionByContent), Some(_)) => bug_state::session_from_content(command),
             _ => return Cow::Borrowed(payload),
         };
         Cow::Owned(Payload::Command(Arc::new(Command { session, op: command.op.clone() })))
     }
 
-    /// A compare-and-set that the leader decides by its own state: a plain write, or nothing.
-    pub(super) fn decided_early(&self, payload: Payload) -> Result<Payload, kv::Output> {
+    /// Evaluates a compare-and-set against the leader's state. Returns a plain write if the
+    /// comparison matches, and the client's output otherwise.
+    pub(super) fn evaluate_cas_early(&self, payload: Payload) -> Result<Payload, kv::Output> {
         let Payload::Command(command) = &payload else { return Ok(payload) };
         let Op::Cas { key, expected, new } = &command.op else { return Ok(payload) };
         let current = self.store.get(key);
@@ -357,8 +358,8 @@ impl Raft {
         Ok(Payload::Command(Arc::new(Command { session: command.session.clone(), op })))
     }
 
-    /// The state after every entry of the log, committed or not.
-    pub(super) fn uncommitted(&self) -> kv::Store {
+    /// Returns the state after applying every log entry, committed or not.
+    pub(super) fn uncommitted_state(&self) -> kv::Store {
         let mut store = self.store.clone();
         let pending = (self.applied + 1..=self.log.last_index()).filter_map(|at| self.log.get(at));
         for entry in pending {

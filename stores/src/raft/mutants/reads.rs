@@ -1,4 +1,4 @@
-//! Bugs in reads.
+//! Planted bugs in reads.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,12 +9,13 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "stale-read",
             area: Area::Reads,
-            broken: "a leader answers reads from its own state without asking a quorum whether it still leads",
+            broken: "a leader serves reads from its own state without confirming its leadership \
+                     with a quorum",
             wild: "etcd 0.4 and Consul 0.4 (Jepsen, 2014); d-engine#381",
             shows: Shows::Anomaly(
                 "stale read: a deposed leader returns a value that was overwritten since",
             ),
-            fault: "isolate the leader while clients stay attached to it",
+            fault: "isolate the leader while clients stay connected to it",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition",
@@ -28,10 +29,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "follower-read",
             area: Area::Reads,
-            broken: "every node answers reads from its own state",
+            broken: "every node serves reads from its local state",
             wild: "etcd 2.0 with quorum=false (Jepsen, 2014); ZooKeeper documents it",
-            shows: Shows::Anomaly("stale read: a follower does not know the latest write yet"),
-            fault: "none is needed; a cut makes it last",
+            shows: Shows::Anomaly("stale read: a follower has not yet applied the latest write"),
+            fault: "none needed; a partition prolongs the staleness",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition",
@@ -45,9 +46,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "dirty-read",
             area: Area::Reads,
-            broken: "a leader answers reads at once, from entries that are not committed yet",
+            broken: "a leader serves reads immediately, from uncommitted entries",
             wild: "VoltDB 6.3 (Jepsen, 2016); MongoDB 2.6 (Jepsen, 2015)",
-            shows: Shows::Anomaly("dirty read: a value is read that is gone afterwards"),
+            shows: Shows::Anomaly("dirty read: a read returns a value that is never committed"),
             fault: "isolate the leader with writes pending",
             hunt: Hunt {
                 workload: "register",
@@ -62,7 +63,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "read-before-noop",
             area: Area::Reads,
-            broken: "a new leader answers reads before an entry of its own term is committed",
+            broken: "a new leader serves reads before an entry of its own term is committed",
             wild: "etcd#7331; tikv#6340; Ongaro §6.4, step 1",
             shows: Shows::Anomaly("stale read right after a failover"),
             fault: "crash or isolate the leader under load",
@@ -79,10 +80,13 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "old-round-read",
             area: Area::Reads,
-            broken: "an answer that was under way before the read arrived counts as leave to read",
+            broken: "a heartbeat response sent before a read arrived counts as confirmation for \
+                     that read",
             wild: "Ongaro §6.4, step 3: a heartbeat that began after the read",
-            shows: Shows::Anomaly("stale read: the leader may have been deposed since that answer"),
-            fault: "hold messages back until a new leader works",
+            shows: Shows::Anomaly(
+                "stale read: the leader may have been deposed since that response",
+            ),
+            fault: "delay messages until a new leader is active",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition",
@@ -96,12 +100,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "round-joined",
             area: Area::Reads,
-            broken: "a read joins the quorum round that is under way, which began before the read arrived",
+            broken: "a read joins a heartbeat round that started before the read arrived",
             wild: "etcd#20418 and its family; Ongaro §6.4, step 3",
             shows: Shows::Invariant(
-                "another leader must have confirmed a write within that one round",
+                "a read can be stale, but only if another leader commits a write within that round",
             ),
-            fault: "answers that are under way while the leader is deposed",
+            fault: "responses in flight while the leader is deposed",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

@@ -1,4 +1,4 @@
-//! Bugs in appending, matching and committing.
+//! Planted bugs in log replication and commitment.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +9,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "old-answer-counted",
             area: Area::Replication,
-            broken: "answers to an earlier leadership count as answers to this one",
+            broken: "a leader accepts AppendEntries responses from an earlier term",
             wild: "MIT 6.824, students' guide: term confusion",
             shows: Shows::Anomaly("commit without a majority: acknowledged writes are lost"),
-            fault: "a leader that is deposed and elected again while answers are under way",
+            fault: "depose and re-elect a leader while responses are in flight",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition",
@@ -43,7 +43,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "prev-term-unchecked",
             area: Area::Replication,
-            broken: "a follower does not compare the term of the entry before those sent",
+            broken: "a follower skips the prevLogTerm comparison in AppendEntries",
             wild: "Ongaro §3.5, the consistency check",
             shows: Shows::Anomaly("logs diverge: different replicas have different values"),
             fault: "isolate a leader with writes pending, and heal",
@@ -60,10 +60,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "truncate-always",
             area: Area::Replication,
-            broken: "a follower cuts its log after the entries sent, conflict or not",
+            broken: "a follower truncates its log on every AppendEntries request, even without a \
+                     conflict",
             wild: "akka-entity-replication#151; MIT 6.824, students' guide",
             shows: Shows::Anomaly(
-                "acknowledged entries are cut by a late message: writes are lost",
+                "a delayed message truncates acknowledged entries: writes are lost",
             ),
             fault: "reordered messages, then crash the leader",
             hunt: Hunt { workload: "append", nemesis: "link,kill", nodes: 5, reads: "read-index" },
@@ -74,7 +75,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "conflict-kept",
             area: Area::Replication,
-            broken: "a follower keeps entries that contradict the leader's",
+            broken: "a follower keeps entries that conflict with the leader's",
             wild: "Ongaro §3.5: delete the existing entry and all that follow it",
             shows: Shows::Anomaly(
                 "replicas apply different commands: values differ after a failover",
@@ -93,7 +94,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "commit-beyond-sent",
             area: Area::Replication,
-            broken: "a follower commits up to the leader's commit index, whatever it was sent",
+            broken: "a follower adopts the leader's commit index even beyond the entries it \
+                     received",
             wild: "Ongaro, figure 3.1: min(leaderCommit, index of last new entry); MIT 6.824, students' guide",
             shows: Shows::Anomaly(
                 "an uncommitted entry is applied: replicas differ after a failover",
@@ -112,10 +114,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "optimistic-match",
             area: Area::Replication,
-            broken: "a leader takes what it sent for what has arrived, when any answer comes",
+            broken: "on any successful response, a leader assumes that all entries it sent have \
+                     arrived",
             wild: "MIT 6.824, students' guide: matchIndex is not nextIndex - 1",
             shows: Shows::Anomaly("commit without a majority: acknowledged writes are lost"),
-            fault: "lose messages and crash the leader",
+            fault: "drop messages and crash the leader",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,kill,partition",
@@ -129,7 +132,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "own-length-matched",
             area: Area::Replication,
-            broken: "a follower confirms its whole log, not what was compared with the leader's",
+            broken: "a follower reports its whole log as matching, not only the entries that were \
+                     checked",
             wild: "MIT 6.824, students' guide: matchIndex",
             shows: Shows::Anomaly("commit without a majority: acknowledged writes are lost"),
             fault: "isolate a leader with writes pending, and heal",
@@ -146,7 +150,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "ack-before-commit",
             area: Area::Replication,
-            broken: "a leader acknowledges a write that only its own log has",
+            broken: "a leader acknowledges a write before it is replicated",
             wild: "asynchronous replication as in Redis Sentinel (Jepsen, 2013)",
             shows: Shows::Anomaly("acknowledged writes are lost"),
             fault: "isolate or crash the leader",
@@ -158,11 +162,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "commit-goes-back",
             area: Area::Replication,
-            broken: "the commit index is whatever the latest message says",
+            broken: "a delayed message can lower a follower's commit index",
             wild: "Ongaro §3.5: the commit index increases monotonically",
-            shows: Shows::Invariant(
-                "a node forgets that entries are committed; it does not apply them twice, so no client notices",
-            ),
+            shows: Shows::Invariant("the commit index decreases, but no entry is applied twice"),
             fault: "reordered messages",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 5, reads: "read-index" },
         },
@@ -172,7 +174,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "last-entry-kept",
             area: Area::Replication,
-            broken: "cutting a log from its very last entry on cuts nothing",
+            broken: "a conflicting entry is not truncated if it is the last in the log",
             wild: "qdrant#2508",
             shows: Shows::Anomaly(
                 "replicas apply different commands: values differ after a failover",
@@ -186,10 +188,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "match-remembered",
             area: Area::Replication,
-            broken: "a leader that is elected again keeps what followers had matched before",
+            broken: "a re-elected leader keeps its followers' old match indices",
             wild: "Ongaro, figure 3.1: matchIndex is reinitialized after election",
-            shows: Shows::Invariant("an entry is committed that no majority has"),
-            fault: "a leader whose log is cut, and that is elected again",
+            shows: Shows::Invariant("an entry is committed without being on a majority"),
+            fault: "re-elect a former leader after its log was truncated",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

@@ -1,4 +1,4 @@
-//! Bugs in executing commands once, and in what their clients are told.
+//! Planted bugs in exactly-once execution and in responses to clients.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +9,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "no-sessions",
             area: Area::Sessions,
-            broken: "a command that is sent again is executed again",
+            broken: "a retried command is executed again",
             wild: "redisraft#52; Ongaro §6.3; MIT 6.824, lab 3A",
             shows: Shows::Anomaly("an append takes effect twice"),
-            fault: "crash or isolate the leader while it works on writes",
+            fault: "crash or isolate the leader with writes pending",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -26,10 +26,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "leader-only-sessions",
             area: Area::Sessions,
-            broken: "only the leader remembers which commands were executed",
+            broken: "only the leader records which commands were executed",
             wild: "Ongaro §6.3: the table is part of the replicated state",
             shows: Shows::Anomaly("after a failover an append takes effect twice"),
-            fault: "crash or isolate the leader while it works on writes",
+            fault: "crash or isolate the leader with writes pending",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -43,10 +43,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "session-without-sequence",
             area: Area::Sessions,
-            broken: "a client's next command is taken for a repetition of its last",
+            broken: "a client's next command is treated as a duplicate of its previous one",
             wild: "MIT 6.824, lab 3A: the table needs the sequence number",
             shows: Shows::Anomaly("an acknowledged write never takes effect"),
-            fault: "none is needed",
+            fault: "none needed",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -55,10 +55,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "certain-failure",
             area: Area::Sessions,
-            broken: "a leader that is deposed calls pending writes failed, though they are in its log",
+            broken: "a deposed leader reports pending writes as failed, although they are in its \
+                     log",
             wild: "redisraft#23",
-            shows: Shows::Anomaly("a write that failed is read"),
-            fault: "isolate the leader for longer than clients wait",
+            shows: Shows::Anomaly("a read returns the value of a failed write"),
+            fault: "isolate the leader for longer than the client timeout",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,link",
@@ -72,10 +73,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "cas-at-leader",
             area: Area::Sessions,
-            broken: "a leader decides a compare-and-set by its own state, and replicates the result",
-            wild: "check-then-act outside of the log; Ongaro §6.3 executes commands from the log alone",
+            broken: "a leader evaluates a compare-and-set against its own state and replicates \
+                     only the result",
+            wild: "check-then-act outside the log; in Ongaro §6.3 commands execute only from the \
+                   log",
             shows: Shows::Anomaly("lost update: two compare-and-sets of the same value succeed"),
-            fault: "slow disks, so that several are under way",
+            fault: "slow disks, so that several compare-and-sets are pending",
             hunt: Hunt { workload: "register", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -84,10 +87,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "answered-by-index",
             area: Area::Sessions,
-            broken: "a client that waits is answered when any entry is applied at its index, also one of a later leader",
+            broken: "a waiting client gets the result of any entry applied at its index, even a \
+                     later leader's",
             wild: "MIT 6.824, lab 3A: the entry at the index must be the one that was proposed",
-            shows: Shows::Anomaly("a write is acknowledged that never happens"),
-            fault: "isolate the leader while it works on writes",
+            shows: Shows::Anomaly("an acknowledged write never takes effect"),
+            fault: "isolate the leader with writes pending",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -96,10 +100,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "busy-but-logged",
             area: Area::Sessions,
-            broken: "a leader with too many pending writes refuses the next for certain, and has put it into its log",
-            wild: "a check for room that comes after the append",
-            shows: Shows::Anomaly("a write that failed is read"),
-            fault: "more writes at a time than a leader has room for",
+            broken: "an overloaded leader reports a write as failed but still appends it to the \
+                     log",
+            wild: "a capacity check that comes after the append",
+            shows: Shows::Anomaly("a read returns the value of a failed write"),
+            fault: "more concurrent writes than the leader accepts",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,disk",
@@ -113,10 +118,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "repetition-by-content",
             area: Area::Sessions,
-            broken: "a command is taken for a repetition if the client has sent the same before, whatever its number",
+            broken: "commands are deduplicated by content instead of sequence number",
             wild: "deduplication by content or message hash",
             shows: Shows::Anomaly("an acknowledged write never takes effect"),
-            fault: "none is needed; a client that writes a value again",
+            fault: "none needed; a client writes the same value again",
             hunt: Hunt { workload: "delete", nemesis: "partition", nodes: 5, reads: "read-index" },
         },
     ),
@@ -125,10 +130,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "newest-session-dropped",
             area: Area::Sessions,
-            broken: "a full table of sessions drops the newest, not the one unused for longest",
-            wild: "Ongaro §6.3: sessions expire by least recent use",
-            shows: Shows::Anomaly("a write that is sent again takes effect twice"),
-            fault: "a full table; crash the leader while it works on writes",
+            broken: "a full session table evicts the newest session, not the least recently used",
+            wild: "Ongaro §6.3: the least recently used sessions expire",
+            shows: Shows::Anomaly("a retried write takes effect twice"),
+            fault: "fill the session table, then crash the leader with writes pending",
             hunt: Hunt { workload: "any", nemesis: "kill", nodes: 3, reads: "read-index" },
         },
     ),
@@ -140,7 +145,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a write without a session is executed twice",
             wild: "a branch that tests never take, because all their clients have sessions",
             shows: Shows::Anomaly("an append takes effect twice"),
-            fault: "none is needed; a client without a session",
+            fault: "none needed; a client without a session",
             hunt: Hunt { workload: "any", nemesis: "kill", nodes: 3, reads: "read-index" },
         },
     ),

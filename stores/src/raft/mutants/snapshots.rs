@@ -1,4 +1,4 @@
-//! Bugs in snapshots, and in going on from one.
+//! Planted bugs in taking, sending and restoring snapshots.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +9,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "sessions-not-in-snapshot",
             area: Area::Snapshots,
-            broken: "a snapshot does not say which commands were executed",
+            broken: "a snapshot omits the session table",
             wild: "Ongaro §6.3; MIT 6.824, lab 3B",
             shows: Shows::Anomaly("after a restart an append takes effect twice"),
-            fault: "crash nodes while the leader works on writes",
+            fault: "crash nodes while the leader has writes pending",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -26,10 +26,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "snapshot-in-two-steps",
             area: Area::Snapshots,
-            broken: "that there is a snapshot is stored before what is in it",
+            broken: "a snapshot's metadata is persisted before its contents",
             wild: "redisraft#14",
             shows: Shows::Anomaly("a restarted node has an empty state: stale and lost values"),
-            fault: "crash nodes while they compact; slow disks",
+            fault: "slow disks, and crashes during compaction",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
     ),
@@ -38,10 +38,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "stale-snapshot",
             area: Area::Snapshots,
-            broken: "a snapshot is installed that is older than what a node has",
+            broken: "a node installs a snapshot that is older than its commit index",
             wild: "Ongaro §5.3 and §7.1; etcd tests against it",
             shows: Shows::Anomaly("acknowledged entries are dropped: writes are lost"),
-            fault: "chunks that arrive twice or late, then elections",
+            fault: "duplicated or delayed chunks, then elections",
             hunt: Hunt { workload: "append", nemesis: "link,kill", nodes: 3, reads: "read-index" },
         },
     ),
@@ -50,10 +50,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "snapshot-drops-log",
             area: Area::Snapshots,
-            broken: "a snapshot replaces the whole log, also what follows it there",
-            wild: "Ongaro §5.1 and §5.3: what follows the snapshot's last entry is retained",
+            broken: "compaction discards the whole log, including the entries after the snapshot",
+            wild: "Ongaro §5.1 and §5.3: entries after the snapshot are retained",
             shows: Shows::Anomaly("acknowledged entries are dropped: writes are lost"),
-            fault: "crash the leader while entries are on their way",
+            fault: "crash the leader while entries are in flight",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition,kill",
@@ -67,10 +67,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "snapshot-without-state",
             area: Area::Snapshots,
-            broken: "a follower takes over a snapshot's place in the log and keeps its own state",
+            broken: "a follower installs a snapshot's index and term but keeps its old state",
             wild: "redisraft (Jepsen, 2020), among others",
-            shows: Shows::Anomaly("writes are lost on that node, and seen missing when it leads"),
-            fault: "keep a follower away for long",
+            shows: Shows::Anomaly(
+                "the follower misses writes, which clients notice once it becomes leader",
+            ),
+            fault: "keep a follower disconnected until it needs a snapshot",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -84,9 +86,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "entry-skipped",
             area: Area::Snapshots,
-            broken: "a restarted node takes the entry after its snapshot for applied",
+            broken: "a restarted node treats the first entry after its snapshot as already applied",
             wild: "etcd#13766: the applied index and the state were not stored together",
-            shows: Shows::Anomaly("a write is missing on one node, and seen missing when it leads"),
+            shows: Shows::Anomaly(
+                "one node misses a write, which clients notice once it becomes leader",
+            ),
             fault: "crash nodes",
             hunt: Hunt { workload: "append", nemesis: "kill", nodes: 3, reads: "read-index" },
         },
@@ -96,7 +100,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "snapshot-lacks-last",
             area: Area::Snapshots,
-            broken: "a snapshot covers one entry less than it says",
+            broken: "a snapshot's state omits the last entry that it claims to cover",
             wild: "off-by-one errors when a log is compacted",
             shows: Shows::Anomaly("a write is lost on a node that restarts or gets the snapshot"),
             fault: "crash nodes",
@@ -108,10 +112,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "snapshot-withheld",
             area: Area::Snapshots,
-            broken: "a leader sends no snapshot to a follower that lacks exactly its last entry",
+            broken: "a leader sends no snapshot to a follower whose next entry is the snapshot's \
+                     last one",
             wild: "off-by-one errors when a log is compacted",
-            shows: Shows::Invariant("the leader works on one step for ever"),
-            fault: "keep a follower away while the log is compacted",
+            shows: Shows::Invariant("the leader enters an infinite loop"),
+            fault: "keep a follower disconnected while the log is compacted",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -120,10 +125,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "cut-in-character",
             area: Area::Snapshots,
-            broken: "a chunk of a snapshot ends within a character, which is lost",
-            wild: "text that is split by bytes, and decoded part by part",
-            shows: Shows::Anomaly("a key is lost, or a value is read that nobody wrote"),
-            fault: "keep a follower away for long; text that is not ASCII",
+            broken: "a multi-byte character that is split across snapshot chunks is corrupted",
+            wild: "text that is split by bytes and decoded chunk by chunk",
+            shows: Shows::Anomaly(
+                "a key is lost, or a read returns a value that was never written",
+            ),
+            fault: "non-ASCII text, and a follower that needs a snapshot",
             hunt: Hunt { workload: "any", nemesis: "partition", nodes: 3, reads: "read-index" },
         },
     ),

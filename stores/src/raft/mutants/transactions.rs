@@ -1,4 +1,4 @@
-//! Bugs in transactions, and controls.
+//! Planted bugs in transactions.
 
 use std::borrow::Cow;
 
@@ -14,10 +14,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "transaction-twice",
             area: Area::Transactions,
-            broken: "a transaction that is sent again is executed again",
+            broken: "a retried transaction is executed again",
             wild: "MongoDB 4.2.6 (Jepsen, 2020): duplicate writes, by retried transactions",
             shows: Shows::Anomaly("an append takes effect twice"),
-            fault: "crash or isolate the leader while it works on transactions",
+            fault: "crash or isolate the leader with transactions pending",
             hunt: Hunt {
                 workload: "list-append",
                 nemesis: "partition,kill",
@@ -31,10 +31,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "half-transaction",
             area: Area::Transactions,
-            broken: "what a node takes over from an earlier term is applied without the last change of each transaction",
+            broken: "transactions from an earlier term are applied without their last write",
             wild: "recovery that stops in the middle of a transaction; ARIES (TODS 1992) rules it out",
             shows: Shows::Anomaly(
-                "after a failover money is gone: one half of a transfer is missing",
+                "money disappears after a failover: half of a transfer is missing",
             ),
             fault: "crash nodes, and let them catch up under another leader",
             hunt: Hunt {
@@ -50,9 +50,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "split-transaction",
             area: Area::Transactions,
-            broken: "the last change of a transaction has an entry of its own in the log",
+            broken: "the last write of a transaction goes into a separate log entry",
             wild: "a batch written in two records",
-            shows: Shows::Anomaly("a transaction is seen in part"),
+            shows: Shows::Anomaly("a read sees a partially applied transaction"),
             fault: "crash the leader between the two entries",
             hunt: Hunt {
                 workload: "list-append",
@@ -67,10 +67,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "own-changes-unseen",
             area: Area::Transactions,
-            broken: "a transaction's reads are answered before its changes are made",
-            wild: "reads that bypass the buffer of writes",
+            broken: "a transaction executes all its reads before its writes",
+            wild: "reads that bypass the write buffer",
             shows: Shows::Anomaly("a transaction does not see its own append"),
-            fault: "none is needed",
+            fault: "none needed",
             hunt: Hunt { workload: "list-append", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -79,10 +79,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "first-committer-forgotten",
             area: Area::Transactions,
-            broken: "at snapshot isolation nobody checks whether another transaction changed the same key",
+            broken: "snapshot isolation does not check for write-write conflicts",
             wild: "MariaDB Galera Cluster (Jepsen, 2015), which claimed snapshot isolation",
             shows: Shows::Anomaly("lost update"),
-            fault: "none is needed; slow disks leave more time for it",
+            fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "rw-register", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -91,10 +91,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "appends-unvalidated",
             area: Area::Transactions,
-            broken: "the keys that a transaction appends to do not belong to what it changes",
-            wild: "a write set that only knows plain writes",
+            broken: "the keys that a transaction appends to are missing from its write set",
+            wild: "a write set that tracks only plain writes",
             shows: Shows::Anomaly("lost update, where the second writer appends"),
-            fault: "none is needed; slow disks leave more time for it",
+            fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -103,10 +103,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "reads-unvalidated",
             area: Area::Transactions,
-            broken: "a serializable transaction is validated by what it changes alone",
+            broken: "a serializable transaction validates only its write set",
             wild: "PostgreSQL 12.3 (Jepsen, 2020): conflicts over updated rows went unnoticed",
             shows: Shows::Anomaly("write skew"),
-            fault: "none is needed; slow disks leave more time for it",
+            fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "write-skew", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -115,9 +115,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "leader-only-validation",
             area: Area::Transactions,
-            broken: "only the leader validates transactions; the others apply them all",
+            broken: "only the leader validates transactions; followers apply them all",
             wild: "a decision that is not part of the replicated state",
-            shows: Shows::Anomaly("changes of a failed transaction are seen after a failover"),
+            shows: Shows::Anomaly(
+                "writes of an aborted transaction become visible after a failover",
+            ),
             fault: "crash or isolate the leader",
             hunt: Hunt {
                 workload: "list-append",
@@ -132,8 +134,8 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "versions-not-in-snapshot",
             area: Area::Transactions,
-            broken: "a snapshot of the log does not say when keys were changed",
-            wild: "the same fault as a snapshot without sessions; Ongaro §6.3",
+            broken: "a Raft snapshot omits the key versions used for validation",
+            wild: "the same mistake as a snapshot without sessions; Ongaro §6.3",
             shows: Shows::Anomaly("a restarted node accepts transactions that the others reject"),
             fault: "crash nodes under load",
             hunt: Hunt {
@@ -149,10 +151,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "late-timestamp",
             area: Area::Transactions,
-            broken: "the time of a snapshot is taken after what is pending, not when it was read",
+            broken: "a transaction's snapshot timestamp includes pending writes that it did not \
+                     read",
             wild: "a start timestamp that is fetched after the reads",
             shows: Shows::Anomaly("lost update"),
-            fault: "none is needed; slow disks leave more time for it",
+            fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "rw-register", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -161,10 +164,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "conflict-written",
             area: Area::Transactions,
-            broken: "the changes of a transaction stay though its client is told of a conflict",
-            wild: "an abort that does not undo",
-            shows: Shows::Anomaly("aborted read: changes of a failed transaction are seen"),
-            fault: "none is needed; slow disks cause more conflicts",
+            broken: "a transaction's writes are applied although it aborts with a conflict",
+            wild: "an abort that does not roll back",
+            shows: Shows::Anomaly("aborted read: writes of an aborted transaction are visible"),
+            fault: "none needed; slow disks cause more conflicts",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
@@ -173,10 +176,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "torn-snapshot",
             area: Area::Transactions,
-            broken: "the keys of one snapshot are read at several moments",
+            broken: "the keys of one transaction snapshot are read at different times",
             wild: "Dgraph 1.0.2 (Jepsen, 2018): read skew",
             shows: Shows::Anomaly("read skew: the balances of all accounts do not add up"),
-            fault: "none is needed",
+            fault: "none needed",
             hunt: Hunt { workload: "bank", nemesis: "link", nodes: 5, reads: "read-index" },
         },
     ),
@@ -185,12 +188,13 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "snapshot-unasked",
             area: Area::Transactions,
-            broken: "a leader takes snapshots without asking a quorum whether it still leads",
+            broken: "a leader takes transaction snapshots without confirming its leadership with \
+                     a quorum",
             wild: "stale-read, for transactions",
             shows: Shows::Anomaly(
-                "a transaction that only reads misses what was committed before it began",
+                "a read-only transaction misses writes that committed before it started",
             ),
-            fault: "isolate the leader while clients stay attached to it",
+            fault: "isolate the leader while clients stay connected to it",
             hunt: Hunt {
                 workload: "rw-register",
                 nemesis: "partition",
@@ -204,9 +208,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "dirty-snapshot",
             area: Area::Transactions,
-            broken: "a snapshot contains what the leader has in its log, committed or not",
+            broken: "a transaction snapshot includes uncommitted entries from the leader's log",
             wild: "VoltDB 6.3 (Jepsen, 2016): dirty reads",
-            shows: Shows::Anomaly("a transaction reads what is gone afterwards"),
+            shows: Shows::Anomaly("a transaction reads a value that is never committed"),
             fault: "isolate or crash the leader with transactions pending",
             hunt: Hunt {
                 workload: "list-append",
@@ -221,16 +225,17 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "computed-too-early",
             area: Area::Transactions,
-            broken: "at read committed the values after an append are computed when a transaction is read",
+            broken: "read committed computes the result of an append during the read phase, from \
+                     stale values",
             wild: "TiDB 2.1.7 (Jepsen, 2019): writes were retried with old reads",
-            shows: Shows::Anomaly("elements of lists vanish"),
-            fault: "none is needed; slow disks leave more time for it",
+            shows: Shows::Anomaly("appended list elements are lost"),
+            fault: "none needed; slow disks widen the race window",
             hunt: Hunt { workload: "list-append", nemesis: "disk", nodes: 5, reads: "read-index" },
         },
     ),
 ];
 
-/// The isolation level at which a mutant is hunted; none for the usual transactions.
+/// Returns the isolation level at which to test the named bug, or `None` for the default.
 pub fn isolation(name: &str) -> Option<Isolation> {
     match name.parse().ok()? {
         Bug::ComputedTooEarly => Some(Isolation::ReadCommitted),
@@ -252,8 +257,8 @@ pub fn isolation(name: &str) -> Option<Isolation> {
     }
 }
 
-/// Makes the changes of a transaction that has failed for a conflict.
-pub(in crate::raft) fn write_anyway(payload: &Payload, output: &Output, store: &mut Store) {
+/// Applies the writes of a transaction even though it aborted with a conflict.
+pub(in crate::raft) fn apply_aborted_writes(payload: &Payload, output: &Output, store: &mut Store) {
     if let (Payload::Transaction(transaction), Output::Rejected(Rejection::Conflict { .. })) =
         (payload, output)
     {
@@ -262,53 +267,60 @@ pub(in crate::raft) fn write_anyway(payload: &Payload, output: &Output, store: &
     }
 }
 
-/// Removes the last step, if it is a change and not the only step.
-fn cut(transaction: &mut Transaction) -> Option<Step> {
+/// Removes and returns the last step, unless it is a read or the only step.
+fn pop_last_write(transaction: &mut Transaction) -> Option<Step> {
     let is_change = transaction.steps.last().is_some_and(|step| !step.is_read());
     (is_change && transaction.steps.len() > 1).then(|| transaction.steps.pop())?
 }
 
 impl Raft {
-    /// What the state machine executes of a transaction in an entry of a term.
-    pub(super) fn transacted(&self, term: Term, planned: &Transaction) -> Payload {
-        let leads = matches!(self.state, State::Leader(_));
-        let mut transaction = planned.clone();
+    /// Returns the transaction from an entry of `term`, as altered by the planted bug.
+    pub(super) fn altered_transaction(&self, term: Term, original: &Transaction) -> Payload {
+        let is_leader = matches!(self.state, State::Leader(_));
+        let mut transaction = original.clone();
         match (self.options.bug, &mut transaction.view) {
             (Some(Bug::TransactionTwice), _) => transaction.session = None,
-            (Some(Bug::HalfTransaction), _) if term < self.hard.term => drop(cut(&mut transaction)),
-            (Some(Bug::LeaderOnlyValidation), Some(view)) if !leads => view.unchanged.clear(),
+            (Some(Bug::HalfTransaction), _) if term < self.hard.term => {
+                drop(pop_last_write(&mut transaction))
+            }
+            (Some(Bug::LeaderOnlyValidation), Some(view)) if !is_leader => view.unchanged.clear(),
             _ => {}
         }
         Payload::Transaction(transaction.into())
     }
 
-    /// A transaction without its last change, and that change as a transaction of its own.
-    pub(in crate::raft) fn split(&self, payload: Payload) -> (Payload, Option<Payload>) {
+    /// For the `split-transaction` bug, moves the last write into a second transaction. Otherwise
+    /// returns `payload` unchanged.
+    pub(in crate::raft) fn split_transaction(
+        &self,
+        payload: Payload,
+    ) -> (Payload, Option<Payload>) {
         let Payload::Transaction(whole) = &payload else { return (payload, None) };
         if !self.bug(Bug::SplitTransaction) {
             return (payload, None);
         }
         let mut first = Transaction::clone(whole);
-        let rest = cut(&mut first).map(|step| {
+        let rest = pop_last_write(&mut first).map(|step| {
             let rest = Transaction { session: None, steps: vec![step], view: None };
             Payload::Transaction(rest.into())
         });
         (Payload::Transaction(first.into()), rest)
     }
 
-    /// The state from which a transaction is read.
-    pub(in crate::raft) fn readable(&self, transaction: &Transaction) -> Cow<'_, Store> {
+    /// Returns the state that the read phase of `transaction` sees.
+    pub(in crate::raft) fn read_phase_state(&self, transaction: &Transaction) -> Cow<'_, Store> {
         match self.options.bug {
-            Some(Bug::DirtySnapshot) => Cow::Owned(self.uncommitted()),
+            Some(Bug::DirtySnapshot) => Cow::Owned(self.uncommitted_state()),
             Some(Bug::PipelinedSnapshot) if !transaction.only_reads() => {
-                Cow::Owned(self.uncommitted())
+                Cow::Owned(self.uncommitted_state())
             }
             _ => Cow::Borrowed(&self.store),
         }
     }
 
-    /// Adds to a transaction what its changes come to in the state of this moment.
-    pub(in crate::raft) fn compute(&self, transaction: &mut Transaction) {
+    /// Evaluates the transaction's updates against the current state and appends the results as
+    /// plain writes.
+    pub(in crate::raft) fn precompute_writes(&self, transaction: &mut Transaction) {
         let mut state = self.store.clone();
         state.transact(&Transaction { session: None, ..transaction.clone() });
         let changes = transaction.steps.iter().filter(|step| !step.is_read());

@@ -1,67 +1,68 @@
-//! Pre-votes, check quorum, and reads that a lease answers.
+//! Tests of pre-vote, check quorum and lease reads.
 
 use super::*;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
-/// A leader with its first entry committed, in round 1.
-fn settled(options: Options) -> Node {
+/// Returns a leader in round 1 whose no-op entry is committed.
+fn established_leader(options: Options) -> Node {
     let mut node = Node::leader(options);
     node.stored();
     node.acknowledged(N2, 1, 0);
     node
 }
 
-fn lease() -> Options {
+fn lease_options() -> Options {
     Options { reads: ReadMode::Lease, ..Options::default() }
 }
 
 #[test]
-fn nobody_stands_for_election_who_could_not_win() {
+fn node_without_pre_votes_starts_no_election() {
     let mut node = Node::new(Options::default());
     for _ in 0..5 {
         node.step(Input::Timer(Timer::Election));
-        node.hear(N2, 0, Body::PreVote { granted: false });
+        node.receive(N2, 0, Body::PreVote { granted: false });
     }
     assert_eq!((node.raft.role(), node.raft.hard.term), (Role::Candidate, 0));
-    assert!(node.disk.is_empty(), "thinking of it leaves no trace");
-    let asked = node.sent.iter().all(|(_, message)| message.body.asks_for_a_vote());
-    assert!(asked && node.sent.len() == 10);
-    node.hear(N3, 0, Body::PreVote { granted: true });
+    assert!(node.disk.is_empty(), "a pre-vote persists nothing");
+    let only_vote_requests =
+        node.sent.iter().all(|(_, message)| message.body.is_unsolicited_vote_request());
+    assert!(only_vote_requests && node.sent.len() == 10);
+    node.receive(N3, 0, Body::PreVote { granted: true });
     assert_eq!(node.raft.hard, HardState { term: 1, vote: Some(N1) });
 }
 
 #[test]
-fn a_pre_vote_is_given_like_a_vote_and_binds_nobody() {
+fn pre_vote_checks_the_log_and_is_not_binding() {
     let mut node = Node::new(Options::default());
-    node.hear(N2, 2, append((0, 0), entries(1, &[1, 2]), 0));
-    let ask = |last_index, last_term| Body::RequestPreVote { last_index, last_term };
+    node.receive(N2, 2, append((0, 0), entries(1, &[1, 2]), 0));
+    let request = |last_index, last_term| Body::RequestPreVote { last_index, last_term };
     let sent = node.sent.len();
-    node.hear(N3, 2, ask(9, 2));
-    assert_eq!(node.sent.len(), sent, "it hears a leader");
+    node.receive(N3, 2, request(9, 2));
+    assert_eq!(node.sent.len(), sent, "it recently heard from a leader");
     node.now += Duration::from_secs(1);
     for (last, granted) in [((2, 2), true), ((1, 2), false), ((9, 1), false), ((1, 3), true)] {
-        node.hear(N3, 2, ask(last.0, last.1));
-        let answer = Message { term: 2, body: Body::PreVote { granted } };
-        assert_eq!(node.last_to(N3), &answer, "{last:?}");
+        node.receive(N3, 2, request(last.0, last.1));
+        let response = Message { term: 2, body: Body::PreVote { granted } };
+        assert_eq!(node.last_to(N3), &response, "{last:?}");
     }
     assert_eq!(node.raft.hard, HardState { term: 2, vote: None });
-    node.hear(N3, 1, ask(9, 9));
+    node.receive(N3, 1, request(9, 9));
     assert_eq!(node.last_to(N3), &Message { term: 2, body: Body::Stale });
 }
 
 #[test]
 fn a_leader_without_a_majority_steps_down_after_an_election_timeout() {
     let options = Options::default();
-    let mut node = settled(options.clone());
+    let mut node = established_leader(options.clone());
     node.write(1);
     node.now += options.election_max;
     node.step(Input::Timer(Timer::Heartbeat));
-    assert_eq!(node.raft.role(), Role::Leader, "not a moment too early");
+    assert_eq!(node.raft.role(), Role::Leader, "the timeout has not been exceeded yet");
     node.acknowledged(N3, 1, 2);
     node.now += options.election_max;
     node.step(Input::Timer(Timer::Heartbeat));
-    assert_eq!(node.raft.role(), Role::Leader, "it was heard when that round began");
+    assert_eq!(node.raft.role(), Role::Leader, "a majority acknowledged that round");
     node.now += MILLISECOND;
     node.step(Input::Timer(Timer::Heartbeat));
     assert_eq!((node.raft.role(), node.raft.hard.term), (Role::Follower, 1));
@@ -70,14 +71,14 @@ fn a_leader_without_a_majority_steps_down_after_an_election_timeout() {
     node.write(2);
     assert_eq!(node.replies[1..], [(2, Err(Refusal::NotLeader { leader: None }))]);
 
-    let mut node = settled(Options { check_quorum: false, ..options });
+    let mut node = established_leader(Options { check_quorum: false, ..options });
     node.now += Duration::from_secs(100);
     node.step(Input::Timer(Timer::Heartbeat));
     assert_eq!(node.raft.role(), Role::Leader);
 }
 
 #[test]
-fn a_majority_of_one_leads_on_however_late_it_makes_itself_heard() {
+fn sole_voter_stays_leader_despite_late_heartbeats() {
     let mut node = Node::of(&[N1], Options::default(), BTreeMap::new());
     node.step(Input::Timer(Timer::Election));
     node.stored();
@@ -89,71 +90,71 @@ fn a_majority_of_one_leads_on_however_late_it_makes_itself_heard() {
 }
 
 #[test]
-fn a_leader_that_makes_sure_of_its_majority_is_not_unseated_by_votes() {
+fn leader_with_check_quorum_ignores_vote_requests() {
     for (check_quorum, role) in [(true, Role::Leader), (false, Role::Follower)] {
-        let mut node = settled(Options { check_quorum, ..Options::default() });
-        node.hear(N3, 9, Body::RequestVote { last_index: 9, last_term: 9, transfer: false });
+        let mut node = established_leader(Options { check_quorum, ..Options::default() });
+        node.receive(N3, 9, Body::RequestVote { last_index: 9, last_term: 9, transfer: false });
         assert_eq!(node.raft.role(), role);
     }
 }
 
 #[test]
-fn a_lease_answers_reads_until_somebody_else_could_be_elected() {
-    let mut node = settled(lease());
+fn lease_serves_reads_until_another_leader_could_be_elected() {
+    let mut node = established_leader(lease_options());
     node.read(1);
-    assert!(node.replies.is_empty(), "the votes are no lease: nobody has answered a round");
+    assert!(node.replies.is_empty(), "no lease until a majority acknowledges a round");
     node.acknowledged(N2, 1, 1);
     node.acknowledged(N2, 1, 2);
     assert_eq!(node.replies, [(1, Ok(Output::Value(Value::Null)))]);
-    let until = lease().election_min * 95 / 105;
-    node.now = until - MILLISECOND;
+    let lease_end = lease_options().election_min * 95 / 105;
+    node.now = lease_end - MILLISECOND;
     node.read(2);
-    assert_eq!(node.replies.len(), 2, "at once");
-    node.now = until;
+    assert_eq!(node.replies.len(), 2, "served from the lease");
+    node.now = lease_end;
     node.read(3);
     assert_eq!(node.replies.len(), 2, "the lease has ended");
     node.acknowledged(N3, 1, 3);
-    assert_eq!(node.replies.len(), 3, "a majority has been asked");
+    assert_eq!(node.replies.len(), 3, "served after a quorum round");
     node.read(4);
-    assert_eq!(node.replies.len(), 4, "and has renewed the lease");
+    assert_eq!(node.replies.len(), 4, "the round renewed the lease");
 }
 
 #[test]
-fn a_lease_is_nothing_before_the_term_has_committed() {
-    let mut node = Node::leader(lease());
-    node.hear(N2, 1, Body::Appended { round: 1, outcome: Outcome::Match { index: 0 } });
+fn lease_serves_no_reads_before_the_first_commit_of_the_term() {
+    let mut node = Node::leader(lease_options());
+    node.receive(N2, 1, Body::Appended { round: 1, outcome: Outcome::Match { index: 0 } });
     assert!(node.raft.has_lease(node.now));
     node.read(1);
     assert!(node.replies.is_empty());
 }
 
 #[test]
-fn who_has_heard_a_leader_keeps_its_promise_in_a_later_term_and_after_a_crash() {
-    let ask = Body::RequestVote { last_index: 9, last_term: 9, transfer: false };
-    let mut node = Node::new(lease());
-    node.hear(N2, 1, append((0, 0), entries(1, &[1]), 0));
-    // An old request of this node's own is answered from a later term.
-    node.hear(N3, 4, Body::Stale);
-    node.hear(N3, 4, ask.clone());
+fn follower_protects_a_lease_across_term_changes_and_restarts() {
+    let request = Body::RequestVote { last_index: 9, last_term: 9, transfer: false };
+    let mut node = Node::new(lease_options());
+    node.receive(N2, 1, append((0, 0), entries(1, &[1]), 0));
+    // A response to one of this node's old requests arrives with a later term.
+    node.receive(N3, 4, Body::Stale);
+    node.receive(N3, 4, request.clone());
     assert_eq!(node.raft.hard, HardState { term: 4, vote: None });
 
-    let mut again = Node::recovered(lease(), node.disk);
-    again.hear(N3, 4, ask.clone());
-    assert_eq!(again.raft.hard.vote, None, "it does not know whom it has heard");
-    again.now += lease().election_min;
-    again.hear(N3, 4, ask);
-    assert_eq!(again.raft.hard.vote, Some(N3));
+    let mut restarted = Node::recovered(lease_options(), node.disk);
+    restarted.receive(N3, 4, request.clone());
+    assert_eq!(restarted.raft.hard.vote, None, "a leader may still hold a lease");
+    restarted.now += lease_options().election_min;
+    restarted.receive(N3, 4, request);
+    assert_eq!(restarted.raft.hard.vote, Some(N3));
 }
 
 #[test]
-fn local_reads_ask_nobody() {
+fn local_reads_need_no_quorum() {
     let mut node = Node::new(Options { reads: ReadMode::Local, ..Options::default() });
     node.read(1);
     assert_eq!(node.replies, [(1, Ok(Output::Value(Value::Null)))]);
 }
 
 #[test]
-fn ways_of_reading_have_names() {
+fn read_modes_round_trip_by_name() {
     for mode in ReadMode::ALL {
         assert_eq!(mode.name().parse(), Ok(mode));
         assert_eq!(serde_json::to_string(&mode).ok(), Some(format!("\"{mode}\"")));

@@ -1,69 +1,69 @@
-//! Requests for votes that are repeated, because nobody has answered.
+//! Tests of retried vote requests.
 
 use super::*;
 
 const N4: NodeId = NodeId(4);
 const N5: NodeId = NodeId(5);
 
-/// Whom a node asked for a vote since it was last looked at, and whether its leader wanted that.
-fn asked(node: &mut Node) -> Vec<(NodeId, bool)> {
-    let asked = node.sent.drain(..).filter_map(|(to, message)| match message.body {
+/// Drains the sent messages and returns the recipient and `transfer` flag of each vote request.
+fn vote_requests(node: &mut Node) -> Vec<(NodeId, bool)> {
+    let vote_requests = node.sent.drain(..).filter_map(|(to, message)| match message.body {
         Body::RequestVote { transfer, .. } => Some((to, transfer)),
         _ => None,
     });
-    asked.collect()
+    vote_requests.collect()
 }
 
 #[test]
-fn a_candidate_asks_again_who_has_not_answered() {
+fn candidate_retries_unanswered_vote_requests() {
     let members = [N1, N2, N3, N4, N5];
     let mut node =
         Node::of(&members, Options { pre_vote: false, ..Options::default() }, BTreeMap::new());
     node.step(Input::Timer(Timer::Election));
-    assert_eq!(asked(&mut node), [N2, N3, N4, N5].map(|to| (to, false)));
+    assert_eq!(vote_requests(&mut node), [N2, N3, N4, N5].map(|to| (to, false)));
     node.stored();
-    node.hear(N2, 1, Body::Vote { granted: false });
-    node.hear(N3, 1, Body::Vote { granted: true });
+    node.receive(N2, 1, Body::Vote { granted: false });
+    node.receive(N3, 1, Body::Vote { granted: true });
     node.step(Input::Timer(Timer::Heartbeat));
-    assert_eq!(asked(&mut node), [N4, N5].map(|to| (to, false)));
-    // In another term nobody has answered yet.
+    assert_eq!(vote_requests(&mut node), [N4, N5].map(|to| (to, false)));
+    // A new term starts with all peers unanswered.
     node.step(Input::Timer(Timer::Election));
-    assert_eq!(asked(&mut node).len(), 4);
+    assert_eq!(vote_requests(&mut node).len(), 4);
     node.stored();
-    node.hear(N4, 2, Body::Vote { granted: true });
-    node.hear(N5, 2, Body::Vote { granted: true });
+    node.receive(N4, 2, Body::Vote { granted: true });
+    node.receive(N5, 2, Body::Vote { granted: true });
     assert_eq!(node.raft.role(), Role::Leader);
     node.step(Input::Timer(Timer::Heartbeat));
-    assert_eq!(asked(&mut node), [], "it leads");
+    assert_eq!(vote_requests(&mut node), [], "a leader requests no votes");
 }
 
 #[test]
-fn a_candidate_that_gave_up_asks_nobody() {
+fn candidate_stops_retrying_after_becoming_a_follower() {
     let mut node = Node::new(Options::default());
-    node.stand(1);
-    node.hear(N2, 1, append((0, 0), entries(1, &[1]), 0));
+    node.campaign(1);
+    node.receive(N2, 1, append((0, 0), entries(1, &[1]), 0));
     node.sent.clear();
     node.step(Input::Timer(Timer::Heartbeat));
     assert_eq!(node.sent, []);
 }
 
 #[test]
-fn whom_the_leader_wants_to_lead_says_so_each_time() {
+fn retried_vote_requests_keep_the_transfer_flag() {
     let mut node = Node::new(Options::default());
-    node.hear(N2, 1, append((0, 0), entries(1, &[1]), 0));
-    node.hear(N2, 1, Body::TimeoutNow);
+    node.receive(N2, 1, append((0, 0), entries(1, &[1]), 0));
+    node.receive(N2, 1, Body::TimeoutNow);
     node.step(Input::Timer(Timer::Heartbeat));
-    let everybody = [N2, N3].map(|to| (to, true));
-    assert_eq!(asked(&mut node), [everybody, everybody].concat());
+    let all_peers = [N2, N3].map(|to| (to, true));
+    assert_eq!(vote_requests(&mut node), [all_peers, all_peers].concat());
 }
 
 #[test]
-fn a_voter_answers_a_repeated_request_as_before() {
+fn duplicate_vote_request_gets_the_same_response() {
     let mut node = Node::new(Options::default());
-    let ask = Body::RequestVote { last_index: 0, last_term: 0, transfer: false };
+    let request = Body::RequestVote { last_index: 0, last_term: 0, transfer: false };
     for _ in 0..2 {
         for (candidate, granted) in [(N2, true), (N3, false)] {
-            node.hear(candidate, 1, ask.clone());
+            node.receive(candidate, 1, request.clone());
             let vote = &Message { term: 1, body: Body::Vote { granted } };
             assert_eq!(node.last_to(candidate), vote);
         }

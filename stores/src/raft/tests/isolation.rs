@@ -1,4 +1,4 @@
-//! What concurrent transactions may do to each other at each level.
+//! Tests of the anomalies that each isolation level allows.
 
 use Isolation::{ReadCommitted, Serializable, Snapshot};
 
@@ -18,8 +18,8 @@ fn options(isolation: Option<Isolation>) -> Options {
 }
 
 impl Node {
-    /// A cluster of one node, which leads.
-    fn alone(options: Options) -> Node {
+    /// Returns the leader of a single-node cluster.
+    fn sole_leader(options: Options) -> Node {
         let mut node = Node::of(&[N1], options, BTreeMap::new());
         node.step(Input::Timer(Timer::Election));
         node.stored();
@@ -33,22 +33,22 @@ impl Node {
         self.step(Input::Request { id: RequestId(id), request: Request::Transaction(transaction) });
     }
 
-    /// The second node has the log up to an index, and takes part in every round by now.
-    fn follows(&mut self, index: Index) {
+    /// Syncs the disk and has node 2 acknowledge the log up to `index` in the latest round.
+    fn acknowledge_up_to(&mut self, index: Index) {
         self.stored();
-        let State::Leader(leader) = &self.raft.state else { panic!("it leads") };
+        let State::Leader(leader) = &self.raft.state else { panic!("not the leader") };
         let round = leader.contact.round;
         self.acknowledged(N2, index, round);
     }
 }
 
-/// Whether two transactions, neither of which sees the other, can both take effect.
+/// Returns `true` if two concurrent transactions both commit.
 fn both_commit(isolation: Option<Isolation>, transactions: [&[Step]; 2]) -> bool {
-    let mut node = Node::alone(options(isolation));
+    let mut node = Node::sole_leader(options(isolation));
     for (steps, id) in transactions.into_iter().zip(1..) {
         node.transact(id, steps);
     }
-    assert!(node.replies.is_empty(), "none is on the disk yet");
+    assert!(node.replies.is_empty(), "neither transaction is durable yet");
     node.stored();
     let [(1, Ok(Output::Reads(_))), (2, second)] = &node.replies[..] else {
         panic!("the first commits: {:?}", node.replies)
@@ -61,10 +61,10 @@ fn both_commit(isolation: Option<Isolation>, transactions: [&[Step]; 2]) -> bool
 }
 
 #[test]
-fn each_level_lets_through_what_it_may_and_no_more() {
+fn each_level_allows_exactly_its_anomalies() {
     let lost_update: [&[Step]; 2] = [&[read("x"), write("x", 1)], &[read("x"), write("x", 2)]];
     let write_skew: [&[Step]; 2] = [&[read("x"), write("y", 1)], &[read("y"), write("x", 1)]];
-    let apart: [&[Step]; 2] = [&[read("x"), write("x", 1)], &[read("y"), write("y", 1)]];
+    let disjoint: [&[Step]; 2] = [&[read("x"), write("x", 1)], &[read("y"), write("y", 1)]];
     for (isolation, updates, skew) in [
         (None, true, true),
         (Some(ReadCommitted), true, true),
@@ -73,15 +73,16 @@ fn each_level_lets_through_what_it_may_and_no_more() {
     ] {
         assert_eq!(both_commit(isolation, lost_update), updates, "{isolation:?}");
         assert_eq!(both_commit(isolation, write_skew), skew, "{isolation:?}");
-        assert!(both_commit(isolation, apart), "{isolation:?}");
+        assert!(both_commit(isolation, disjoint), "{isolation:?}");
     }
 }
 
-/// Without a level the second sees the first; with one it reads what was there before.
+/// Without an isolation level, the second transaction sees the first. At read committed, it reads
+/// the earlier value.
 #[test]
-fn what_is_read_is_from_before_the_transaction_is_applied() {
+fn read_phase_sees_the_state_before_pending_transactions() {
     for (isolation, seen) in [(None, Value::Int(1)), (Some(ReadCommitted), Value::Null)] {
-        let mut node = Node::alone(options(isolation));
+        let mut node = Node::sole_leader(options(isolation));
         node.transact(1, &[write("x", 1)]);
         node.transact(2, &[read("x"), write("x", 2), read("x")]);
         node.stored();
@@ -90,12 +91,12 @@ fn what_is_read_is_from_before_the_transaction_is_applied() {
     }
 }
 
-/// At read committed reads are not from one moment, but neither do they go back in time: what follows a
-/// read of the transaction's own change is as new as that.
+/// At read committed, reads may come from different points in time but never go backwards: a read
+/// that follows a read of the transaction's own write is at least as recent.
 #[test]
-fn reads_never_go_back() {
+fn reads_within_a_transaction_are_monotonic() {
     for (isolation, last) in [(ReadCommitted, Value::Int(1)), (Snapshot, Value::Null)] {
-        let mut node = Node::alone(options(Some(isolation)));
+        let mut node = Node::sole_leader(options(Some(isolation)));
         node.transact(1, &[write("x", 1)]);
         node.transact(2, &[read("x"), write("y", 2), read("y"), read("x")]);
         node.stored();
@@ -104,30 +105,31 @@ fn reads_never_go_back() {
     }
 }
 
-/// A transaction that only reads is not in the log. At read committed each key has a moment of its own.
+/// A read-only transaction is not logged. At read committed, each key is read at a separate point
+/// in time.
 #[test]
-fn only_read_committed_reads_at_several_moments() {
+fn only_read_committed_reads_from_several_states() {
     for (isolation, last) in
         [(ReadCommitted, Value::Int(7)), (Snapshot, Value::Null), (Serializable, Value::Null)]
     {
         let mut node = Node::leader(options(Some(isolation)));
-        node.follows(1);
+        node.acknowledge_up_to(1);
         node.transact(1, &[read("y"), read("x")]);
-        node.follows(1);
+        node.acknowledge_up_to(1);
         node.write(7);
-        node.follows(2);
+        node.acknowledge_up_to(2);
         let reads = Output::Reads(vec![Value::Null, last]);
         let reply = node.replies.iter().find(|(id, _)| *id == 1).map(|(_, reply)| reply.clone());
         assert_eq!(reply, Some(Ok(reads)), "{isolation}");
-        assert_eq!(node.raft.log.last_index(), 2, "the write alone");
+        assert_eq!(node.raft.log.last_index(), 2, "only the write is logged");
     }
 }
 
-/// What was read is sent to all nodes, so it must fit into a message. It is refused at its place in the
-/// log all the same: a copy that was sent before may have taken effect.
+/// The values read are replicated, so they must fit in a message. The transaction is still rejected
+/// only when applied, because an earlier attempt may have taken effect.
 #[test]
-fn what_reads_too_much_is_refused_and_does_not_fill_the_log() {
-    let mut node = Node::alone(options(Some(Serializable)));
+fn oversized_read_set_is_rejected_and_truncated_in_the_log() {
+    let mut node = Node::sole_leader(options(Some(Serializable)));
     let large = Value::text(&"x".repeat(kv::APPENDED_MAX / 3));
     node.transact(1, &[Step::Write { key: "x".into(), value: large }]);
     node.stored();
@@ -139,12 +141,12 @@ fn what_reads_too_much_is_refused_and_does_not_fill_the_log() {
     assert_eq!(node.raft.store.get("y"), Value::Null);
 }
 
-/// What is not proposed when its leader is deposed certainly does not take effect.
+/// A transaction that is still in its read phase when the leader is deposed definitely fails.
 #[test]
-fn a_transaction_that_was_only_read_fails_with_its_leader() {
+fn unproposed_transaction_fails_when_the_leader_is_deposed() {
     let mut node = Node::leader(options(Some(Snapshot)));
-    node.follows(1);
+    node.acknowledge_up_to(1);
     node.transact(1, &[read("x"), write("x", 1)]);
-    node.hear(N2, 9, Body::Stale);
+    node.receive(N2, 9, Body::Stale);
     assert_eq!(node.replies, [(1, Err(Refusal::NotLeader { leader: None }))]);
 }

@@ -1,4 +1,4 @@
-//! Changing who belongs to the cluster.
+//! Tests of membership changes.
 
 use super::*;
 
@@ -16,15 +16,15 @@ fn done() -> Reply {
     Ok(Output::Done)
 }
 
-/// A leader with its first entry committed.
-fn settled() -> Node {
+/// Returns a leader whose no-op entry is committed.
+fn established_leader() -> Node {
     let mut node = Node::leader(Options::default());
     node.stored();
     node.acknowledged(N2, 1, 0);
     node
 }
 
-/// The entry that makes these the voters.
+/// Returns a configuration entry with these voters.
 fn members(index: Index, term: Term, voters: &[NodeId]) -> Entry {
     let members = Membership::of(voters.iter().copied());
     Entry { index, term, payload: Payload::Members(Arc::new(members)) }
@@ -35,14 +35,14 @@ fn voters(node: &Node) -> Vec<u16> {
 }
 
 #[test]
-fn a_server_gets_the_log_before_it_counts() {
-    let mut node = settled();
-    node.order(1, add(N4));
+fn new_server_catches_up_before_becoming_a_voter() {
+    let mut node = established_leader();
+    node.admin(1, add(N4));
     node.stored();
     assert_eq!((voters(&node), node.raft.members().learners.len()), (vec![1, 2, 3], 1));
     node.acknowledged(N4, 2, 0);
     assert_eq!(node.raft.commit, 1, "a learner does not count");
-    assert_eq!(voters(&node), [1, 2, 3], "and becomes nothing before that is committed");
+    assert_eq!(voters(&node), [1, 2, 3], "no promotion until the learner entry is committed");
     node.acknowledged(N2, 2, 0);
     assert_eq!((node.raft.commit, voters(&node)), (2, vec![1, 2, 3, 4]));
     node.stored();
@@ -50,15 +50,15 @@ fn a_server_gets_the_log_before_it_counts() {
     assert_eq!((node.raft.commit, node.replies.len()), (2, 0), "two of four");
     node.acknowledged(N3, 3, 0);
     assert_eq!((node.raft.commit, &node.replies[..]), (3, &[(1, done())][..]));
-    node.order(2, add(N4));
-    assert_eq!(node.replies[1..], [(2, done())], "it is one already");
+    node.admin(2, add(N4));
+    assert_eq!(node.replies[1..], [(2, done())], "n4 is already a voter");
 }
 
 #[test]
 fn a_server_that_cannot_keep_up_stays_a_learner() {
     let options = Options::default();
-    let mut node = settled();
-    node.order(1, add(N4));
+    let mut node = established_leader();
+    node.admin(1, add(N4));
     node.stored();
     node.acknowledged(N2, 2, 0);
     for round in 0..=10 {
@@ -68,38 +68,41 @@ fn a_server_that_cannot_keep_up_stays_a_learner() {
     }
     assert!(matches!(node.replies[..], [(1, Err(Refusal::Unfinished { .. }))]));
     assert_eq!((voters(&node), node.raft.members().learners.len()), (vec![1, 2, 3], 1));
-    node.order(2, add(N4));
+    node.admin(2, add(N4));
     node.acknowledged(N4, node.raft.log.last_index(), 0);
-    assert_eq!(voters(&node), [1, 2, 3, 4], "now it does");
+    assert_eq!(voters(&node), [1, 2, 3, 4], "the second attempt catches up");
 
-    let mut node = settled();
-    node.order(1, add(N4));
+    let mut node = established_leader();
+    node.admin(1, add(N4));
     node.stored();
     node.acknowledged(N2, 2, 0);
     node.now += 10 * options.election_max + Duration::from_millis(1);
     node.acknowledged(N3, 2, 1);
-    assert!(matches!(node.replies[..], [(1, Err(Refusal::Unfinished { .. }))]), "nobody is there");
+    assert!(
+        matches!(node.replies[..], [(1, Err(Refusal::Unfinished { .. }))]),
+        "n4 never responds"
+    );
 }
 
-/// The erratum of 2015: the leader before may have begun a change, too.
+/// Covers the 2015 erratum to the thesis: the previous leader may also have started a change.
 #[test]
-fn no_change_begins_before_an_entry_of_the_term_is_committed_or_beside_another() {
+fn change_requires_a_commit_in_the_term_and_no_other_change() {
     let mut node = Node::leader(Options::default());
     node.stored();
-    node.order(1, remove(N3));
+    node.admin(1, remove(N3));
     assert_eq!(node.replies, [(1, Err(Refusal::Busy))]);
     node.acknowledged(N2, 1, 0);
-    node.order(2, remove(N3));
+    node.admin(2, remove(N3));
     assert_eq!(voters(&node), [1, 2]);
-    node.order(3, add(N4));
-    node.order(4, Admin::Transfer { to: N2 });
+    node.admin(3, add(N4));
+    node.admin(4, Admin::Transfer { to: N2 });
     assert_eq!(node.replies[1..], [(3, Err(Refusal::Busy)), (4, Err(Refusal::Busy))]);
 }
 
 #[test]
-fn a_configuration_holds_from_the_log_on_and_gives_way_when_truncated() {
+fn configuration_applies_when_appended_and_reverts_when_truncated() {
     let mut node = Node::new(Options::default());
-    node.hear(
+    node.receive(
         N2,
         1,
         append((0, 0), [entries(1, &[1]), vec![members(2, 1, &[N1, N2])]].concat(), 0),
@@ -107,7 +110,7 @@ fn a_configuration_holds_from_the_log_on_and_gives_way_when_truncated() {
     assert_eq!((voters(&node), node.raft.quorum()), (vec![1, 2], 2));
     let recovered = Node::recovered(Options::default(), node.disk.clone());
     assert_eq!(voters(&recovered), [1, 2], "also after a crash");
-    node.hear(N3, 2, append((1, 1), entries(2, &[2]), 0));
+    node.receive(N3, 2, append((1, 1), entries(2, &[2]), 0));
     assert_eq!(voters(&node), [1, 2, 3]);
 }
 
@@ -115,7 +118,7 @@ fn a_configuration_holds_from_the_log_on_and_gives_way_when_truncated() {
 fn a_configuration_survives_in_a_snapshot() {
     let options = Options { snapshot_every: 2, ..Options::default() };
     let mut node = Node::new(options.clone());
-    node.hear(
+    node.receive(
         N2,
         1,
         append((0, 0), [entries(1, &[1]), vec![members(2, 1, &[N1, N2])]].concat(), 2),
@@ -128,15 +131,15 @@ fn a_configuration_survives_in_a_snapshot() {
     let mut other = Node::new(Options::default());
     let last = snapshot.last;
     let chunk = message::Chunk { last, offset: 0, text: snapshot.text(), done: true };
-    other.hear(N2, 1, Body::InstallSnapshot { chunk, round: 0 });
+    other.receive(N2, 1, Body::InstallSnapshot { chunk, round: 0 });
     assert_eq!(voters(&other), [1, 2]);
     assert_eq!(voters(&Node::recovered(Options::default(), other.disk)), [1, 2]);
 }
 
 #[test]
-fn a_leader_that_is_removed_leads_until_that_is_committed_without_counting_itself() {
-    let mut node = settled();
-    node.order(1, remove(N1));
+fn removed_leader_commits_its_removal_without_counting_itself() {
+    let mut node = established_leader();
+    node.admin(1, remove(N1));
     node.stored();
     node.acknowledged(N2, 2, 0);
     assert_eq!((node.raft.role(), node.raft.commit), (Role::Leader, 1), "one of two");
@@ -145,50 +148,51 @@ fn a_leader_that_is_removed_leads_until_that_is_committed_without_counting_itsel
     assert_eq!(node.replies, [(1, done())]);
     let sent = node.sent.len();
     node.step(Input::Timer(Timer::Election));
-    assert_eq!(node.sent.len(), sent, "it does not stand any more");
+    assert_eq!(node.sent.len(), sent, "a removed node does not campaign");
 
-    // As far as this one knows its removal is not committed, and its vote may be missing for that.
-    let mut again = Node::recovered(Options::default(), node.disk);
-    again.step(Input::Timer(Timer::Election));
-    assert_eq!(again.sent.len(), 2);
-    again.hear(N2, 1, Body::PreVote { granted: true });
-    assert_eq!(again.raft.hard.term, 1, "one of two: its own vote does not count");
-    again.hear(N3, 1, Body::PreVote { granted: true });
-    assert_eq!(again.raft.hard.term, 2);
+    // After a restart the node does not know that its removal is committed, so it may still be
+    // needed and campaigns.
+    let mut restarted = Node::recovered(Options::default(), node.disk);
+    restarted.step(Input::Timer(Timer::Election));
+    assert_eq!(restarted.sent.len(), 2);
+    restarted.receive(N2, 1, Body::PreVote { granted: true });
+    assert_eq!(restarted.raft.hard.term, 1, "one of two: its own vote does not count");
+    restarted.receive(N3, 1, Body::PreVote { granted: true });
+    assert_eq!(restarted.raft.hard.term, 2);
 }
 
 #[test]
-fn votes_of_strangers_do_not_count_and_strangers_get_votes() {
+fn non_members_can_receive_votes_but_their_votes_do_not_count() {
     let mut node = Node::new(Options::default());
     node.step(Input::Timer(Timer::Election));
-    node.hear(N4, 0, Body::PreVote { granted: true });
+    node.receive(N4, 0, Body::PreVote { granted: true });
     assert_eq!(node.raft.hard.term, 0);
-    node.hear(N2, 0, Body::PreVote { granted: true });
+    node.receive(N2, 0, Body::PreVote { granted: true });
     node.stored();
-    node.hear(N4, 1, Body::Vote { granted: true });
+    node.receive(N4, 1, Body::Vote { granted: true });
     assert_eq!(node.raft.role(), Role::Candidate);
-    node.hear(N4, 2, Body::RequestVote { last_index: 0, last_term: 0, transfer: false });
+    node.receive(N4, 2, Body::RequestVote { last_index: 0, last_term: 0, transfer: false });
     assert_eq!(node.raft.hard, HardState { term: 2, vote: Some(N4) });
 }
 
 #[test]
-fn who_is_no_member_waits_until_it_is_one() {
+fn non_member_does_not_campaign_until_added() {
     let mut node = Node::of(&[N2, N3], Options::default(), BTreeMap::new());
     node.step(Input::Timer(Timer::Election));
     assert!(node.sent.is_empty());
-    node.hear(N2, 1, append((0, 0), vec![members(1, 1, &[N1, N2, N3])], 0));
+    node.receive(N2, 1, append((0, 0), vec![members(1, 1, &[N1, N2, N3])], 0));
     node.step(Input::Timer(Timer::Election));
     assert_eq!(node.raft.role(), Role::Candidate);
 }
 
 #[test]
-fn the_last_voter_stays() {
+fn last_voter_cannot_be_removed() {
     let mut node = Node::of(&[N1], Options::default(), BTreeMap::new());
     node.step(Input::Timer(Timer::Election));
     node.stored();
     node.stored();
-    node.order(1, remove(N1));
+    node.admin(1, remove(N1));
     assert!(matches!(node.replies[..], [(1, Err(Refusal::Inapplicable { .. }))]));
-    node.order(2, remove(N4));
+    node.admin(2, remove(N4));
     assert_eq!(node.replies[1..], [(2, done())]);
 }

@@ -1,4 +1,4 @@
-//! Compacting, and what is said while a snapshot is on its way.
+//! Tests of log compaction and snapshot transfer.
 
 use super::super::log::Place;
 use super::super::message::Chunk;
@@ -9,46 +9,46 @@ fn options() -> Options {
     Options { snapshot_every: 3, snapshot_chunk_bytes: 40, ..Options::default() }
 }
 
-/// A leader whose writes 1 to 4 made entries 2 to 5, all committed and compacted.
+/// Returns a leader with four writes in entries 2 to 5, all committed and compacted.
 fn compacted_leader() -> Node {
     let mut node = Node::leader(options());
     (1..=4).for_each(|id| node.write(id));
     node.stored();
     node.acknowledged(N2, 5, 0);
-    assert_eq!(node.raft.log.base().index, 0, "not in the step that applies");
+    assert_eq!(node.raft.log.base().index, 0, "compaction waits for the next step");
     node.stored();
     assert_eq!(node.raft.log.base(), Place { index: 5, term: 1 });
     node
 }
 
-/// The chunk that was sent last to a node.
+/// Returns the last chunk sent to `to`.
 fn last_chunk(node: &Node, to: NodeId) -> Chunk {
     match &node.last_to(to).body {
         Body::InstallSnapshot { chunk, .. } => chunk.clone(),
-        other => panic!("{other:?} is no chunk"),
+        other => panic!("{other:?} is not a chunk"),
     }
 }
 
-/// Lets a leader send to a follower until it says what a test waits for.
+/// Relays chunks and responses between `leader` and `follower` until a response satisfies `until`.
 fn transfer(leader: &mut Node, follower: &mut Node, until: impl Fn(&Body) -> bool) {
     for _ in 0..100 {
         let chunk = last_chunk(leader, N3);
-        follower.hear(N2, leader.raft.hard.term, Body::InstallSnapshot { chunk, round: 0 });
-        let answer = follower.last_to(N2).body.clone();
-        if until(&answer) {
+        follower.receive(N2, leader.raft.hard.term, Body::InstallSnapshot { chunk, round: 0 });
+        let response = follower.last_to(N2).body.clone();
+        if until(&response) {
             return;
         }
-        leader.hear(N3, leader.raft.hard.term, answer);
+        leader.receive(N3, leader.raft.hard.term, response);
     }
-    panic!("it never comes to that");
+    panic!("the expected response never arrived");
 }
 
-fn is_installed(answer: &Body) -> bool {
-    *answer == Body::Appended { round: 0, outcome: Outcome::Match { index: 5 } }
+fn is_installed(response: &Body) -> bool {
+    *response == Body::Appended { round: 0, outcome: Outcome::Match { index: 5 } }
 }
 
 #[test]
-fn what_is_applied_is_compacted_and_recovered() {
+fn applied_entries_are_compacted_and_recovered() {
     let mut node = compacted_leader();
     assert!(node.raft.log.entries().is_empty());
     node.write(5);
@@ -59,10 +59,10 @@ fn what_is_applied_is_compacted_and_recovered() {
 }
 
 #[test]
-fn a_follower_that_needs_what_is_gone_gets_a_snapshot_in_chunks() {
+fn follower_that_needs_compacted_entries_gets_a_chunked_snapshot() {
     let mut leader = compacted_leader();
     let mut follower = Node::new(Options::default());
-    leader.hear(
+    leader.receive(
         N3,
         1,
         Body::Appended {
@@ -82,21 +82,21 @@ fn a_follower_that_needs_what_is_gone_gets_a_snapshot_in_chunks() {
     assert_eq!((follower.raft.commit, follower.raft.log.base().index), (5, 5));
     leader.acknowledged(N3, 5, 0);
     leader.write(5);
-    assert_eq!(leader.last_to(N3).body, append_of(&leader, 5));
+    assert_eq!(leader.last_to(N3).body, append_after(&leader, 5));
     let body = leader.last_to(N3).body.clone();
-    follower.hear(N2, 1, body);
-    assert_eq!(follower.raft.log.last_index(), 6, "entries go on behind the snapshot");
+    follower.receive(N2, 1, body);
+    assert_eq!(follower.raft.log.last_index(), 6, "replication continues after the snapshot");
     let recovered = Node::recovered(options(), follower.disk).raft;
     assert_eq!((recovered.applied, recovered.log.last_index()), (5, 6));
 }
 
-/// The append of everything a leader has behind an index.
-fn append_of(leader: &Node, prev_index: Index) -> Body {
-    let State::Leader(state) = &leader.raft.state else { panic!("it leads") };
+/// Returns an AppendEntries request with all of the leader's entries after `prev_index`.
+fn append_after(leader: &Node, prev_index: Index) -> Body {
+    let State::Leader(state) = &leader.raft.state else { panic!("not the leader") };
     let log = &leader.raft.log;
     Body::Append {
         prev_index,
-        prev_term: log.term_at(prev_index).expect("it is there"),
+        prev_term: log.term_at(prev_index).expect("the entry exists"),
         entries: log.batch_from(prev_index + 1, 100, usize::MAX),
         commit: leader.raft.commit,
         round: state.contact.round,
@@ -104,69 +104,71 @@ fn append_of(leader: &Node, prev_index: Index) -> Body {
 }
 
 #[test]
-fn chunks_come_late_twice_and_not_at_all() {
+fn transfer_tolerates_delayed_duplicated_and_lost_chunks() {
     let mut leader = compacted_leader();
     let mut follower = Node::new(Options::default());
     leader.step(Input::Timer(Timer::Heartbeat));
     let first = last_chunk(&leader, N3);
-    transfer(&mut leader, &mut follower, |answer| matches!(answer, Body::ChunkReceived { .. }));
-    let answer = follower.last_to(N2).body.clone();
-    leader.hear(N3, 1, answer.clone());
+    transfer(&mut leader, &mut follower, |response| matches!(response, Body::ChunkReceived { .. }));
+    let response = follower.last_to(N2).body.clone();
+    leader.receive(N3, 1, response.clone());
     let second = last_chunk(&leader, N3);
     assert_eq!(second.offset, first.text.len());
     let sent = leader.sent.len();
-    leader.hear(N3, 1, answer);
-    assert_eq!(leader.sent.len(), sent, "an answer that comes twice is not acted on twice");
+    leader.receive(N3, 1, response);
+    assert_eq!(leader.sent.len(), sent, "a duplicate response is ignored");
 
-    // The second chunk is lost; the heartbeat repeats it.
+    // The second chunk is lost; the next heartbeat resends it.
     leader.step(Input::Timer(Timer::Heartbeat));
     assert_eq!(last_chunk(&leader, N3), second);
-    // The first comes again: the follower still wants the second.
-    follower.hear(N2, 1, Body::InstallSnapshot { chunk: first.clone(), round: 0 });
+    // The first chunk is duplicated; the follower still requests the second.
+    follower.receive(N2, 1, Body::InstallSnapshot { chunk: first.clone(), round: 0 });
     let wanted = first.text.len();
-    let answer = Body::ChunkReceived { last: first.last, at: 0, wanted, round: 0 };
-    assert_eq!(follower.last_to(N2).body, answer);
+    let response = Body::ChunkReceived { last: first.last, at: 0, wanted, round: 0 };
+    assert_eq!(follower.last_to(N2).body, response);
 
-    // The follower loses what it has, and the transfer begins anew.
+    // The follower loses its partial snapshot, and the transfer restarts.
     let mut follower = Node::new(Options::default());
-    follower.hear(N2, 1, Body::InstallSnapshot { chunk: second.clone(), round: 0 });
-    let answer = Body::ChunkReceived { last: first.last, at: second.offset, wanted: 0, round: 0 };
-    assert_eq!(follower.last_to(N2).body, answer);
-    leader.hear(N3, 1, answer);
+    follower.receive(N2, 1, Body::InstallSnapshot { chunk: second.clone(), round: 0 });
+    let response = Body::ChunkReceived { last: first.last, at: second.offset, wanted: 0, round: 0 };
+    assert_eq!(follower.last_to(N2).body, response);
+    leader.receive(N3, 1, response);
     assert_eq!(last_chunk(&leader, N3), first);
     transfer(&mut leader, &mut follower, is_installed);
 
-    // An old chunk does nothing to a state that has it all.
-    follower.hear(N2, 1, Body::InstallSnapshot { chunk: first, round: 0 });
+    // A delayed chunk has no effect after the snapshot is installed.
+    follower.receive(N2, 1, Body::InstallSnapshot { chunk: first, round: 0 });
     assert!(is_installed(&follower.last_to(N2).body));
     assert_eq!(follower.raft.store, leader.raft.store);
 }
 
 #[test]
-fn a_transfer_goes_on_under_another_leader() {
+fn transfer_resumes_under_a_new_leader() {
     let mut leader = compacted_leader();
     let mut follower = Node::new(Options::default());
     leader.step(Input::Timer(Timer::Heartbeat));
-    transfer(&mut leader, &mut follower, |answer| matches!(answer, Body::ChunkReceived { .. }));
-    let Body::ChunkReceived { wanted, .. } = follower.last_to(N2).body else { panic!("as above") };
+    transfer(&mut leader, &mut follower, |response| matches!(response, Body::ChunkReceived { .. }));
+    let Body::ChunkReceived { wanted, .. } = follower.last_to(N2).body else {
+        panic!("expected ChunkReceived")
+    };
 
     let mut next = Node::recovered(options(), leader.disk);
     next.lead();
     let conflict = Outcome::Conflict { prev_index: 5, term: None, index: 1 };
-    next.hear(N3, 2, Body::Appended { round: 0, outcome: conflict });
-    assert_eq!(last_chunk(&next, N3).offset, 0, "it cannot know better");
-    transfer(&mut next, &mut follower, |answer| {
-        *answer
+    next.receive(N3, 2, Body::Appended { round: 0, outcome: conflict });
+    assert_eq!(last_chunk(&next, N3).offset, 0, "a new leader starts at offset 0");
+    transfer(&mut next, &mut follower, |response| {
+        *response
             == Body::ChunkReceived { last: Place { index: 5, term: 1 }, at: 0, wanted, round: 0 }
     });
-    next.hear(N3, 2, follower.last_to(N2).body.clone());
+    next.receive(N3, 2, follower.last_to(N2).body.clone());
     assert_eq!(last_chunk(&next, N3).offset, wanted);
     transfer(&mut next, &mut follower, is_installed);
     assert_eq!(follower.raft.store.get("x"), Value::Int(4));
 }
 
 #[test]
-fn entries_behind_a_snapshot_stay_if_they_agree_with_it() {
+fn entries_after_a_matching_snapshot_are_kept() {
     let snapshot = |term| {
         let last = Place { index: 2, term };
         let text = Snapshot { last, members: Arc::default(), state: kv::Store::default() }.text();
@@ -175,9 +177,9 @@ fn entries_behind_a_snapshot_stay_if_they_agree_with_it() {
     };
     for (term, last_index) in [(1, 3), (2, 2)] {
         let mut node = Node::new(Options::default());
-        node.hear(N2, 1, append((0, 0), entries(1, &[1, 1, 1]), 0));
+        node.receive(N2, 1, append((0, 0), entries(1, &[1, 1, 1]), 0));
         node.stored();
-        node.hear(N2, 3, snapshot(term));
+        node.receive(N2, 3, snapshot(term));
         assert_eq!(node.raft.log.last_index(), last_index, "up to 2 of {term}");
         let entries = node.raft.log.entries().len();
         assert_eq!(node.disk.len(), 2 + entries, "term and vote, the snapshot, entries");
@@ -187,20 +189,20 @@ fn entries_behind_a_snapshot_stay_if_they_agree_with_it() {
 }
 
 #[test]
-fn an_append_from_before_the_snapshot_counts_from_behind_it() {
+fn append_that_overlaps_the_snapshot_skips_compacted_entries() {
     let mut node = Node::new(options());
-    node.hear(N2, 1, append((0, 0), entries(1, &[1, 1, 1, 1]), 4));
+    node.receive(N2, 1, append((0, 0), entries(1, &[1, 1, 1, 1]), 4));
     node.stored();
     assert_eq!(node.raft.log.base().index, 4);
-    node.hear(N2, 1, append((1, 1), entries(2, &[1, 1, 1, 1]), 5));
+    node.receive(N2, 1, append((1, 1), entries(2, &[1, 1, 1, 1]), 5));
     assert_eq!((node.raft.log.last_index(), node.raft.commit), (5, 5));
-    node.hear(N2, 1, append((1, 1), entries(2, &[1]), 5));
+    node.receive(N2, 1, append((1, 1), entries(2, &[1]), 5));
     let outcome = Outcome::Match { index: 4 };
     assert_eq!(node.last_to(N2).body, Body::Appended { round: 0, outcome });
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_read_is_refused() {
+fn malformed_snapshot_is_rejected() {
     let last = Place { index: 2, term: 1 };
     let other = Snapshot {
         last: Place { index: 3, term: 1 },
@@ -210,13 +212,13 @@ fn a_snapshot_that_cannot_be_read_is_refused() {
     for text in ["{".to_owned(), other.text()] {
         let mut node = Node::new(Options::default());
         let chunk = Chunk { last, offset: 0, text, done: true };
-        node.hear(N2, 1, Body::InstallSnapshot { chunk, round: 0 });
+        node.receive(N2, 1, Body::InstallSnapshot { chunk, round: 0 });
         assert_eq!((node.raft.commit, node.sent.len()), (0, 0));
     }
 }
 
 #[test]
-fn a_large_state_is_written_less_often() {
+fn large_state_is_snapshotted_less_often() {
     let snapshots = |snapshot_bytes_per_entry| {
         let mut node = Node::leader(Options { snapshot_bytes_per_entry, ..options() });
         let mut bases = BTreeSet::new();

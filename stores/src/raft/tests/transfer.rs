@@ -1,4 +1,4 @@
-//! Letting another node lead.
+//! Tests of leadership transfer.
 
 use super::*;
 
@@ -6,82 +6,94 @@ fn done() -> Reply {
     Ok(Output::Done)
 }
 
-/// How often a node was told to stand for election.
-fn told(node: &Node, to: NodeId) -> usize {
-    let told = |(at, message): &&(NodeId, Message)| *at == to && message.body == Body::TimeoutNow;
-    node.sent.iter().filter(told).count()
+/// Returns the number of TimeoutNow messages sent to `to`.
+fn timeout_now_count(node: &Node, to: NodeId) -> usize {
+    let is_timeout_now =
+        |(at, message): &&(NodeId, Message)| *at == to && message.body == Body::TimeoutNow;
+    node.sent.iter().filter(is_timeout_now).count()
 }
 
 #[test]
-fn the_other_is_told_when_it_has_everything_and_nothing_is_taken_up_meanwhile() {
+fn transfer_blocks_writes_and_waits_for_the_target_to_catch_up() {
     let mut node = Node::leader(Options::default());
     node.stored();
     node.acknowledged(N2, 1, 0);
     node.write(1);
     node.stored();
-    node.order(2, Admin::Transfer { to: N3 });
+    node.admin(2, Admin::Transfer { to: N3 });
     node.write(3);
-    node.order(4, Admin::Transfer { to: N2 });
+    node.admin(4, Admin::Transfer { to: N2 });
     let busy = || Err(Refusal::Busy);
     assert_eq!(node.replies, [(3, busy()), (4, busy())]);
     node.acknowledged(N2, 2, 0);
-    assert_eq!((node.raft.commit, told(&node, N3)), (2, 0), "entry 2 is missing there");
+    assert_eq!((node.raft.commit, timeout_now_count(&node, N3)), (2, 0), "n3 lacks entry 2");
     node.acknowledged(N3, 2, 0);
     node.acknowledged(N3, 2, 0);
-    assert_eq!((told(&node, N3), told(&node, N2)), (1, 0));
-    let ask = Body::RequestVote { last_index: 2, last_term: 1, transfer: true };
-    node.hear(N3, 2, ask);
-    assert_eq!(node.raft.hard, HardState { term: 2, vote: Some(N3) }, "though it leads");
+    assert_eq!((timeout_now_count(&node, N3), timeout_now_count(&node, N2)), (1, 0));
+    let request = Body::RequestVote { last_index: 2, last_term: 1, transfer: true };
+    node.receive(N3, 2, request);
+    assert_eq!(
+        node.raft.hard,
+        HardState { term: 2, vote: Some(N3) },
+        "the leader votes for the target"
+    );
     assert_eq!(node.replies[2..], [(1, done()), (2, done())]);
 }
 
 #[test]
-fn what_is_not_done_in_time_is_given_up() {
+fn transfer_is_aborted_after_an_election_timeout() {
     let options = Options::default();
     let mut node = Node::leader(options.clone());
     node.stored();
-    node.order(1, Admin::Transfer { to: N3 });
+    node.admin(1, Admin::Transfer { to: N3 });
     node.now += options.election_max;
     node.acknowledged(N2, 1, 1);
     let unfinished = |reply: &Reply| matches!(reply, Err(Refusal::Unfinished { .. }));
     assert!(unfinished(&node.replies[0].1));
     node.write(2);
-    assert_eq!(node.raft.log.last_index(), 2, "it leads on");
+    assert_eq!(node.raft.log.last_index(), 2, "the leader accepts writes again");
 }
 
 #[test]
-fn a_word_that_is_lost_costs_an_election_time_out_and_no_more() {
+fn lost_timeout_now_blocks_writes_for_one_election_timeout() {
     let options = Options::default();
     let mut node = Node::leader(options.clone());
     node.stored();
     node.acknowledged(N2, 1, 1);
     node.acknowledged(N3, 1, 1);
-    node.order(1, Admin::Transfer { to: N3 });
-    assert_eq!(told(&node, N3), 1);
-    let (began, mut round) = (node.now, 1);
+    node.admin(1, Admin::Transfer { to: N3 });
+    assert_eq!(timeout_now_count(&node, N3), 1);
+    let (start, mut round) = (node.now, 1);
     node.write(9);
     assert_eq!(node.replies, [(9, Err(Refusal::Busy))]);
     while !node.replies.iter().any(|(id, _)| *id == 1) {
-        assert!(node.now <= began + options.election_max + options.heartbeat, "it is stuck");
+        assert!(
+            node.now <= start + options.election_max + options.heartbeat,
+            "the transfer never ends"
+        );
         node.now += options.heartbeat;
         node.step(Input::Timer(Timer::Heartbeat));
         round += 1;
         node.acknowledged(N2, 1, round);
     }
-    assert_eq!((told(&node, N3), node.raft.role()), (1, Role::Leader), "it was said once");
+    assert_eq!(
+        (timeout_now_count(&node, N3), node.raft.role()),
+        (1, Role::Leader),
+        "TimeoutNow is sent once"
+    );
     node.write(10);
-    assert_eq!(node.raft.log.last_index(), 2, "it leads on, and takes writes again");
-    node.order(11, Admin::Transfer { to: N2 });
+    assert_eq!(node.raft.log.last_index(), 2, "the leader accepts writes again");
+    node.admin(11, Admin::Transfer { to: N2 });
     node.stored();
     node.acknowledged(N2, 2, round);
-    assert_eq!(told(&node, N2), 1, "and can be asked again");
+    assert_eq!(timeout_now_count(&node, N2), 1, "a new transfer can start");
 }
 
 #[test]
-fn only_another_voter_can_be_told() {
+fn transfer_target_must_be_another_voter() {
     let mut node = Node::leader(Options::default());
     for (request, to) in [(1, N1), (2, NodeId(9))] {
-        node.order(request, Admin::Transfer { to });
+        node.admin(request, Admin::Transfer { to });
     }
     assert!(
         node.replies
@@ -89,43 +101,43 @@ fn only_another_voter_can_be_told() {
             .all(|(_, reply)| { matches!(reply, Err(Refusal::Inapplicable { .. })) })
     );
     let mut node = Node::new(Options::default());
-    node.order(1, Admin::Transfer { to: N2 });
+    node.admin(1, Admin::Transfer { to: N2 });
     assert_eq!(node.replies, [(1, Err(Refusal::NotLeader { leader: None }))]);
 }
 
 #[test]
-fn who_is_told_stands_at_once_and_nobody_refuses_it_for_the_leader() {
+fn target_campaigns_immediately_and_voters_do_not_ignore_it() {
     let mut node = Node::new(Options::default());
-    node.hear(N2, 1, append((0, 0), entries(1, &[1]), 0));
-    node.hear(N3, 1, Body::TimeoutNow);
-    assert_eq!(node.raft.role(), Role::Follower, "that is not its leader");
-    node.hear(N2, 1, Body::TimeoutNow);
+    node.receive(N2, 1, append((0, 0), entries(1, &[1]), 0));
+    node.receive(N3, 1, Body::TimeoutNow);
+    assert_eq!(node.raft.role(), Role::Follower, "n3 is not the leader");
+    node.receive(N2, 1, Body::TimeoutNow);
     assert_eq!(node.raft.hard, HardState { term: 2, vote: Some(N1) });
-    let ask = Body::RequestVote { last_index: 1, last_term: 1, transfer: true };
-    assert_eq!(node.last_to(N3), &Message { term: 2, body: ask.clone() });
+    let request = Body::RequestVote { last_index: 1, last_term: 1, transfer: true };
+    assert_eq!(node.last_to(N3), &Message { term: 2, body: request.clone() });
 
     let mut voter = Node::new(Options::default());
-    voter.hear(N2, 1, append((0, 0), entries(1, &[1]), 0));
-    voter.hear(N3, 2, ask);
+    voter.receive(N2, 1, append((0, 0), entries(1, &[1]), 0));
+    voter.receive(N3, 2, request);
     assert_eq!(voter.raft.hard.vote, Some(N3));
 }
 
 #[test]
-fn a_lease_is_given_up_for_good_when_another_is_told() {
+fn timeout_now_revokes_the_lease_for_the_rest_of_the_term() {
     let mut node = Node::leader(Options { reads: ReadMode::Lease, ..Options::default() });
     node.stored();
     node.acknowledged(N2, 1, 1);
     node.read(1);
     assert_eq!(node.replies.len(), 1);
-    node.order(2, Admin::Transfer { to: N2 });
-    assert_eq!(told(&node, N2), 1);
+    node.admin(2, Admin::Transfer { to: N2 });
+    assert_eq!(timeout_now_count(&node, N2), 1);
     node.read(3);
-    assert_eq!(node.replies.len(), 1, "it has to ask");
+    assert_eq!(node.replies.len(), 1, "the read needs a quorum round");
     node.now += Options::default().election_max;
     node.acknowledged(N2, 1, 2);
-    assert_eq!(node.replies.len(), 3, "a majority was asked, and the handover is given up");
+    assert_eq!(node.replies.len(), 3, "the read is served and the transfer aborted");
     node.step(Input::Timer(Timer::Heartbeat));
     node.acknowledged(N2, 1, 3);
     node.read(4);
-    assert_eq!(node.replies.len(), 3, "but what it said may still arrive");
+    assert_eq!(node.replies.len(), 3, "no lease: TimeoutNow may still arrive");
 }
