@@ -1,4 +1,5 @@
-//! The stores and their planted bugs by name, for command lines and configuration files.
+//! Catalogue of the built-in stores and their planted bugs, as named on command lines and in
+//! configuration files.
 
 use std::fmt;
 use std::str::FromStr;
@@ -17,8 +18,8 @@ pub enum Store {
     Paxos(paxos::Settings),
     /// One node without replication: the baseline.
     Single,
-    /// No leader and no single order of writes: every node accepts every request, and sends changes
-    /// to the others.
+    /// A leaderless store without a total order of writes: every node accepts every request and
+    /// propagates changes to its peers.
     Eventual(eventual::Settings),
 }
 
@@ -31,7 +32,7 @@ impl Store {
         Store::Eventual(eventual::Settings::DEFAULT),
     ];
 
-    /// The name on command lines and in configuration files, without the settings.
+    /// Returns the name used on command lines and in configuration files, without the settings.
     pub fn name(self) -> &'static str {
         match self {
             Store::Raft(_) => "raft",
@@ -41,7 +42,8 @@ impl Store {
         }
     }
 
-    /// The same store with the settings that run other code. Those that are to be drawn more often stand twice.
+    /// Returns this store and its variants whose settings exercise different code paths. Variants
+    /// that a random choice should favour are listed twice.
     pub fn variants(self) -> Vec<Store> {
         let settings: &[&str] = match self {
             Store::Raft(_) => &[
@@ -63,14 +65,15 @@ impl Store {
                 "w=2,sessions",
                 "r=3",
             ],
-            // Quorums of Paxos are part of its tuning.
+            // Paxos quorum sizes are varied in `tuning` instead.
             Store::Paxos(_) | Store::Single => &[],
         };
-        let with = |settings| format!("{}:{settings}", self.name()).parse().expect("it has these");
-        settings.iter().map(with).chain([self]).collect()
+        let with_settings =
+            |settings| format!("{}:{settings}", self.name()).parse().expect("valid settings");
+        settings.iter().map(with_settings).chain([self]).collect()
     }
 
-    /// Whether it always has exactly one node.
+    /// Returns `true` if the store always runs on exactly one node.
     pub fn is_alone(self) -> bool {
         match self {
             Store::Single => true,
@@ -78,22 +81,22 @@ impl Store {
         }
     }
 
-    /// Whether members can be added and removed.
+    /// Returns `true` if the store supports membership changes.
     pub fn changes_members(self) -> bool {
         match self {
             Store::Raft(_) => true,
-            // If both sizes are given, they suit few numbers of nodes.
+            // With both quorum sizes fixed, only a few cluster sizes are valid.
             Store::Paxos(settings) => settings.prepare.is_none() || settings.accept.is_none(),
             Store::Single | Store::Eventual(_) => false,
         }
     }
 
-    /// Whether leadership can be transferred.
+    /// Returns `true` if the store supports leadership transfer.
     pub fn hands_over(self) -> bool {
         matches!(self, Store::Raft(_))
     }
 
-    /// Whether a repeated command of a session takes effect only once.
+    /// Returns `true` if the store deduplicates retried commands within a client session.
     pub fn executes_once(self) -> bool {
         match self {
             Store::Raft(_) | Store::Paxos(_) | Store::Single => true,
@@ -101,17 +104,17 @@ impl Store {
         }
     }
 
-    /// Whether several keys can be read and changed together.
+    /// Returns `true` if the store supports multi-key transactions.
     pub fn transacts(self) -> bool {
         matches!(self, Store::Raft(_) | Store::Single)
     }
 
-    /// Whether values can be appended to keys.
+    /// Returns `true` if the store supports the append operation.
     pub fn appends(self) -> bool {
         !matches!(self, Store::Eventual(_))
     }
 
-    /// This store with the settings under which a mutant shows.
+    /// Returns this store with the settings needed to expose the planted bug `mutant`.
     pub fn hunted_with(self, mutant: &Mutant) -> Store {
         match self {
             Store::Raft(settings) => {
@@ -124,7 +127,7 @@ impl Store {
         }
     }
 
-    /// The schedule of faults under which a mutant shows, if random schedules show it too seldom.
+    /// Returns a fault schedule that exposes `mutant`, if random schedules trigger it too rarely.
     pub fn hunted_under(self, mutant: &Mutant) -> Option<&'static str> {
         match self {
             Store::Raft(_) => raft::mutants::schedule(mutant.name),
@@ -132,8 +135,8 @@ impl Store {
         }
     }
 
-    /// Whether acknowledged writes survive the loss of a minority of the disks, for a number of
-    /// nodes.
+    /// Returns `true` if acknowledged writes survive the loss of a minority of the disks in a
+    /// cluster of `nodes` nodes.
     pub fn outlives_disks(self, nodes: u16) -> bool {
         match self {
             Store::Eventual(settings) => settings.writes > nodes.saturating_sub(1) / 2,
@@ -146,10 +149,10 @@ impl Store {
         }
     }
 
-    /// Checks that it can run on a number of nodes.
+    /// Checks that the store can run on a cluster of `nodes` nodes.
     ///
     /// # Errors
-    /// When its settings need more nodes, or its quorums need not meet.
+    /// Fails if the settings need a different number of nodes, or if quorums might not intersect.
     pub fn check_nodes(self, nodes: usize) -> Result<(), UnfitNodes> {
         match self {
             Store::Eventual(settings) => Ok(settings.check(nodes)?),
@@ -159,7 +162,7 @@ impl Store {
         }
     }
 
-    /// Whether its nodes elect a leader.
+    /// Returns `true` if the store elects a leader.
     pub fn has_leader(self) -> bool {
         match self {
             Store::Raft(_) => true,
@@ -167,7 +170,7 @@ impl Store {
         }
     }
 
-    /// The planted bugs of this store, and the controls.
+    /// Returns this store's planted bugs and controls.
     pub fn mutants(self) -> Box<dyn Iterator<Item = &'static Mutant>> {
         match self {
             Store::Raft(_) => Box::new(raft::mutants::table()),
@@ -177,10 +180,10 @@ impl Store {
         }
     }
 
-    /// Checks that a bug, if one is named, is one that can be planted in this store.
+    /// Checks that `bug`, if given, names a planted bug of this store.
     ///
     /// # Errors
-    /// When it is not.
+    /// Fails if the store has no such bug.
     pub fn check_bug(self, bug: Option<&str>) -> Result<(), UnknownName> {
         match bug {
             Some(name) if !self.mutants().any(|known| known.name == name) => {
@@ -190,13 +193,13 @@ impl Store {
         }
     }
 
-    /// The error for a name of a bug that it does not have; it lists the ones it has.
+    /// Returns the error for an unknown bug name, with suggestions from this store's bugs.
     pub(crate) fn unknown_bug(self, name: &str) -> UnknownName {
         let kind = match self {
             Store::Raft(_) => "Raft bug",
             Store::Paxos(_) => "Paxos bug",
-            Store::Single => "bug of a single node",
-            Store::Eventual(_) => "bug of the eventual store",
+            Store::Single => "single-node store bug",
+            Store::Eventual(_) => "eventual store bug",
         };
         UnknownName::new(kind, name, self.mutants().map(|known| known.name))
     }
@@ -243,7 +246,7 @@ impl TryFrom<String> for Store {
 impl FromStr for Store {
     type Err = UnknownName;
 
-    /// A name; after a colon the settings of a store that has any, as in `eventual:r=2,w=2`.
+    /// Parses a store name, optionally followed by a colon and settings, as in `eventual:r=2,w=2`.
     fn from_str(text: &str) -> Result<Self, UnknownName> {
         let (name, settings) = match text.split_once(':') {
             Some((name, settings)) => (name, Some(settings)),
@@ -263,63 +266,63 @@ impl FromStr for Store {
 /// A planted bug, or a control: a correct change that looks like a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Mutant {
-    /// The name by which it is switched on.
+    /// Name that enables the bug.
     pub name: &'static str,
-    /// The part of the protocol.
+    /// Affected part of the protocol.
     pub area: Area,
-    /// How the store deviates.
+    /// Description of the deviation from the correct protocol.
     pub broken: &'static str,
-    /// Where this bug occurred in practice, or the rule that it breaks.
+    /// Real-world occurrence of the bug, or the protocol rule that it violates.
     pub wild: &'static str,
-    /// Its consequence.
+    /// Symptom of the bug.
     pub shows: Shows,
-    /// The fault under which it shows, or under which a control would.
+    /// Description of the fault that triggers the bug, or that stresses the control.
     pub fault: &'static str,
-    /// The setting in which to look for it.
+    /// Test configuration in which to search for the bug.
     pub hunt: Hunt,
 }
 
 impl Mutant {
-    /// Whether it is a control, so that reporting it is a false alarm.
+    /// Returns `true` for a control. Any violation reported for a control is a false positive.
     pub fn is_control(&self) -> bool {
         matches!(self.shows, Shows::Nothing(_))
     }
 }
 
-/// The part of a protocol that a mutant is in.
+/// The part of a protocol that a planted bug affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Area {
     /// Leader election.
     Elections,
-    /// Appending, matching, committing.
+    /// Log replication and commitment.
     Replication,
     /// Writes that must survive a crash.
     Durability,
-    /// Commands that take effect once, and the answers to their clients.
+    /// Exactly-once execution of commands, and the responses to clients.
     Sessions,
     /// Reads.
     Reads,
-    /// Snapshots of the log.
+    /// Log compaction and snapshots.
     Snapshots,
-    /// Reads by a leader's lease.
+    /// Lease-based reads.
     Leases,
-    /// Changes of members, and leadership transfer.
+    /// Membership changes and leadership transfer.
     Membership,
     /// Ballots, promises and quorums.
     Proposals,
     /// The order of writes.
     Causality,
-    /// How nodes converge.
+    /// Convergence of replicas.
     Repair,
     /// Deleted keys.
     Deletion,
-    /// Transactions on several keys.
+    /// Multi-key transactions.
     Transactions,
 }
 
 impl Area {
-    /// The name in lists.
+    /// Returns the name shown in listings.
     pub fn name(self) -> &'static str {
         match self {
             Area::Elections => "elections",
@@ -339,96 +342,97 @@ impl Area {
     }
 }
 
-/// The consequence of a mutant.
+/// The symptom of a planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Shows {
-    /// Clients see this anomaly, so the verdict on the history must find it.
+    /// Clients observe the described anomaly, so checking the history must detect it.
     Anomaly(&'static str),
-    /// Clients see that this guarantee of the store is violated, by its name: `convergence`,
-    /// `no-lost-writes`, …
+    /// Clients observe a violation of the named guarantee, such as `convergence` or
+    /// `no-lost-writes`.
     Broken(&'static str),
-    /// This invariant is violated, which clients need not notice.
+    /// An internal invariant is violated as described, possibly unnoticed by clients.
     Invariant(&'static str),
-    /// Nothing: it is a control, and correct for this reason.
+    /// No symptom: the change is a control, and the text explains why it is safe.
     Nothing(&'static str),
 }
 
-/// The setting in which to look for a mutant.
+/// The test configuration in which to search for a planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Hunt {
-    /// The name of the workload; with `any` every seed draws it, and its clients and values.
+    /// Workload name. With `any`, each seed chooses a random workload, clients and values.
     pub workload: &'static str,
-    /// The kinds of fault, separated by commas.
+    /// Comma-separated fault kinds.
     pub nemesis: &'static str,
     /// Number of nodes.
     pub nodes: u16,
-    /// How reads are answered: `read-index` or `lease`.
+    /// Read mode: `read-index` or `lease`.
     pub reads: &'static str,
 }
 
 impl Hunt {
-    /// All faults and registers: for bugs that show in any setting.
+    /// The register workload with all fault kinds, for bugs that need no special configuration.
     pub const ANYWHERE: Hunt =
         Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" };
 }
 
-/// A store cannot run on this number of nodes.
+/// Error for a cluster size that a store does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnfitNodes {
-    /// It runs on one node.
-    #[error("the store single has one node")]
+    /// The store supports only one node.
+    #[error("the store `single` runs on exactly one node")]
     Alone,
-    /// Its settings need more nodes.
+    /// The store's settings need more nodes.
     #[error(transparent)]
     TooMany(#[from] eventual::settings::TooMany),
-    /// Its quorums need not meet, or are larger than the cluster.
+    /// Quorums might not intersect, or are larger than the cluster.
     #[error(transparent)]
     Quorums(#[from] paxos::QuorumError),
 }
 
-/// A name that is not in the catalogue.
+/// Error for a name that is not in the catalogue.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no {kind} called {name:?}{hint}")]
+#[error("unknown {kind} {name:?}{hint}")]
 pub struct UnknownName {
     kind: &'static str,
     name: String,
-    /// What the name may have been meant to be.
+    /// Message suffix with the closest known name and, if there are few, all known names.
     hint: String,
 }
 
 impl UnknownName {
-    /// That there is nothing of this kind and name, but what is known.
+    /// Creates the error for an unknown `name` of the given `kind`, with suggestions from `known`.
     pub fn new(kind: &'static str, name: &str, known: impl Iterator<Item = &'static str>) -> Self {
-        /// More names than these are not listed in an error.
-        const FEW: usize = 10;
-        /// A name with one or two wrong letters is more similar than this, an unrelated one is less.
-        const SIMILAR: f64 = 0.8;
+        /// Maximum number of known names listed in an error.
+        const LISTED_MAX: usize = 10;
+        /// Jaro-Winkler threshold for a suggestion: one or two typos score higher, unrelated names
+        /// lower.
+        const MIN_SIMILARITY: f64 = 0.8;
         let known: Vec<&str> = known.collect();
         let similarity = |known: &&str| strsim::jaro_winkler(name, known);
         let nearest = known.iter().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
-        let mut hint = match nearest.filter(|nearest| similarity(nearest) > SIMILAR) {
+        let mut hint = match nearest.filter(|nearest| similarity(nearest) > MIN_SIMILARITY) {
             Some(nearest) => format!("; did you mean {nearest}?"),
             None => String::new(),
         };
         match known.len() {
             0 => hint += "; known: none",
-            1..=FEW => hint += &format!("; known: {}", known.join(", ")),
+            1..=LISTED_MAX => hint += &format!("; known: {}", known.join(", ")),
             _ => {}
         }
         UnknownName { kind, name: name.to_owned(), hint }
     }
 }
 
-/// Checks for the catalogues of all stores.
+/// Test assertions shared by the bug catalogues of all stores.
 #[cfg(test)]
 pub(crate) mod checks {
     use std::collections::BTreeSet;
 
     use super::*;
 
-    /// `StaleRead` as `stale-read`.
-    fn dashed(bug: impl fmt::Debug) -> String {
+    /// Converts `StaleRead` to `stale-read`.
+    fn kebab_case(bug: impl fmt::Debug) -> String {
         let mut name = String::new();
         for letter in format!("{bug:?}").chars() {
             if letter.is_uppercase() && !name.is_empty() {
@@ -439,19 +443,19 @@ pub(crate) mod checks {
         name
     }
 
-    /// Checks that names are unique and match their variants, that no text is missing, and that
-    /// there are at least this many mutants and controls.
+    /// Asserts that names are unique and match their variants, that no description is missing, and
+    /// that there are at least `minimum` (bugs, controls).
     pub(crate) fn catalogue_is_sound<B>(
         entries: impl Iterator<Item = (B, Mutant)>,
-        least: (usize, usize),
+        minimum: (usize, usize),
     ) where
         B: FromStr<Err = UnknownName> + fmt::Debug + PartialEq,
     {
         let (mut names, mut controls) = (BTreeSet::new(), 0);
         for (bug, mutant) in entries {
-            assert_eq!(mutant.name, dashed(&bug));
+            assert_eq!(mutant.name, kebab_case(&bug));
             assert_eq!(mutant.name.parse(), Ok(bug));
-            assert!(names.insert(mutant.name), "{} is there twice", mutant.name);
+            assert!(names.insert(mutant.name), "{} is listed twice", mutant.name);
             controls += usize::from(mutant.is_control());
             let shows = match mutant.shows {
                 Shows::Anomaly(what)
@@ -464,7 +468,7 @@ pub(crate) mod checks {
             }
         }
         let count = (names.len() - controls, controls);
-        assert!(count.0 >= least.0 && count.1 >= least.1, "{count:?}");
+        assert!(count.0 >= minimum.0 && count.1 >= minimum.1, "{count:?}");
         assert!("no-such-bug".parse::<B>().is_err());
     }
 }
@@ -474,18 +478,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_name_is_met_with_the_nearest_or_with_a_short_list() {
+    fn unknown_name_error_suggests_the_closest_name_or_lists_known_names() {
         let raft = Store::default();
-        let error = |bug| raft.check_bug(Some(bug)).expect_err("there is none").to_string();
-        let nearest = "there is no Raft bug called \"stale-raed\"; did you mean stale-read?";
+        let error = |bug| raft.check_bug(Some(bug)).expect_err("unknown name").to_string();
+        let nearest = "unknown Raft bug \"stale-raed\"; did you mean stale-read?";
         assert_eq!(error("stale-raed"), nearest);
-        assert_eq!(error("xyz"), "there is no Raft bug called \"xyz\"");
-        let error = "xyz".parse::<Store>().expect_err("there is none").to_string();
+        assert_eq!(error("xyz"), "unknown Raft bug \"xyz\"");
+        let error = "xyz".parse::<Store>().expect_err("unknown name").to_string();
         assert!(error.contains("known: raft, "), "{error}");
     }
 
     #[test]
-    fn stores_are_read_and_said_with_their_settings() {
+    fn stores_with_settings_round_trip_through_text() {
         for store in Store::ALL {
             assert_eq!(store.to_string().parse(), Ok(*store));
             assert_eq!(store.to_string(), store.name());

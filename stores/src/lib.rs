@@ -1,23 +1,22 @@
-//! The systems under test: replicated key-value stores, real enough to break.
+//! The built-in systems under test: replicated key-value stores with realistic failure modes.
 //!
-//! | module | what it is |
+//! | module | contents |
 //! |---|---|
-//! | [`replica`] | the seam: a protocol core is a state machine, inputs to effects, without I/O |
-//! | [`kv`] | what is replicated: a key-value map with client sessions |
-//! | [`raft`] | the Raft consensus protocol as a core |
+//! | [`replica`] | the interface of a protocol core: inputs to effects, without I/O |
+//! | [`kv`] | the replicated state machine: a key-value map with client sessions |
+//! | [`raft`] | the Raft consensus protocol |
 //! | [`clock`] | logical clocks: Lamport, vector, hybrid |
-//! | [`paxos`] | CASPaxos, a replicated register for every key, as a core |
-//! | [`eventual`] | a leaderless store that converges |
-//! | [`single`] | one node without anybody to agree with: the baseline |
+//! | [`paxos`] | CASPaxos, with one replicated register per key |
+//! | [`eventual`] | a leaderless, eventually consistent store |
+//! | [`single`] | an unreplicated store, as a baseline |
 //! | [`catalogue`] | the stores and their planted bugs, by name |
-//! | [`observe`] | what hosts see from above the cores: traces with vector clocks |
-//! | [`node`] | the live host of a core: HTTP for clients and peers, a disk that is fsynced |
-//! | [`witness`], [`invariants`] | what must hold of a core in every state, checked from outside |
-//! | [`tuning`] | settings of the cores drawn from a seed, for simulated runs |
+//! | [`observe`] | traces with vector clocks, and consistent snapshots, recorded by hosts |
+//! | [`node`] | the live host of a core: HTTP for clients and peers, and durable storage |
+//! | [`witness`], [`invariants`] | invariants of the cores, checked from outside in every state |
+//! | [`tuning`] | random settings of the cores for simulated runs, generated from a seed |
 //!
-//! The stores do not know that they are being tested. The one exception are the *mutants*: bugs
-//! planted on purpose, off unless chosen by name, one file per store, by which the tester is
-//! itself tested.
+//! The stores contain no test-specific logic except for *mutants*: planted bugs that are enabled by
+//! name and serve to test Rashomon itself. Each store lists them in its `mutants` module.
 
 pub mod catalogue;
 pub mod clock;

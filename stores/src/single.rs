@@ -1,13 +1,12 @@
-//! Single: one node, one map, one command at a time: the baseline for comparisons.
+//! An unreplicated store that executes one command at a time: the baseline for comparisons.
 //!
-//! There is no replication, only a disk. Every command is written to a log before its client gets
-//! an answer (write-ahead logging: Mohan et al., "ARIES", TODS 1992, without the undo, because
-//! commands are atomic). From time to time a snapshot of the state replaces the log, so that a
-//! start reads at most one snapshot and a bounded number of commands.
+//! Every command is written to a log before the client gets a response (write-ahead logging: Mohan
+//! et al., "ARIES", TODS 1992, without undo, because commands are atomic). A snapshot periodically
+//! replaces the log, so startup reads at most one snapshot and a bounded number of commands.
 //!
-//! A command is executed before it is durable, so that the next ones need not wait for it. Until
-//! then a crash may undo it; therefore no answer, not even to a read, leaves the node before all
-//! commands that were executed earlier are durable.
+//! A command is executed before it is durable, so that later commands need not wait for it. A crash
+//! may still undo it, so every response, even to a read, waits until all previously executed
+//! commands are durable.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +19,7 @@ use crate::replica::{
 /// The settings of the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// After how many commands a snapshot replaces the log.
+    /// Number of commands after which a snapshot replaces the log.
     pub snapshot_every: u64,
 }
 
@@ -33,11 +32,11 @@ impl Default for Options {
 /// A record on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The state after a number of commands.
+    /// A snapshot of the state machine.
     Snapshot {
-        /// The number.
+        /// Index of the last command that the snapshot covers.
         last: u64,
-        /// The state.
+        /// The state after that command.
         state: Store,
     },
     /// A command.
@@ -48,30 +47,30 @@ pub enum Record {
 
 const SNAPSHOT: Slot = Slot::Numbered(0, 0);
 
-/// The slot of a command.
+/// Returns the slot of the command with this index.
 fn slot(number: u64) -> Slot {
     Slot::Numbered(1, number)
 }
 
-/// The node.
+/// The protocol core of the single-node store.
 #[derive(Clone, Debug)]
 pub struct Single {
     id: NodeId,
     options: Options,
     store: Store,
-    /// The number of the last command.
+    /// Index of the last executed command.
     last: u64,
-    /// The last command that the snapshot covers.
-    covered: u64,
+    /// Index of the last command that the snapshot covers.
+    snapshot_index: u64,
     writes: u64,
     reads: u64,
 }
 
-/// There are no messages, because the node has no peers.
+/// Uninhabited message type: the node has no peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {}
 
-/// There are no timers.
+/// Uninhabited timer type: the node sets no timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {}
 
@@ -80,7 +79,7 @@ pub enum Timer {}
 pub enum Note {
     /// A snapshot replaced the log.
     Compacted {
-        /// The last command that it covers.
+        /// Index of the last command that the snapshot covers.
         last: u64,
     },
 }
@@ -88,7 +87,7 @@ pub enum Note {
 impl std::fmt::Display for Note {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Note::Compacted { last } = self;
-        write!(f, "puts its state in the place of the commands up to {last}")
+        write!(f, "compacts its log up to command {last}")
     }
 }
 
@@ -109,8 +108,8 @@ impl Replica for Single {
         if setup.members != [setup.id] {
             return Err(RecoverError("this store has only one node".into()));
         }
-        let (store, last, covered) = read_disk(disk)?;
-        Ok(Single { id: setup.id, options, store, last, covered, writes: 0, reads: 0 })
+        let (store, last, snapshot_index) = read_disk(disk)?;
+        Ok(Single { id: setup.id, options, store, last, snapshot_index, writes: 0, reads: 0 })
     }
 
     fn step(&mut self, _now: Time, input: Input<Self>, out: &mut Effects<Self>) {
@@ -129,8 +128,8 @@ impl Replica for Single {
                 self.write(Record::Transaction(transaction), out);
                 out.reply(id, Ok(output));
             }
-            Input::Request { id, request: Request::Admin(order) } => {
-                out.reply_at_once(id, Err(refusal(&order)));
+            Input::Request { id, request: Request::Admin(admin) } => {
+                out.reply_at_once(id, Err(refusal(&admin)));
             }
             Input::Request { id, request: Request::Causal { .. } } => {
                 out.reply_at_once(id, Err(Refusal::no_contexts()));
@@ -144,7 +143,7 @@ impl Replica for Single {
     fn status(&self) -> Status {
         Status {
             voters: vec![self.id],
-            snapshot_index: self.covered,
+            snapshot_index: self.snapshot_index,
             last_index: self.last,
             commit_index: self.last,
             applied_index: self.last,
@@ -156,27 +155,28 @@ impl Replica for Single {
 }
 
 impl Single {
-    /// Begins to write to the disk what was executed last.
+    /// Appends the command that was just executed to the log, and compacts the log when a snapshot
+    /// is due.
     fn write(&mut self, executed: Record, out: &mut Effects<Self>) {
         self.last += 1;
         self.writes += 1;
         out.persist(vec![Write::Put(slot(self.last), executed)]);
-        if self.last - self.covered >= self.options.snapshot_every {
+        if self.last - self.snapshot_index >= self.options.snapshot_every {
             self.compact(out);
         }
     }
 
     fn compact(&mut self, out: &mut Effects<Self>) {
         let snapshot = Record::Snapshot { last: self.last, state: self.store.clone() };
-        let erase = Write::Erase(slot(self.covered + 1), slot(self.last));
+        let erase = Write::Erase(slot(self.snapshot_index + 1), slot(self.last));
         out.persist(vec![Write::Put(SNAPSHOT, snapshot), erase]);
-        self.covered = self.last;
+        self.snapshot_index = self.last;
         out.note(Note::Compacted { last: self.last });
     }
 }
 
-fn refusal(order: &Admin) -> Refusal {
-    let why = match order {
+fn refusal(admin: &Admin) -> Refusal {
+    let why = match admin {
         Admin::Transfer { .. } => "this store has no leader",
         Admin::AddServer { .. } | Admin::RemoveServer { .. } => {
             "this store always has exactly one node"
@@ -185,26 +185,31 @@ fn refusal(order: &Admin) -> Refusal {
     Refusal::Inapplicable { why: why.into() }
 }
 
-/// The state, the number of its last command and of the last one that the snapshot covers.
+/// Replays the disk. Returns the state, the index of the last command, and the last index that the
+/// snapshot covers.
 fn read_disk(disk: Vec<(Slot, Record)>) -> Result<(Store, u64, u64), RecoverError> {
-    let (mut store, mut last, mut covered) = (Store::default(), 0, 0);
-    for (place, record) in disk {
+    let (mut store, mut last, mut snapshot_index) = (Store::default(), 0, 0);
+    for (stored_slot, record) in disk {
         match record {
-            Record::Snapshot { last: number, state } if place == SNAPSHOT => {
-                (store, last, covered) = (state, number, number);
+            Record::Snapshot { last: number, state } if stored_slot == SNAPSHOT => {
+                (store, last, snapshot_index) = (state, number, number);
             }
-            Record::Command(command) if place == slot(last + 1) => {
+            Record::Command(command) if stored_slot == slot(last + 1) => {
                 store.apply(&command);
                 last += 1;
             }
-            Record::Transaction(transaction) if place == slot(last + 1) => {
+            Record::Transaction(transaction) if stored_slot == slot(last + 1) => {
                 store.transact(&transaction);
                 last += 1;
             }
-            _ => return Err(RecoverError(format!("{place:?} does not follow command {last}"))),
+            _ => {
+                return Err(RecoverError(format!(
+                    "{stored_slot:?} does not follow command {last}"
+                )));
+            }
         }
     }
-    Ok((store, last, covered))
+    Ok((store, last, snapshot_index))
 }
 
 #[cfg(test)]
@@ -221,12 +226,12 @@ mod tests {
         Setup { id: NodeId(1), members: vec![NodeId(1)], seed: 1 }
     }
 
-    fn start(disk: &BTreeMap<Slot, Record>, every: u64) -> (Single, Effects<Single>) {
+    fn start(disk: &BTreeMap<Slot, Record>, snapshot_every: u64) -> (Single, Effects<Single>) {
         let mut out = Effects::default();
         let records = disk.iter().map(|(slot, record)| (slot.clone(), record.clone())).collect();
-        let options = Options { snapshot_every: every };
+        let options = Options { snapshot_every };
         let core = Single::recover(setup(), options, records, Time::ZERO, &mut out);
-        (core.expect("a sound disk"), out)
+        (core.expect("a valid disk"), out)
     }
 
     fn write(disk: &mut BTreeMap<Slot, Record>, batch: Vec<Write<Record>>) {
@@ -256,18 +261,18 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever the commands, whenever the node crashes and however much of what was not synced
-        /// survives: what was answered is there, in the order in which it was answered.
+        /// For any commands, crash point and amount of surviving unsynced data, all acknowledged
+        /// commands are recovered in order.
         #[test]
-        fn what_was_answered_survives(
+        fn acknowledged_commands_survive_a_crash(
             commands in proptest::collection::vec(command(), 1..60),
-            every in 1..9u64,
+            snapshot_every in 1..9u64,
             crash_after in 0..60usize,
             kept in 0..60usize,
         ) {
-            let (mut core, mut out) = start(&BTreeMap::new(), every);
+            let (mut core, mut out) = start(&BTreeMap::new(), snapshot_every);
             let mut oracle = vec![Store::default()];
-            let (mut batches, mut answered) = (Vec::new(), Vec::new());
+            let (mut batches, mut replies) = (Vec::new(), Vec::new());
             for (number, command) in commands.iter().take(crash_after).enumerate() {
                 let mut next = oracle[number].clone();
                 let expected = next.apply(command);
@@ -280,7 +285,7 @@ mod tests {
                         Effect::Persist { writes, .. } => batches.push((number + 1, writes)),
                         Effect::Reply { after, reply, .. } => {
                             prop_assert_eq!(&reply, &Ok(expected.clone()));
-                            answered.push((after, number + 1));
+                            replies.push((after, number + 1));
                         }
                         _ => {}
                     }
@@ -291,19 +296,19 @@ mod tests {
             for (_, batch) in batches.iter().take(kept) {
                 write(&mut disk, batch.clone());
             }
-            let (again, _) = start(&disk, every);
+            let (recovered, _) = start(&disk, snapshot_every);
             let executed = batches[..kept].last().map_or(0, |(number, _)| *number);
-            prop_assert_eq!(&again.store, &oracle[executed]);
-            // Only what was durable then can have been answered.
-            for (after, number) in answered {
+            prop_assert_eq!(&recovered.store, &oracle[executed]);
+            // Every reply whose ticket was durable belongs to a recovered command.
+            for (after, number) in replies {
                 prop_assert!(after > Ticket(kept as u64) || number <= executed);
             }
-            let log = disk.keys().filter(|place| **place != SNAPSHOT).count() as u64;
-            prop_assert!(log <= every, "{} commands are left to be read", log);
+            let log = disk.keys().filter(|stored_slot| **stored_slot != SNAPSHOT).count() as u64;
+            prop_assert!(log <= snapshot_every, "{} commands remain in the log", log);
         }
     }
 
-    /// A value that somebody has read must not vanish in a crash, though reading changes nothing.
+    /// A value that a client has read must survive a crash, so the reply waits for earlier writes.
     #[test]
     fn a_read_waits_for_the_writes_before_it() {
         let (mut core, mut out) = start(&BTreeMap::new(), 10);
@@ -320,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_with_a_gap_and_a_node_with_company_are_refused() {
+    fn recovery_rejects_log_gaps_and_multiple_members() {
         let command = Command { session: None, op: Op::Delete { key: "x".into() } };
         let disk = [2].map(|number| (slot(number), Record::Command(command.clone())));
         assert!(read_disk(disk.into()).is_err());

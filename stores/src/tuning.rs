@@ -1,5 +1,5 @@
-//! How the nodes of a simulated run are tuned: drawn from the seed, so that what a live node does
-//! seldom happens all the time in some runs and never in others.
+//! Random node settings for simulated runs, generated from the seed. Code paths that a live node
+//! rarely takes become frequent in some runs and absent in others.
 
 use std::time::Duration;
 
@@ -17,52 +17,53 @@ use crate::single::Single;
 use crate::witness::{NoWitness, Witness};
 use crate::{eventual, single};
 
-/// What a run's nodes are tuned to.
+/// The properties of a simulated run that constrain its node settings.
 #[derive(Clone, Copy, Debug)]
 pub struct Conditions<'a> {
     /// Number of nodes.
     pub nodes: u16,
     /// The name of a planted bug.
     pub bug: Option<&'a str>,
-    /// Whether members come and go.
+    /// Whether the run includes membership changes.
     pub changes_members: bool,
-    /// How much faster or slower clocks may run, in millionths.
+    /// Maximum clock drift, in parts per million.
     pub drift_ppm: u32,
-    /// Whether a minority may lose its disks for good.
+    /// Whether a minority of the nodes may permanently lose their disks.
     pub loses_disks: bool,
-    /// How long clients wait for an operation.
+    /// Client timeout per operation.
     pub timeout: Duration,
-    /// About how many times as large as an integer a value is.
+    /// Approximate size of a value, as a multiple of an integer's size.
     pub bulk: usize,
-    /// If tables and queues are to be so small that the run fills them: how many sessions its clients have.
+    /// Number of client sessions, if tables and queues should be small enough for the run to fill
+    /// them.
     pub small_limits: Option<usize>,
 }
 
-/// Does something with a core, whichever it is.
+/// A computation that is generic over the protocol core; see [`Store::visit`].
 pub trait Visitor {
-    /// What comes of it.
+    /// Result of the computation.
     type Output;
 
-    /// Does it, with the settings of every node and the witness of the run.
+    /// Runs the computation with the settings for all nodes and the run's invariant checker.
     fn visit<R: Replica, W: Witness<R>>(self, options: R::Options, witness: W) -> Self::Output;
 }
 
-/// Why a store cannot be simulated as asked.
+/// Error for a store that cannot be simulated under the given conditions.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TuningError {
-    /// It has no such bug.
+    /// The store has no such planted bug.
     #[error(transparent)]
     Unknown(#[from] UnknownName),
-    /// It cannot run on so many nodes.
+    /// The store does not support the cluster size.
     #[error(transparent)]
     Nodes(#[from] UnfitNodes),
 }
 
 impl Store {
-    /// Hands the core of this store to a visitor, with settings drawn from `rng`.
+    /// Calls `visitor` with this store's core type and random settings generated from `rng`.
     ///
     /// # Errors
-    /// When there is no such bug, or the store cannot run on so many nodes.
+    /// Fails if the bug is unknown or the store does not support the cluster size.
     pub fn visit<V: Visitor>(
         self,
         conditions: &Conditions<'_>,
@@ -103,7 +104,7 @@ impl Store {
                 }
                 visitor.visit::<Paxos, _>(options, PaxosWitness::default())
             }
-            // What clients see is all there is: the node has no peers to keep its word to.
+            // A single node has no peers, so there are no protocol invariants to check.
             Store::Single => visitor.visit::<Single, _>(single(rng), NoWitness),
             Store::Eventual(settings) => {
                 let bug = bug.map(str::parse).transpose()?;
@@ -119,8 +120,8 @@ impl Store {
     }
 }
 
-/// The settings of Raft's nodes. They know how fast or slow their clocks may run, at most `drift_ppm`
-/// millionths; `churn` says that members come and go.
+/// Generates Raft settings. The nodes assume a clock drift of at most `drift_ppm` parts per
+/// million. `churn` is set if the run includes membership changes.
 fn raft(
     bug: Option<Bug>,
     reads: ReadMode,
@@ -128,29 +129,29 @@ fn raft(
     drift_ppm: u32,
     rng: &mut ChaCha8Rng,
 ) -> Options {
-    // A short span between the least and the most time lets several nodes stand at a time.
+    // A narrow range of election timeouts makes concurrent candidates likely.
     let election_min = Duration::from_millis([60, 150, 300, 600][rng.random_range(0..4)]);
     let election_span = Duration::from_millis([20, 100, 300, 300][rng.random_range(0..4)]);
-    // In some runs followers only just bear it: any delay begins an election. Where clocks go very
-    // differently they could not bear it at all.
-    let seldom = rng.random_range(0..3) == 0 && drift_ppm <= 50_000;
-    let heartbeat = election_min * if seldom { 4 } else { 1 } / 5;
+    // In some runs the heartbeat interval is just below the election timeout, so any delay triggers
+    // an election. With high clock drift, such a cluster could not keep a leader at all.
+    let rare_heartbeats = rng.random_range(0..3) == 0 && drift_ppm <= 50_000;
+    let heartbeat = election_min * if rare_heartbeats { 4 } else { 1 } / 5;
     Options {
         heartbeat,
         election_min,
         election_max: election_min + election_span,
         append_bytes_max: [0, 300, 256 << 10, 256 << 10][rng.random_range(0..4)],
         append_window: [1, 8, 64, 1024, 1024][rng.random_range(0..5)],
-        // Simulated disks take no longer for more bytes.
+        // The latency of simulated disks does not depend on the write size.
         snapshot_bytes_per_entry: usize::MAX,
         snapshot_every: [3, 10, 50, 250, 10_000][rng.random_range(0..5)],
         snapshot_chunk_bytes: [50, 500, 5_000][rng.random_range(0..3)],
-        // Who is removed and does not know it would disturb the others without these (§4.2.3).
+        // Without pre-vote and check quorum, a removed server would disrupt the cluster (§4.2.3).
         pre_vote: rng.random_bool(0.5) || churn,
         check_quorum: rng.random_bool(0.5) || churn,
         bare_probes: rng.random_bool(0.5),
         clock_drift_ppm: drift_ppm,
-        // Some writes are refused, and must not happen.
+        // A low limit makes the leader reject some writes, which must then not take effect.
         requests_max: [2, 4096, 4096][rng.random_range(0..3)],
         reads,
         bug,
@@ -158,12 +159,13 @@ fn raft(
     }
 }
 
-/// The settings of a single node.
+/// Generates settings for the single-node store.
 fn single(rng: &mut ChaCha8Rng) -> single::Options {
     single::Options { snapshot_every: [1, 3, 50, 10_000][rng.random_range(0..4)] }
 }
 
-/// The settings of CASPaxos's nodes. Where nodes are lost for good quorums are majorities.
+/// Generates CASPaxos settings. `majorities` forces majority quorums, for runs that lose nodes
+/// permanently.
 fn paxos(
     bug: Option<paxos::mutants::Bug>,
     nodes: usize,
@@ -184,19 +186,19 @@ fn paxos(
         courtesy: milliseconds([0, 5, 30, 100], rng),
         patience: milliseconds([300, 1_000, 2_000, 4_000], rng),
         batch_max: [1, 4, 256, 256][rng.random_range(0..4)],
-        // Soon, so that it is done before the key is used again.
+        // Short delays, so that garbage collection finishes before the key is reused.
         collect_after: milliseconds([1, 10, 50, 300], rng),
         change_limit: milliseconds([1_000, 2_000, 2_000, 4_000], rng),
         listed_max: [1, 3, 1_000][rng.random_range(0..3)],
-        // Half of the time all nodes compete.
+        // With zero, chosen in half of the runs, all nodes propose concurrently.
         trust: milliseconds([0, 0, 30, 100], rng),
         bug,
         ..paxos::Options::default()
     }
 }
 
-/// The settings of the nodes of an eventual store whose clients wait so long. A short grace and a slow
-/// exchange bring out what a live store does after hours.
+/// Generates settings for the eventual store, given the client `timeout`. A short tombstone grace
+/// period and slow anti-entropy expose behaviour that a live store shows only after hours.
 fn eventual(
     settings: eventual::Settings,
     bug: Option<eventual::mutants::Bug>,

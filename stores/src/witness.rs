@@ -1,5 +1,5 @@
-//! Witnesses: look at the cores while a run goes on, and say when something is wrong that no client
-//! may ever notice.
+//! Invariant checkers, which inspect the cores during a run and report violations that clients
+//! might never notice.
 
 use std::fmt;
 
@@ -9,17 +9,17 @@ use crate::replica::{NodeId, Replica, RequestId, Slot};
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 
-/// A broken invariant.
+/// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Breach {
     /// The invariant's name.
     pub invariant: &'static str,
-    /// What was seen.
+    /// Description of the violation.
     pub what: String,
 }
 
 impl Breach {
-    /// A breach of this invariant.
+    /// Creates a violation of `invariant` with the description `what`.
     pub fn new(invariant: &'static str, what: impl Into<String>) -> Self {
         Breach { invariant, what: what.into() }
     }
@@ -37,7 +37,7 @@ impl Breach {
     }
 }
 
-/// When a violation was detected, for invariants that are checked at several points.
+/// The point at which a violation was detected, for invariants that are checked at several points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Occasion {
@@ -62,7 +62,8 @@ impl fmt::Display for Breach {
     }
 }
 
-/// Sees nothing: for cores of which nothing is known but what clients see.
+/// An invariant checker that checks nothing, for cores that are tested only through client
+/// histories.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoWitness;
 
@@ -86,65 +87,66 @@ impl<R: Replica> Witness<R> for NoWitness {
     }
 }
 
-/// A message that has left its sender and cannot be taken back.
+/// A sent message that binds its sender even across a crash, such as a vote or a Paxos promise.
 #[derive(Clone, Debug)]
 pub struct Promise<M> {
     /// The sender.
     pub from: NodeId,
-    /// Whom it is for.
+    /// The recipient.
     pub to: NodeId,
-    /// What it says.
+    /// The message.
     pub message: M,
 }
 
-/// What a node's disk holds for sure.
+/// The durable records on a node's disk.
 pub type Records<R> = FxHashMap<Slot, <R as Replica>::Record>;
 
-/// Somebody who looks at the cores while a run goes on. A witness has no influence on the run.
+/// An invariant checker that inspects the cores during a run without influencing it.
 ///
-/// It is cloned with the run that it watches, when a scenario is shrunk.
+/// The checker is cloned together with its run when a scenario is shrunk.
 pub trait Witness<R: Replica>: Clone + 'static {
-    /// A node said something in its latest step.
+    /// Called for each event that a node emitted in its latest step.
     ///
     /// # Errors
-    /// A breach that this shows.
+    /// Returns any invariant violation detected.
     fn noted(&mut self, node: NodeId, note: &R::Note, core: &R) -> Result<(), Breach>;
 
-    /// A node took a step.
+    /// Called after each step of a node.
     ///
     /// # Errors
-    /// A breach that this shows.
+    /// Returns any invariant violation detected.
     fn stepped(&mut self, node: NodeId, core: &R) -> Result<(), Breach>;
 
-    /// Whether a message promises what must survive a crash of its sender: those are told to
-    /// [`Witness::promised`]. None does unless a witness says so.
+    /// Returns `true` if the message asserts state that must survive a crash of its sender. Such
+    /// messages are passed to [`Witness::promised`]. The default is `false`.
     fn is_promise(_message: &R::Message) -> bool {
         false
     }
 
-    /// A promise has left its sender, which may be down by now.
+    /// Called when a [`Promise`] has left its sender, which may have crashed since.
     fn said(&mut self, _promise: &Promise<R::Message>) {}
 
-    /// Whether it wants to be told of reads.
+    /// Returns `true` if the checker needs the read callbacks, [`Witness::asked`] and
+    /// [`Witness::answered`].
     fn watches_reads(&self) -> bool {
         false
     }
 
-    /// A client's read of a key has arrived at a node, which takes a step because of it.
+    /// Called when a client's read arrives at a node and triggers a step.
     fn asked(&mut self, _node: NodeId, _read: RequestId, _key: &Key) {}
 
-    /// A node has answered a read in its latest step.
+    /// Called when a node has served a read in its latest step.
     ///
     /// # Errors
-    /// A breach that this shows.
+    /// Returns any invariant violation detected.
     fn answered(&mut self, _node: NodeId, _read: RequestId, _core: &R) -> Result<(), Breach> {
         Ok(())
     }
 
-    /// A node has made a promise, and then taken a step; its disk holds these records for sure.
+    /// Called after a step of a node that has sent a [`Promise`], with the node's durable records.
     ///
     /// # Errors
-    /// A breach that this shows.
+    /// Returns any invariant violation detected.
     fn promised(
         &mut self,
         _promise: &Promise<R::Message>,
@@ -154,31 +156,33 @@ pub trait Witness<R: Replica>: Clone + 'static {
         Ok(())
     }
 
-    /// A node has begun, perhaps anew, with what its disk holds.
+    /// Called when a node has started or restarted from its disk.
     ///
     /// # Errors
-    /// A breach that this shows.
+    /// Returns any invariant violation detected.
     fn recovered(&mut self, _node: NodeId, _core: &R) -> Result<(), Breach> {
         Ok(())
     }
 
-    /// A node crashed, and will begin anew with what its disk holds.
+    /// Called when a node crashes and loses its volatile state.
     fn crashed(&mut self, node: NodeId);
 
-    /// All cores that run, now and then; `whole` asks to look at all they hold, at the end.
+    /// Called periodically with all running cores. At the end of the run, `whole` requests a check
+    /// of their complete state.
     ///
     /// # Errors
-    /// A breach that these show together.
+    /// Returns any invariant violation detected across the nodes.
     fn glanced(&mut self, cores: &[(NodeId, &R)], whole: bool) -> Result<(), Breach>;
 
-    /// A snapshot of the whole is complete, if any is taken.
+    /// Called when a consistent snapshot of the cluster is complete, in runs that take snapshots.
     ///
     /// # Errors
-    /// A breach that this shows.
+    /// Returns any invariant violation detected.
     fn cut(&mut self, _cut: &Cut<R, R::Message>) -> Result<(), Breach> {
         Ok(())
     }
 
-    /// What was looked out for, and how often it was seen: what a run should reach *sometimes*.
+    /// Returns coverage counters: the name of each situation that runs should *sometimes* reach,
+    /// and how often it occurred.
     fn sightings(&self) -> Vec<(&'static str, u64)>;
 }

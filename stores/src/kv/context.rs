@@ -1,9 +1,10 @@
-//! Contexts: the versions of a key that a client has seen. A store without a single order of writes
-//! returns one with every answer, and the client sends it with its next request for that key.
+//! Causal contexts: the versions of a key that a client has seen. A store without a total order of
+//! writes returns a context with every response, and the client sends it with its next request for
+//! that key.
 //!
-//! The idea is Dynamo's (DeCandia et al., SOSP 2007, §4.4): a context is opaque to clients, and
-//! with it a write says which versions it replaces. The same context serves as a session's token
-//! (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", PDIS 1994).
+//! The idea is Dynamo's (DeCandia et al., SOSP 2007, §4.4): a context is opaque to clients and
+//! identifies the versions that a write replaces. It also serves as a session token (Terry et al.,
+//! "Session Guarantees for Weakly Consistent Replicated Data", PDIS 1994).
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,14 +19,14 @@ use crate::clock::vector::NoVector;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Context {
-    /// The changes in these versions.
+    /// Set of writes that these versions include.
     pub seen: Dotted,
-    /// The time of the latest of them.
+    /// Timestamp of the latest of these writes.
     pub latest: Stamp,
 }
 
 impl Context {
-    /// Adds the versions of another context.
+    /// Merges the versions of `other` into this context.
     pub fn merge(&mut self, other: &Context) {
         self.seen.merge(&other.seen);
         self.latest = self.latest.max(other.latest);
@@ -44,16 +45,16 @@ impl From<Context> for String {
     }
 }
 
-/// A text that is no context.
+/// Error from parsing a [`Context`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoContext {
-    /// It does not have two parts.
+    /// The `@` separator is missing.
     #[error("a context is like n1:3,n2:5@1500000000.0, not {0:?}")]
     Form(String),
-    /// Its first part is invalid.
+    /// The version vector before the `@` is invalid.
     #[error(transparent)]
     Seen(#[from] NoVector),
-    /// Its second part is invalid.
+    /// The timestamp after the `@` is invalid.
     #[error(transparent)]
     Latest(#[from] NoStamp),
 }
@@ -83,7 +84,7 @@ mod tests {
     use crate::replica::NodeId;
 
     #[test]
-    fn a_context_is_read_back_and_nonsense_is_none() {
+    fn context_round_trips_and_invalid_text_is_rejected() {
         let mut context = Context::default();
         assert_eq!(context.to_string().parse(), Ok(context.clone()));
         context.seen.learn(Dot { node: NodeId(2), count: 7 });

@@ -1,8 +1,8 @@
 //! The replicated state machine: a map from keys to values, with client sessions.
 //!
-//! Every replica applies the same commands in the same order and must get the same state and the
-//! same outputs, so everything here is total and deterministic: an invalid command changes nothing,
-//! and its output says why.
+//! Every replica applies the same commands in the same order and must reach the same state and
+//! outputs, so every operation is total and deterministic. An invalid command changes nothing and
+//! returns the reason as its output.
 
 mod context;
 mod register;
@@ -23,7 +23,7 @@ pub use transaction::{STEPS_MAX, Step, Transaction, View};
 pub use value::Value;
 use versions::Versions;
 
-/// The size in bytes that a value may grow to by appending; see [`Value::size`].
+/// Maximum size in bytes that a value can reach through appends; see [`Value::size`].
 pub const APPENDED_MAX: usize = 1 << 20;
 
 /// A key.
@@ -32,44 +32,43 @@ pub type Key = Arc<str>;
 /// A change to one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Op {
-    /// Set the value. Putting null is the same as deleting.
+    /// Sets the value. Putting null deletes the key.
     Put {
         /// The key.
         key: Key,
-        /// Its new value.
+        /// The new value.
         value: Value,
     },
-    /// Set the value if it is the expected one; an absent key has the value null.
+    /// Compare-and-set: sets the value if it equals `expected`. An absent key has the value null.
     Cas {
         /// The key.
         key: Key,
-        /// What its value must be.
+        /// The value that the key must currently have.
         expected: Value,
-        /// Its value from then on.
+        /// The new value.
         new: Value,
     },
-    /// Append: text to text, any value to a list. An absent key becomes the text, or a list of the
-    /// one value if that is not text.
+    /// Appends text to text, or any value to a list. Appending to an absent key stores text as it
+    /// is and any other value as a one-element list.
     Append {
         /// The key.
         key: Key,
         /// The text or value to append.
         value: Value,
     },
-    /// Remove the key.
+    /// Removes the key.
     Delete {
         /// The key.
         key: Key,
     },
-    /// Add a value to a set. A set reads as the list of its elements in order; an absent key is the
-    /// empty set.
+    /// Adds an element to a set. A set is read as a sorted list; an absent key is the empty set.
     Add {
         /// The key.
         key: Key,
         /// The element.
         element: Value,
     },
-    /// Add to a counter. It reads as an integer; an absent key has the value 0.
+    /// Adds to an integer counter. An absent key counts as 0.
     Increment {
         /// The key.
         key: Key,
@@ -79,7 +78,7 @@ pub enum Op {
 }
 
 impl Op {
-    /// Its key.
+    /// Returns the key that the operation modifies.
     pub fn key(&self) -> &Key {
         match self {
             Op::Put { key, .. }
@@ -91,9 +90,9 @@ impl Op {
         }
     }
 
-    /// Its approximate size in bytes, for limits: the key and the new values.
+    /// Returns the approximate size of the key and values in bytes, for enforcing size limits.
     pub fn size(&self) -> usize {
-        let brought = match self {
+        let value_size = match self {
             Op::Put { value, .. } | Op::Append { value, .. } | Op::Add { element: value, .. } => {
                 value.size()
             }
@@ -101,41 +100,41 @@ impl Op {
             Op::Delete { .. } => 0,
             Op::Increment { .. } => size_of::<i64>(),
         };
-        self.key().len() + brought
+        self.key().len() + value_size
     }
 }
 
-/// A change, with a session if it must take effect only once although the client may repeat it.
+/// A write operation, with an optional session that deduplicates client retries.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Command {
-    /// The client and the number of the command.
+    /// Client name and sequence number, for deduplication.
     pub session: Option<Session>,
-    /// The change.
+    /// The operation to execute.
     pub op: Op,
 }
 
 /// The output of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Output {
-    /// It was done.
+    /// The request succeeded and has no return value.
     Done,
     /// The value that was read.
     Value(Value),
-    /// A compare-and-set was decided.
+    /// The result of a compare-and-set.
     Cas {
-        /// Whether the value was the expected one and has been set.
+        /// Whether the comparison matched and the new value was stored.
         applied: bool,
-        /// The value before.
+        /// The value before the operation.
         current: Value,
     },
     /// The command was invalid for the current value, and nothing was changed.
     Rejected(Rejection),
-    /// A transaction was executed; these are the values that it read, in order.
+    /// The values that a successful transaction read, in order.
     Reads(Vec<Value>),
-    /// The values that were read, if there are several concurrent ones.
+    /// The concurrent values returned by a read that found more than one.
     Siblings(Vec<Value>),
-    /// An output with the context for the client's next request for the key. Stores without a
-    /// single order of writes answer like this.
+    /// An output with the causal context for the client's next request on the key. Returned by
+    /// stores without a total order of writes.
     Causal {
         /// The context.
         context: Context,
@@ -144,32 +143,32 @@ pub enum Output {
     },
 }
 
-/// Why a command was not executed.
+/// The reason that the state machine rejected a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
     /// The value cannot be appended to the current one.
     #[error("cannot append {appended} to {current}")]
     TypeMismatch {
-        /// The kind of the value to append.
+        /// Type of the value to append.
         appended: String,
-        /// The kind of the current value.
+        /// Type of the current value.
         current: String,
     },
     /// The value would become larger than [`APPENDED_MAX`].
     #[error("the value would grow beyond {APPENDED_MAX} bytes")]
     TooLarge,
-    /// The counter would leave the 64-bit integers.
+    /// The counter would overflow a 64-bit integer.
     #[error("the counter would not fit into 64 bits")]
     Overflow,
-    /// A condition of a transaction does not hold.
+    /// A [`Step::Expect`] condition of a transaction does not hold.
     #[error("{key} has the value {current}, which is not the expected one")]
     Unexpected {
-        /// The key that it is about.
+        /// The key in the condition.
         key: Key,
         /// The value of that key.
         current: Value,
     },
-    /// Another transaction or command has changed a key since this transaction was read, which its
+    /// Another transaction or command modified a key after this transaction's read phase, which its
     /// isolation level forbids.
     #[error("conflict: {key} has been changed meanwhile")]
     Conflict {
@@ -179,52 +178,54 @@ pub enum Rejection {
     /// A transaction reads more than [`APPENDED_MAX`] bytes.
     #[error("the transaction would read more than {APPENDED_MAX} bytes")]
     ReadsTooMuch,
-    /// The client has executed a later command since, and the output of this one is no longer
-    /// known.
+    /// The client has since executed a later command, so this command's output has been discarded.
     #[error("the session has already executed command {last}, which is later than this one")]
     StaleSequence {
-        /// The number of the later one.
+        /// Sequence number of the client's latest command.
         last: u64,
     },
 }
 
-/// The state of the state machine.
+/// The key-value state machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Store {
     map: BTreeMap<Key, Value>,
     sessions: Sessions,
-    /// When keys were changed, where transactions need to be validated.
+    /// Version of each key; present only if transactions are validated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     versions: Option<Versions>,
-    /// The greatest number of sessions, if not [`SESSIONS_MAX`].
+    /// Capacity of the session table, if it differs from [`SESSIONS_MAX`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sessions_max: Option<usize>,
 }
 
 impl Store {
-    /// An empty state that can validate transactions which were read before: see [`View`].
+    /// Creates an empty store that tracks key versions to validate optimistic transactions; see
+    /// [`View`].
     pub fn validating() -> Self {
         Store { versions: Some(Versions::default()), ..Store::default() }
     }
 
-    /// An empty state that can do what this one can.
+    /// Returns a new store without keys that has the same configuration as this one.
     pub fn emptied(&self) -> Self {
         let empty = if self.versions.is_some() { Store::validating() } else { Store::default() };
         empty.crowded(self.sessions_max)
     }
 
-    /// The same with room for so many sessions, all of it taken by clients that are gone, as after a long life.
+    /// Limits the session table to `sessions_max` entries and fills it with sessions of departed
+    /// clients, as in a long-running store. `None` selects the default limit and adds no sessions.
     pub fn crowded(mut self, sessions_max: Option<usize>) -> Self {
         self.sessions.fill(sessions_max.unwrap_or(0));
         Store { sessions_max, ..self }
     }
 
-    /// The table of sessions.
+    /// Returns the session table.
     pub(crate) fn sessions(&self) -> &Sessions {
         &self.sessions
     }
 
-    /// Takes back the table as it was before a command, if its new session has pushed out another one.
+    /// Restores the session table to `before` if the last command evicted its oldest session. Used
+    /// by a planted bug.
     pub(crate) fn drop_new_session(&mut self, before: Sessions) {
         let is_kept = |(session, _): (Session, _)| self.sessions.look_up(&session) != Lookup::New;
         if !before.iter().next().is_none_or(is_kept) {
@@ -232,35 +233,36 @@ impl Store {
         }
     }
 
-    /// The number of the latest change, where transactions are validated.
+    /// Returns the sequence number of the latest modification, or 0 if versions are not tracked.
     pub fn changes(&self) -> u64 {
         self.versions.as_ref().map_or(0, Versions::latest)
     }
 
-    /// The value of a key; null if it is absent.
+    /// Returns the value of `key`, or null if it is absent.
     pub fn get(&self, key: &str) -> Value {
         self.map.get(key).cloned().unwrap_or_default()
     }
 
-    /// The keys that are present, with their values, in order.
+    /// Iterates over the keys and their values in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&Key, &Value)> {
         self.map.iter()
     }
 
-    /// Executes a command, once per session and sequence number.
+    /// Executes a command at most once per session and sequence number.
     pub fn apply(&mut self, command: &Command) -> Output {
-        self.once(command.session.as_ref(), |store| store.execute(&command.op))
+        self.execute_once(command.session.as_ref(), |store| store.execute(&command.op))
     }
 
-    /// Executes something unless its session has executed it before, and remembers its output.
-    fn once(
+    /// Calls `execute` and caches its output, unless `session` identifies a command that was
+    /// already handled.
+    fn execute_once(
         &mut self,
         session: Option<&Session>,
         execute: impl FnOnce(&mut Self) -> Output,
     ) -> Output {
         let Some(session) = session else { return execute(self) };
-        if let Some(answer) = self.sessions.look_up(session).answer() {
-            return answer;
+        if let Some(cached) = self.sessions.look_up(session).answer() {
+            return cached;
         }
         let output = execute(self);
         self.sessions.remember_at_most(
@@ -276,14 +278,14 @@ impl Store {
         self.sessions = Sessions::default();
     }
 
-    /// Forgets when keys were changed.
+    /// Discards all key versions.
     pub(crate) fn forget_versions(&mut self) {
         self.versions = self.versions.is_some().then(Versions::default);
     }
 
     fn execute(&mut self, op: &Op) -> Output {
         let key = op.key();
-        let (changed, output) = change(self.map.get(key).unwrap_or(&Value::Null), op);
+        let (changed, output) = evaluate(self.map.get(key).unwrap_or(&Value::Null), op);
         if let Some(value) = changed {
             self.set(key, value);
         }
@@ -292,18 +294,19 @@ impl Store {
 
     fn set(&mut self, key: &Key, value: Value) {
         if let Some(versions) = &mut self.versions {
-            versions.change(key);
+            versions.record_change(key);
         }
         match value {
-            // Null and absent are one, so that a cas cannot tell them apart either.
+            // Null is stored as an absent key, so that a compare-and-set cannot distinguish the
+            // two.
             Value::Null => drop(self.map.remove(key)),
             value => drop(self.map.insert(key.clone(), value)),
         }
     }
 }
 
-/// The new value after a change, if it is another one, and the output.
-fn change(current: &Value, op: &Op) -> (Option<Value>, Output) {
+/// Evaluates `op` against `current`. Returns the value to store, if any, and the output.
+fn evaluate(current: &Value, op: &Op) -> (Option<Value>, Output) {
     match op {
         Op::Put { value, .. } => (Some(value.clone()), Output::Done),
         Op::Delete { .. } => (Some(Value::Null), Output::Done),
@@ -311,29 +314,29 @@ fn change(current: &Value, op: &Op) -> (Option<Value>, Output) {
             let applied = current == expected;
             (applied.then(|| new.clone()), Output::Cas { applied, current: current.clone() })
         }
-        Op::Append { value, .. } => grown(appended(current.clone(), value)),
-        Op::Add { element, .. } => grown(added(current.clone(), element)),
-        Op::Increment { by, .. } => grown(incremented(current.clone(), *by)),
+        Op::Append { value, .. } => update_result(appended(current.clone(), value)),
+        Op::Add { element, .. } => update_result(added(current.clone(), element)),
+        Op::Increment { by, .. } => update_result(incremented(current.clone(), *by)),
     }
 }
 
-/// The same for a change that computes the new value, or fails.
-fn grown(made: Result<Value, Rejection>) -> (Option<Value>, Output) {
-    match made.and_then(bounded) {
-        Ok(larger) => (Some(larger), Output::Done),
+/// Converts a computed value into the result of `evaluate`, enforcing the size limit.
+fn update_result(computed: Result<Value, Rejection>) -> (Option<Value>, Output) {
+    match computed.and_then(check_size) {
+        Ok(value) => (Some(value), Output::Done),
         Err(rejection) => (None, Output::Rejected(rejection)),
     }
 }
 
-/// The value, if it is not too large.
-fn bounded(larger: Value) -> Result<Value, Rejection> {
-    if larger.size() > APPENDED_MAX { Err(Rejection::TooLarge) } else { Ok(larger) }
+/// Returns `value`, or a rejection if it exceeds [`APPENDED_MAX`].
+fn check_size(value: Value) -> Result<Value, Rejection> {
+    if value.size() > APPENDED_MAX { Err(Rejection::TooLarge) } else { Ok(value) }
 }
 
-/// The value after an append.
+/// Returns `current` with `value` appended.
 ///
 /// # Errors
-/// When the two values are of different kinds.
+/// Fails if the two values have incompatible types.
 pub(crate) fn appended(current: Value, value: &Value) -> Result<Value, Rejection> {
     match (current, value) {
         (Value::Null, Value::Text(text)) => Ok(Value::Text(text.clone())),
@@ -355,8 +358,8 @@ fn added(current: Value, element: &Value) -> Result<Value, Rejection> {
     };
     // The list may come from appends and be unsorted, so there is no binary search.
     if !items.contains(element) {
-        let place = items.iter().position(|item| item > element).unwrap_or(items.len());
-        Arc::make_mut(&mut items).insert(place, element.clone());
+        let position = items.iter().position(|item| item > element).unwrap_or(items.len());
+        Arc::make_mut(&mut items).insert(position, element.clone());
     }
     Ok(Value::List(items))
 }
@@ -369,7 +372,7 @@ fn incremented(current: Value, by: i64) -> Result<Value, Rejection> {
     }
 }
 
-/// The rejection of a value that does not match the current one.
+/// Returns the rejection for a value whose type is incompatible with `current`.
 pub(crate) fn mismatch(current: &Value, added: &Value) -> Rejection {
     let (appended, current) = (added.kind().to_owned(), current.kind().to_owned());
     Rejection::TypeMismatch { appended, current }

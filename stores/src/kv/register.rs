@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Op, Output, Sessions, Value, change};
+use super::{Command, Op, Output, Sessions, Value, evaluate};
 
-/// How many sessions a key keeps: fewer than a whole store ([`super::SESSIONS_MAX`]), because they
-/// are sent with every change of the key.
+/// Maximum number of sessions per key. It is lower than the limit for a whole store
+/// ([`super::SESSIONS_MAX`]) because the sessions are sent with every change to the key.
 pub const KEY_SESSIONS_MAX: usize = 256;
 
 /// The value of a key, with the sessions of its clients.
@@ -16,35 +16,40 @@ pub struct Register {
 }
 
 impl Register {
-    /// The value; null if there is none.
+    /// Returns the value, or null if the key is absent.
     pub fn value(&self) -> &Value {
         &self.value
     }
 
-    /// The last command of each client, for the clients that are kept.
+    /// Returns the session table.
     pub fn sessions(&self) -> &Sessions {
         &self.sessions
     }
 
-    /// Executes a command on this key, once per session and sequence number.
+    /// Executes a command on this key at most once per session and sequence number.
     pub fn apply(&mut self, command: &Command) -> Output {
         self.apply_crowded(command, None)
     }
 
-    /// The same with room for so many sessions; see [`Store::crowded`](super::Store::crowded).
-    pub(crate) fn apply_crowded(&mut self, command: &Command, most: Option<usize>) -> Output {
+    /// Like [`apply`](Self::apply), but with a pre-filled session table of `capacity` entries; see
+    /// [`Store::crowded`](super::Store::crowded).
+    pub(crate) fn apply_crowded(&mut self, command: &Command, capacity: Option<usize>) -> Output {
         let Some(session) = &command.session else { return self.execute(&command.op) };
-        self.sessions.fill(most.unwrap_or(0));
-        if let Some(answer) = self.sessions.look_up(session).answer() {
-            return answer;
+        self.sessions.fill(capacity.unwrap_or(0));
+        if let Some(cached) = self.sessions.look_up(session).answer() {
+            return cached;
         }
         let output = self.execute(&command.op);
-        self.sessions.remember_at_most(session, output.clone(), most.unwrap_or(KEY_SESSIONS_MAX));
+        self.sessions.remember_at_most(
+            session,
+            output.clone(),
+            capacity.unwrap_or(KEY_SESSIONS_MAX),
+        );
         output
     }
 
     fn execute(&mut self, op: &Op) -> Output {
-        let (changed, output) = change(&self.value, op);
+        let (changed, output) = evaluate(&self.value, op);
         if let Some(value) = changed {
             self.value = value;
         }

@@ -1,14 +1,15 @@
-//! Client sessions: a repeated write takes effect only once.
+//! Client sessions, which make a retried write take effect only once.
 //!
 //! Ongaro, *Consensus: Bridging Theory and Practice* (2014), §6.3: each client numbers its
-//! commands, and the state machine keeps for each client the last number and its output. The table
-//! is part of the replicated state, so all replicas recognise the same repetitions.
+//! commands, and the state machine stores each client's last sequence number and output. The table
+//! is part of the replicated state, so all replicas detect the same duplicates.
 //!
-//! A client has one command outstanding at a time; it may skip numbers but not go back.
+//! A client has one command outstanding at a time. Its sequence numbers may have gaps but must not
+//! decrease.
 //!
-//! The table is bounded by [`SESSIONS_MAX`]: the session unused for longest (in the order of the
-//! log, so every replica drops the same one) makes room for a new one. A repetition is therefore
-//! recognised as long as fewer than that many other clients have written in between.
+//! The table holds at most [`SESSIONS_MAX`] sessions and evicts the least recently used one.
+//! Recency follows log order, so every replica evicts the same session. A duplicate is therefore
+//! detected as long as fewer than [`SESSIONS_MAX`] other clients have written since the original.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,34 +18,35 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Output, Rejection};
 
-/// The greatest number of sessions in the table.
+/// Maximum number of sessions in the table.
 pub const SESSIONS_MAX: usize = 4096;
 
-/// The client and the number of a command.
+/// Identifies a command by its client and sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Session {
-    /// The client, by a name of its own choice.
+    /// Name chosen by the client.
     pub client: Arc<str>,
-    /// The number of the command. It grows with each new command, and a repetition keeps it.
+    /// Sequence number of the command. It increases with each new command and stays the same for a
+    /// retry.
     pub sequence: u64,
 }
 
 /// The result of looking a command up in the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {
-    /// It is new: execute it and [`Sessions::remember`] its output.
+    /// The command is new: execute it and store its output with [`Sessions::remember`].
     New,
-    /// It was executed, with this output.
+    /// The command is a duplicate; this is its cached output.
     Repeated(Output),
-    /// A later one was executed already, and the output of this one is no longer known.
+    /// The client has executed a later command, so this command's output has been discarded.
     Stale {
-        /// The number of that later one.
+        /// Sequence number of the client's latest command.
         last: u64,
     },
 }
 
 impl Lookup {
-    /// Looks up a command by its number, given the client's last command.
+    /// Classifies `sequence`, given the sequence number and output of the client's last command.
     pub(crate) fn after(last: Option<(u64, &Output)>, sequence: u64) -> Self {
         match last {
             Some((last, output)) if last == sequence => Lookup::Repeated(output.clone()),
@@ -53,7 +55,8 @@ impl Lookup {
         }
     }
 
-    /// The output for the client, if the command must not be executed.
+    /// Returns the output for a duplicate or stale command, or `None` if the command must be
+    /// executed.
     pub fn answer(self) -> Option<Output> {
         match self {
             Lookup::New => None,
@@ -63,11 +66,12 @@ impl Lookup {
     }
 }
 
-/// The last command of each client.
+/// The session table: the last command of each client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Clients")]
 pub struct Sessions {
-    /// In the order of their names. It is a list because Paxos copies it for every proposal.
+    /// Sessions sorted by client name. A `Vec` is cheap to clone, and Paxos clones the table for
+    /// every proposal.
     #[serde(serialize_with = "write_clients")]
     clients: Vec<Client>,
     #[serde(skip)]
@@ -86,19 +90,22 @@ struct Clients {
 impl From<Clients> for Sessions {
     fn from(Clients { mut clients }: Clients) -> Self {
         clients.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        // This client is the latest, so it is not the one that is dropped.
+        // The most recently used session is never evicted, so its `used` value restores the
+        // counter.
         let uses = clients.iter().map(|(_, last)| last.used).max().unwrap_or(0);
         Sessions { clients, uses }
     }
 }
 
-/// Binary formats get rows without the names of fields: the table is most of what Paxos sends.
+/// Serializes the table. Binary formats get tuples without field names, because the table makes up
+/// most of a Paxos message.
 fn write_clients<S: Serializer>(clients: &[Client], serializer: S) -> Result<S::Ok, S::Error> {
     if serializer.is_human_readable() {
         return serializer.collect_map(clients.iter().map(|(name, last)| (name, last)));
     }
-    serializer
-        .collect_seq(clients.iter().map(|(name, it)| (name, it.sequence, &it.output, it.used)))
+    serializer.collect_seq(
+        clients.iter().map(|(name, last)| (name, last.sequence, &last.output, last.used)),
+    )
 }
 
 fn read_clients<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Client>, D::Error> {
@@ -119,13 +126,13 @@ struct LastCommand {
 impl Sessions {
     /// Looks up a command.
     pub fn look_up(&self, session: &Session) -> Lookup {
-        let last = self.place(session).ok().map(|place| &self.clients[place].1);
+        let last = self.position(session).ok().map(|position| &self.clients[position].1);
         Lookup::after(last.map(|last| (last.sequence, &last.output)), session.sequence)
     }
 
-    /// Where a client is, or would be.
-    fn place(&self, session: &Session) -> Result<usize, usize> {
-        // Names are too short for a call of `memcmp` to pay.
+    /// Returns the client's position in `clients`, or the position at which to insert it.
+    fn position(&self, session: &Session) -> Result<usize, usize> {
+        // Names are so short that comparing bytes inline is faster than calling `memcmp`.
         self.clients.binary_search_by(|(name, _)| name.bytes().cmp(session.client.bytes()))
     }
 
@@ -134,23 +141,24 @@ impl Sessions {
         self.remember_at_most(session, output, SESSIONS_MAX);
     }
 
-    /// The same with another greatest number of sessions.
-    pub fn remember_at_most(&mut self, session: &Session, output: Output, most: usize) {
+    /// Like [`remember`](Self::remember), but limits the table to `capacity` sessions.
+    pub fn remember_at_most(&mut self, session: &Session, output: Output, capacity: usize) {
         self.uses += 1;
         let last = LastCommand { sequence: session.sequence, output, used: self.uses };
-        match self.place(session) {
-            Ok(place) => self.clients[place].1 = last,
-            Err(place) => self.clients.insert(place, (session.client.clone(), last)),
+        match self.position(session) {
+            Ok(position) => self.clients[position].1 = last,
+            Err(position) => self.clients.insert(position, (session.client.clone(), last)),
         }
-        // The newest stays in any case: a table that is read back counts on from it.
-        if self.len() > most.max(1)
-            && let Some(oldest) = (0..self.len()).min_by_key(|place| self.clients[*place].1.used)
+        // Always keep the newest session: deserialization restores `uses` from it.
+        if self.len() > capacity.max(1)
+            && let Some(oldest) =
+                (0..self.len()).min_by_key(|position| self.clients[*position].1.used)
         {
             self.clients.remove(oldest);
         }
     }
 
-    /// Adds sessions of clients that are gone, until there are so many.
+    /// Adds sessions of departed clients until the table has `count` entries.
     pub(super) fn fill(&mut self, count: usize) {
         for number in self.len()..count {
             let session = Session { client: format!("gone {number}").into(), sequence: 1 };
@@ -158,7 +166,7 @@ impl Sessions {
         }
     }
 
-    /// The last command of each client and its output, the one unused for longest first.
+    /// Iterates over each client's last command and its output, least recently used first.
     pub fn iter(&self) -> impl Iterator<Item = (Session, &Output)> {
         let mut by_use: Vec<&Client> = self.clients.iter().collect();
         by_use.sort_unstable_by_key(|(_, last)| last.used);
@@ -167,12 +175,12 @@ impl Sessions {
         })
     }
 
-    /// The number of sessions.
+    /// Returns the number of sessions.
     pub fn len(&self) -> usize {
         self.clients.len()
     }
 
-    /// Whether there are none.
+    /// Returns `true` if the table is empty.
     pub fn is_empty(&self) -> bool {
         self.clients.is_empty()
     }
@@ -187,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_unused_session_makes_room() {
+    fn full_table_evicts_the_least_recently_used_session() {
         let mut sessions = Sessions::default();
         for client in 0..SESSIONS_MAX {
             sessions.remember(&session(client, 1), Output::Done);
@@ -196,7 +204,11 @@ mod tests {
         sessions.remember(&session(SESSIONS_MAX, 1), Output::Done);
         assert_eq!(sessions.len(), SESSIONS_MAX);
         assert_eq!(sessions.iter().count(), SESSIONS_MAX);
-        assert_eq!(sessions.look_up(&session(1, 1)), Lookup::New, "client 1 was unused longest");
+        assert_eq!(
+            sessions.look_up(&session(1, 1)),
+            Lookup::New,
+            "client 1 was least recently used"
+        );
         assert_eq!(sessions.look_up(&session(0, 2)), Lookup::Repeated(Output::Done));
         assert_eq!(sessions.look_up(&session(2, 1)), Lookup::Repeated(Output::Done));
         let json = serde_json::to_string(&sessions).expect("JSON");
@@ -204,14 +216,18 @@ mod tests {
     }
 
     #[test]
-    fn a_table_of_any_size_is_read_back_as_it_was() {
-        for most in 0..5 {
+    fn table_of_any_size_round_trips_through_json() {
+        for capacity in 0..5 {
             let mut sessions = Sessions::default();
             for sequence in 1..20 {
                 let client = (sequence * sequence % 7).to_string().into();
-                sessions.remember_at_most(&Session { client, sequence }, Output::Done, most);
-                let text = serde_json::to_string(&sessions).expect("it has a JSON form");
-                assert_eq!(serde_json::from_str(&text).ok().as_ref(), Some(&sessions), "{most}");
+                sessions.remember_at_most(&Session { client, sequence }, Output::Done, capacity);
+                let text = serde_json::to_string(&sessions).expect("the table serializes");
+                assert_eq!(
+                    serde_json::from_str(&text).ok().as_ref(),
+                    Some(&sessions),
+                    "{capacity}"
+                );
             }
         }
     }

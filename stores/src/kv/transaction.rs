@@ -1,11 +1,11 @@
-//! Transactions: steps on several keys that take effect together, or not at all.
+//! Atomic multi-key transactions.
 //!
-//! All steps are known before the first is executed, so a transaction needs no locks: a replica
-//! executes it in one go, like any other command (Thomson et al., "Calvin", SIGMOD 2012). With one
-//! order of commands for all keys it is strictly serializable.
+//! All steps are known in advance, so a transaction needs no locks: a replica executes it
+//! atomically, like any other command (Thomson et al., "Calvin", SIGMOD 2012). With a total order
+//! of commands across all keys, transactions are strictly serializable.
 //!
-//! A store may also read a transaction before it is executed, and say what must not have changed
-//! since: see [`View`].
+//! A store may also perform a transaction's reads in advance and validate them at execution time;
+//! see [`View`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice::Iter;
@@ -13,46 +13,47 @@ use std::slice::Iter;
 use serde::{Deserialize, Serialize};
 
 use super::{APPENDED_MAX, Key, Output, Rejection, Session, Store, Value};
-use super::{appended, bounded, incremented};
+use super::{appended, check_size, incremented};
 
-/// The greatest number of steps.
+/// Maximum number of steps in a transaction.
 pub const STEPS_MAX: usize = 64;
 
-/// How many bytes a transaction may read: the largest value, and small ones beside it. Replicas keep
-/// the last output of every client, and some stores send what was read to each other.
+/// Maximum number of bytes that a transaction may read: one maximum-size value plus small ones. The
+/// limit exists because replicas cache every client's last output, and some stores replicate the
+/// values read.
 const READ_MAX: usize = APPENDED_MAX + STEPS_MAX * size_of::<i64>();
 
-/// A part of a transaction. It sees what the steps before it have changed.
+/// One operation of a transaction. It sees the writes of the preceding steps.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
 pub enum Step {
-    /// Read a key.
+    /// Reads a key.
     Read {
         /// The key.
         key: Key,
     },
-    /// Give the whole transaction up unless a key has this value; an absent key has the value null.
+    /// Aborts the transaction unless the key has this value. An absent key has the value null.
     Expect {
         /// The key.
         key: Key,
-        /// What its value must be.
+        /// The value that the key must have.
         value: Value,
     },
-    /// Set the value. Writing null deletes the key.
+    /// Sets the value. Writing null deletes the key.
     Write {
         /// The key.
         key: Key,
-        /// Its new value.
+        /// The new value.
         value: Value,
     },
-    /// Append, as [`Op::Append`](super::Op::Append) does.
+    /// Appends a value, like [`Op::Append`](super::Op::Append).
     Append {
         /// The key.
         key: Key,
         /// The text or value to append.
         value: Value,
     },
-    /// Add to a counter, as [`Op::Increment`](super::Op::Increment) does.
+    /// Adds to a counter, like [`Op::Increment`](super::Op::Increment).
     Increment {
         /// The key.
         key: Key,
@@ -62,7 +63,7 @@ pub enum Step {
 }
 
 impl Step {
-    /// Its key.
+    /// Returns the key that the step accesses.
     pub fn key(&self) -> &Key {
         match self {
             Step::Read { key }
@@ -73,12 +74,12 @@ impl Step {
         }
     }
 
-    /// Whether it only reads.
+    /// Returns `true` for [`Step::Read`].
     pub fn is_read(&self) -> bool {
         matches!(self, Step::Read { .. })
     }
 
-    /// The value that it brings, if any.
+    /// Returns the step's value argument, if it has one.
     pub fn value(&self) -> Option<&Value> {
         match self {
             Step::Expect { value, .. } | Step::Write { value, .. } | Step::Append { value, .. } => {
@@ -88,45 +89,49 @@ impl Step {
         }
     }
 
-    /// Its approximate size in bytes, for limits.
+    /// Returns the approximate size in bytes, for enforcing size limits.
     pub fn size(&self) -> usize {
         self.key().len() + self.value().map_or(size_of::<i64>(), Value::size)
     }
 }
 
-/// Steps that take effect together, with a session if they must do so only once although the client
-/// may repeat them.
+/// A sequence of steps that execute atomically, with an optional session that deduplicates client
+/// retries.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Transaction {
-    /// The client and the number of the command.
+    /// Client name and sequence number, for deduplication.
     pub session: Option<Session>,
     /// The steps, in order.
     pub steps: Vec<Step>,
-    /// What it has read already, if it was read before it is executed.
+    /// Result of the read phase, if the reads were performed before execution.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub view: Option<View>,
 }
 
-/// What a transaction has read before it is executed, and what must not have changed since.
+/// The result of an optimistic transaction's read phase: the values read, and the keys to validate
+/// at execution.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct View {
-    /// The values of the first reads of keys that the transaction has not changed before, in order.
-    /// What is not here is read when the transaction is executed.
+    /// Values for the leading reads of keys that the transaction has not yet written, in step
+    /// order. The remaining reads are performed at execution.
     pub values: Vec<Value>,
-    /// The number of the latest change when the last of them was read; see [`Store::changes`].
+    /// Sequence number of the store's latest modification at the time of the last read; see
+    /// [`Store::changes`].
     pub at: u64,
-    /// The keys that must not have changed since.
+    /// Keys that must not have been modified after `at`.
     pub unchanged: BTreeSet<Key>,
 }
 
 impl View {
-    /// Its size in bytes, roughly.
+    /// Returns the approximate size in bytes.
     fn size(&self) -> usize {
         self.values.iter().map(Value::size).sum()
     }
 
-    /// Drops all after the value with which the transaction has read too much: there it will be
-    /// refused, and only there, because an earlier copy of it may have taken effect.
+    /// Drops the values after the first one that exceeds the read limit.
+    ///
+    /// The transaction is still rejected only at execution, because an earlier attempt may already
+    /// have taken effect.
     pub fn cut(&mut self) {
         let mut size = 0;
         let is_needed = |value: &&Value| {
@@ -140,12 +145,12 @@ impl View {
 }
 
 impl Transaction {
-    /// Whether it changes nothing, whatever it reads.
+    /// Returns `true` if the transaction is read-only.
     pub fn only_reads(&self) -> bool {
         self.steps.iter().all(Step::is_read)
     }
 
-    /// The key of each read, and whether the transaction itself has changed it before.
+    /// Iterates over the key of each read, and whether an earlier step wrote that key.
     pub fn reads(&self) -> impl Iterator<Item = (&Key, bool)> {
         let mut changed = BTreeSet::new();
         self.steps.iter().filter_map(move |step| match step {
@@ -158,73 +163,73 @@ impl Transaction {
         })
     }
 
-    /// Its approximate size in bytes, for limits.
+    /// Returns the approximate size in bytes, for enforcing size limits.
     pub fn size(&self) -> usize {
         let steps: usize = self.steps.iter().map(Step::size).sum();
         steps + self.view.as_ref().map_or(0, View::size)
     }
 }
 
-/// A transaction under way: what it has changed by now, and read.
-struct Run<'store, 'steps> {
+/// A transaction in progress, with its buffered writes and the values read so far.
+struct Execution<'store, 'steps> {
     store: &'store Store,
     changed: BTreeMap<&'steps Key, Value>,
-    /// What it has read beforehand.
-    known: Iter<'steps, Value>,
+    /// Remaining values from the read phase.
+    prefetched: Iter<'steps, Value>,
     reads: Vec<Value>,
-    /// The size of what it has read.
+    /// Total size of `reads` in bytes.
     size: usize,
 }
 
 impl Store {
-    /// Executes a transaction, once per session and sequence number. Its output has the values that
-    /// it read, in order.
+    /// Executes a transaction at most once per session and sequence number. The output lists the
+    /// values read, in order.
     pub fn transact(&mut self, transaction: &Transaction) -> Output {
-        self.once(transaction.session.as_ref(), |store| store.execute_all(transaction))
+        self.execute_once(transaction.session.as_ref(), |store| store.execute_all(transaction))
     }
 
     fn execute_all(&mut self, transaction: &Transaction) -> Output {
         let Transaction { steps, view, .. } = transaction;
-        if let Some(key) = view.as_ref().and_then(|view| self.outdated(view)) {
+        if let Some(key) = view.as_ref().and_then(|view| self.conflicting_key(view)) {
             return Output::Rejected(Rejection::Conflict { key: key.clone() });
         }
-        let known = view.as_ref().map_or([].iter(), |view| view.values.iter());
+        let prefetched = view.as_ref().map_or([].iter(), |view| view.values.iter());
         let (changed, reads) = (BTreeMap::new(), Vec::new());
-        let mut run = Run { store: self, changed, known, reads, size: 0 };
-        if let Err(rejection) = steps.iter().try_for_each(|step| run.execute(step)) {
+        let mut execution = Execution { store: self, changed, prefetched, reads, size: 0 };
+        if let Err(rejection) = steps.iter().try_for_each(|step| execution.execute(step)) {
             return Output::Rejected(rejection);
         }
-        let Run { changed, reads, .. } = run;
+        let Execution { changed, reads, .. } = execution;
         for (key, value) in changed {
             self.set(key, value);
         }
         Output::Reads(reads)
     }
 
-    /// A key that has changed although the view forbids it.
-    fn outdated<'a>(&self, view: &'a View) -> Option<&'a Key> {
+    /// Returns a key that fails validation because it was modified after the read phase.
+    fn conflicting_key<'a>(&self, view: &'a View) -> Option<&'a Key> {
         let versions = self.versions.as_ref()?;
         view.unchanged.iter().find(|key| versions.has_changed(key, view.at))
     }
 }
 
-impl<'steps> Run<'_, 'steps> {
+impl<'steps> Execution<'_, 'steps> {
     fn execute(&mut self, step: &'steps Step) -> Result<(), Rejection> {
         let key = step.key();
-        let own = self.changed.get(key).cloned();
+        let own_write = self.changed.get(key).cloned();
         if step.is_read()
-            && own.is_none()
-            && let Some(value) = self.known.next()
+            && own_write.is_none()
+            && let Some(value) = self.prefetched.next()
         {
             return self.read(value.clone());
         }
-        let current = own.unwrap_or_else(|| self.store.get(key));
+        let current = own_write.unwrap_or_else(|| self.store.get(key));
         let new = match step {
             Step::Read { .. } => return self.read(current),
             Step::Expect { value, .. } if *value == current => return Ok(()),
             Step::Expect { .. } => return Err(Rejection::Unexpected { key: key.clone(), current }),
             Step::Write { value, .. } => value.clone(),
-            Step::Append { value, .. } => bounded(appended(current, value)?)?,
+            Step::Append { value, .. } => check_size(appended(current, value)?)?,
             Step::Increment { by, .. } => incremented(current, *by)?,
         };
         self.changed.insert(key, new);

@@ -1,8 +1,8 @@
-//! The values that the store keeps: the part of JSON that means the same everywhere.
+//! Stored values: the subset of JSON that every encoding represents exactly.
 //!
-//! Numbers are 64-bit integers only. Fractions would have to survive every trip between text and
-//! binary on every replica bit for bit, and tests compare written and read values for equality, so
-//! a rounded number would look like a bug of the store.
+//! Numbers are 64-bit integers only. Floating-point numbers would have to survive every conversion
+//! between text and binary bit for bit. Tests compare written and read values for equality, so a
+//! rounding error would look like a bug in the store.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use std::sync::Arc;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A value of the store. For clients it is plain JSON. Cloning is cheap.
+/// A stored value, which clients see as plain JSON. Cloning is cheap.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Value {
-    /// No value: a key that was never written, or was deleted, reads as this.
+    /// The value of a key that was never written or was deleted.
     #[default]
     Null,
-    /// A truth value.
+    /// A boolean.
     Bool(bool),
     /// An integer.
     Int(i64),
@@ -27,17 +27,17 @@ pub enum Value {
 }
 
 impl Value {
-    /// Text from a string slice.
+    /// Creates a text value.
     pub fn text(text: &str) -> Self {
         Value::Text(Arc::from(text))
     }
 
-    /// A list of values.
+    /// Creates a list value.
     pub fn list(items: impl IntoIterator<Item = Value>) -> Self {
         Value::List(Arc::new(items.into_iter().collect()))
     }
 
-    /// The kind of the value, for messages: `text`, `an integer`, ...
+    /// Returns the type name for error messages, such as `text` or `an integer`.
     pub fn kind(&self) -> &'static str {
         match self {
             Value::Null => "null",
@@ -48,7 +48,7 @@ impl Value {
         }
     }
 
-    /// How deeply lists are nested: 0 for everything that is not a list.
+    /// Returns the nesting depth of lists, which is 0 for a scalar.
     pub fn depth(&self) -> usize {
         match self {
             Value::List(items) => 1 + items.iter().map(Value::depth).max().unwrap_or(0),
@@ -56,13 +56,13 @@ impl Value {
         }
     }
 
-    /// Its approximate size in bytes, for limits: 8, and the size of its text or elements.
+    /// Returns the approximate size in bytes: 8 plus the size of the text or the elements.
     pub fn size(&self) -> usize {
-        const ITSELF: usize = 8;
+        const OVERHEAD: usize = 8;
         match self {
-            Value::Null | Value::Bool(_) | Value::Int(_) => ITSELF,
-            Value::Text(text) => ITSELF + text.len(),
-            Value::List(items) => ITSELF + items.iter().map(Value::size).sum::<usize>(),
+            Value::Null | Value::Bool(_) | Value::Int(_) => OVERHEAD,
+            Value::Text(text) => OVERHEAD + text.len(),
+            Value::List(items) => OVERHEAD + items.iter().map(Value::size).sum::<usize>(),
         }
     }
 }
@@ -80,7 +80,7 @@ impl From<&str> for Value {
 }
 
 impl fmt::Display for Value {
-    /// The value as JSON.
+    /// Formats the value as JSON.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let json = serde_json::to_string(self).map_err(|_| fmt::Error)?;
         f.write_str(&json)
@@ -91,7 +91,7 @@ impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Value::Null => serializer.serialize_unit(),
-            Value::Bool(truth) => serializer.serialize_bool(*truth),
+            Value::Bool(boolean) => serializer.serialize_bool(*boolean),
             Value::Int(int) => serializer.serialize_i64(*int),
             Value::Text(text) => serializer.serialize_str(text),
             Value::List(items) => items.serialize(serializer),
@@ -118,8 +118,8 @@ impl<'de> Visitor<'de> for ValueVisitor {
         Ok(Value::Null)
     }
 
-    fn visit_bool<E: Error>(self, truth: bool) -> Result<Value, E> {
-        Ok(Value::Bool(truth))
+    fn visit_bool<E: Error>(self, boolean: bool) -> Result<Value, E> {
+        Ok(Value::Bool(boolean))
     }
 
     fn visit_i64<E: Error>(self, int: i64) -> Result<Value, E> {
@@ -158,10 +158,10 @@ mod tests {
     }
 
     #[test]
-    fn what_could_change_on_the_way_is_refused() {
+    fn floats_oversized_integers_and_objects_are_rejected() {
         for json in ["1.5", "1e3", "9223372036854775808", "18446744073709551616", "{\"a\":1}"] {
             let result = serde_json::from_str::<Value>(json);
-            assert!(result.is_err(), "{json} was taken for {result:?}");
+            assert!(result.is_err(), "{json} was parsed as {result:?}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! When keys were last changed, so that a transaction can be validated: whether what it has read, or
-//! is about to change, is as it was when it was read.
+//! Per-key versions, used to validate that a transaction's keys were not modified after its read
+//! phase.
 
 use std::collections::BTreeMap;
 
@@ -7,37 +7,39 @@ use serde::{Deserialize, Serialize};
 
 use super::Key;
 
-/// For how many changes a key's last one is remembered at least. A transaction that was read before
-/// these is taken for outdated.
-const REMEMBERED: u64 = 1 << 16;
+/// Minimum number of recent modifications that are tracked. A transaction whose read phase is older
+/// fails validation.
+const RETAINED_CHANGES: u64 = 1 << 16;
 
-/// The last change of each key, among the latest changes.
+/// The sequence number of each key's last modification, for recently modified keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Versions {
-    /// The number of the latest change.
+    /// Sequence number of the latest modification to any key.
     latest: u64,
     keys: BTreeMap<Key, u64>,
 }
 
 impl Versions {
-    /// The number of the latest change.
+    /// Returns the sequence number of the latest modification.
     pub(super) fn latest(&self) -> u64 {
         self.latest
     }
 
-    /// Notes that a key changes.
-    pub(super) fn change(&mut self, key: &Key) {
+    /// Records a modification of `key`.
+    pub(super) fn record_change(&mut self, key: &Key) {
         self.latest += 1;
         self.keys.insert(key.clone(), self.latest);
-        if self.keys.len() as u64 > 2 * REMEMBERED {
+        if self.keys.len() as u64 > 2 * RETAINED_CHANGES {
             let latest = self.latest;
-            self.keys.retain(|_, change| *change + REMEMBERED >= latest);
+            self.keys.retain(|_, change| *change + RETAINED_CHANGES >= latest);
         }
     }
 
-    /// Whether a key has changed since the change of this number, or may have.
+    /// Returns `true` if `key` was modified after sequence number `since`, or if `since` is too old
+    /// to tell.
     pub(super) fn has_changed(&self, key: &Key, since: u64) -> bool {
-        since + REMEMBERED < self.latest || self.keys.get(key).is_some_and(|last| *last > since)
+        since + RETAINED_CHANGES < self.latest
+            || self.keys.get(key).is_some_and(|last| *last > since)
     }
 }
 
@@ -45,19 +47,20 @@ impl Versions {
 mod tests {
     use super::*;
 
-    /// However many keys there are: a change is forgotten only when who asks for it is outdated.
+    /// Pruning never hides a conflict: a version is dropped only once every reader that needs it is
+    /// too old to pass validation.
     #[test]
-    fn a_change_is_noticed_however_many_follow() {
+    fn conflict_is_detected_after_old_versions_are_pruned() {
         let mut versions = Versions::default();
         let (first, other) = (Key::from("first"), Key::from("other"));
-        versions.change(&first);
+        versions.record_change(&first);
         assert!(versions.has_changed(&first, 0) && !versions.has_changed(&first, 1));
         assert!(!versions.has_changed(&other, 0));
-        for number in 0..3 * REMEMBERED {
-            versions.change(&number.to_string().into());
+        for number in 0..3 * RETAINED_CHANGES {
+            versions.record_change(&number.to_string().into());
             assert!(versions.has_changed(&first, 0));
         }
-        assert!(versions.keys.len() as u64 <= 2 * REMEMBERED);
+        assert!(versions.keys.len() as u64 <= 2 * RETAINED_CHANGES);
         assert!(!versions.has_changed(&first, versions.latest()));
     }
 }
