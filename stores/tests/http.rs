@@ -1,4 +1,4 @@
-//! Live nodes over HTTP: what clients are promised, on one node and on three.
+//! Tests of the client-facing HTTP API on live clusters of one and three nodes.
 
 mod cluster;
 #[path = "http/snapshots.rs"]
@@ -6,7 +6,7 @@ mod snapshots;
 
 use std::time::{Duration, Instant};
 
-use cluster::{Cluster, PATIENCE};
+use cluster::{Cluster, TIMEOUT};
 use rashomon_stores::kv::STEPS_MAX;
 use rashomon_stores::node::server::{
     CLIENT_MAX, CONTEXT_HEADER, DEPTH_MAX, KEY_MAX, SEQUENCE_HEADER, SESSION_HEADER, TO_HEADER,
@@ -24,8 +24,8 @@ async fn expect_ok(cluster: &Cluster, at: NodeId, call: (Method, &str, Value), e
     let (method, path, body) = call;
     let request = cluster.request(at, method.clone(), path);
     let request = if body.is_null() { request } else { request.json(&body) };
-    let (status, answer) = cluster.send(request).await;
-    assert_eq!((status, answer), (StatusCode::OK, expected), "{method} {path} {body}");
+    let (status, response_body) = cluster.send(request).await;
+    assert_eq!((status, response_body), (StatusCode::OK, expected), "{method} {path} {body}");
 }
 
 #[tokio::test]
@@ -68,7 +68,7 @@ async fn one_node_serves_every_operation() {
 }
 
 #[tokio::test]
-async fn a_transaction_takes_effect_whole_and_once_or_not_at_all() {
+async fn transactions_are_atomic_and_deduplicated() {
     let cluster = Cluster::start(1).await;
     cluster.leader().await;
     let transact = |sequence: u64, steps: Value| {
@@ -87,12 +87,15 @@ async fn a_transaction_takes_effect_whole_and_once_or_not_at_all() {
         let expected = json!({"reads": [1, [1], null]});
         assert_eq!(transact(1, steps.clone()).await, (StatusCode::OK, expected));
     }
-    let unsuited =
+    let mistyped =
         json!([{"write": {"key": "x", "value": 2}}, {"increment": {"key": "log", "by": 1}}]);
-    for (sequence, steps, error) in [(2, steps, "unexpected"), (3, unsuited, "type-mismatch")] {
-        let (status, answer) = transact(sequence, steps).await;
-        assert_eq!(status, StatusCode::CONFLICT, "{answer}");
-        assert_eq!((&answer["error"], &answer["definite"]), (&json!(error), &json!(true)));
+    for (sequence, steps, error) in [(2, steps, "unexpected"), (3, mistyped, "type-mismatch")] {
+        let (status, response_body) = transact(sequence, steps).await;
+        assert_eq!(status, StatusCode::CONFLICT, "{response_body}");
+        assert_eq!(
+            (&response_body["error"], &response_body["definite"]),
+            (&json!(error), &json!(true))
+        );
     }
     for (key, value) in [("x", json!(1)), ("log", json!([1])), ("n", json!(5))] {
         let path = format!("/kv/{key}");
@@ -101,7 +104,7 @@ async fn a_transaction_takes_effect_whole_and_once_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn stores_that_order_each_key_separately_refuse_transactions() {
+async fn stores_that_order_each_key_separately_reject_transactions() {
     for (store, code) in [
         ("single", StatusCode::OK),
         ("raft:isolation=read-committed", StatusCode::OK),
@@ -114,34 +117,39 @@ async fn stores_that_order_each_key_separately_refuse_transactions() {
         }
         let steps = json!([{"read": {"key": "x"}}, {"increment": {"key": "x", "by": 1}}]);
         let request = cluster.request(N1, Method::POST, "/txn").json(&json!({ "steps": steps }));
-        let (status, answer) = cluster.send(request).await;
-        assert_eq!(status, code, "{store}: {answer}");
+        let (status, response_body) = cluster.send(request).await;
+        assert_eq!(status, code, "{store}: {response_body}");
         let expected = match code {
             StatusCode::OK => ("reads", json!([null])),
             _ => ("error", json!("inapplicable")),
         };
-        assert_eq!(answer[expected.0], expected.1, "{store}");
+        assert_eq!(response_body[expected.0], expected.1, "{store}");
     }
 }
 
-/// A port that a node has left may be another's: what is meant for the one is not for the other.
+/// Another node may reuse a stopped node's port, and must not serve requests meant for the old one.
 #[tokio::test]
 async fn a_request_for_another_node_has_no_effect() {
     let cluster = Cluster::start(1).await;
     cluster.leader().await;
     let about = cluster.send(cluster.request(N1, Method::GET, "/status")).await.1;
-    let ours = about["cluster"].as_str().expect("it tells its cluster").to_owned();
+    let cluster_name = about["cluster"].as_str().expect("a cluster name").to_owned();
     let put = |to: String, value: u64| {
         let request = cluster.request(N1, Method::PUT, "/kv/x").header(TO_HEADER, to);
         cluster.send(request.json(&json!({"value": value})))
     };
-    assert_eq!(put(addressee(&ours, 1), 1).await.0, StatusCode::OK);
-    for other in [addressee("another", 1), addressee(&ours, 2), ours, "nonsense".to_owned()] {
+    assert_eq!(put(addressee(&cluster_name, 1), 1).await.0, StatusCode::OK);
+    for other in
+        [addressee("another", 1), addressee(&cluster_name, 2), cluster_name, "nonsense".to_owned()]
+    {
         let peer = cluster.request(N1, Method::POST, "/peer").header(TO_HEADER, &other);
         assert_eq!(cluster.send(peer).await.0, StatusCode::MISDIRECTED_REQUEST);
-        let (status, answer) = put(other, 2).await;
+        let (status, response_body) = put(other, 2).await;
         assert_eq!(status, StatusCode::MISDIRECTED_REQUEST);
-        assert_eq!((&answer["error"], &answer["definite"]), (&json!("misdirected"), &json!(true)));
+        assert_eq!(
+            (&response_body["error"], &response_body["definite"]),
+            (&json!("misdirected"), &json!(true))
+        );
     }
     expect_ok(&cluster, N1, (Method::GET, "/kv/x", Value::Null), json!({"value": 1})).await;
 }
@@ -158,8 +166,8 @@ async fn a_repeated_command_takes_effect_once() {
             .json(&json!({"value": value}))
     };
     for (sequence, value) in [(1, "a"), (1, "a"), (2, "b"), (2, "b"), (2, "b")] {
-        let answer = cluster.send(append(sequence, value)).await;
-        assert_eq!(answer, (StatusCode::OK, json!({})));
+        let response_body = cluster.send(append(sequence, value)).await;
+        assert_eq!(response_body, (StatusCode::OK, json!({})));
     }
     let (status, body) = cluster.send(append(1, "a")).await;
     assert_eq!(status, StatusCode::CONFLICT);
@@ -168,7 +176,7 @@ async fn a_repeated_command_takes_effect_once() {
 }
 
 #[tokio::test]
-async fn bad_requests_are_told_so_in_json() {
+async fn bad_requests_get_json_errors() {
     let cluster = Cluster::start(1).await;
     cluster.leader().await;
     let long_key = format!("/kv/{}", "k".repeat(KEY_MAX + 1));
@@ -178,7 +186,8 @@ async fn bad_requests_are_told_so_in_json() {
     let (large, huge) = (text(VALUE_MAX), text(4 << 20));
     let nested =
         |depth: usize| format!("{{\"value\":{}1{}}}", "[".repeat(depth), "]".repeat(depth));
-    let (deepest, deep, bottomless) = (nested(DEPTH_MAX), nested(DEPTH_MAX + 1), nested(100_000));
+    let (deepest, deep, extremely_deep) =
+        (nested(DEPTH_MAX), nested(DEPTH_MAX + 1), nested(100_000));
     let steps = |count| json!({"steps": vec![json!({"read": {"key": "y"}}); count]}).to_string();
     let half = json!({"write": {"key": "y", "value": "v".repeat(VALUE_MAX / 2)}});
     let large_steps = json!({"steps": [half.clone(), half]}).to_string();
@@ -211,7 +220,7 @@ async fn bad_requests_are_told_so_in_json() {
         (&put, "/kv/x", &huge, 413),
         (&put, "/kv/x", &deepest, 200),
         (&put, "/kv/x", &deep, 400),
-        (&put, "/kv/x", &bottomless, 400),
+        (&put, "/kv/x", &extremely_deep, 400),
         (&post, "/kv/x/cas", "{\"new\":1}", 400),
         (&post, "/kv/x/cas", "{\"expected\":1}", 400),
         (&post, "/kv/x/append", "[]", 400),
@@ -231,18 +240,21 @@ async fn bad_requests_are_told_so_in_json() {
     ];
     for (method, path, body, code) in cases {
         let request = cluster.request(N1, (*method).clone(), path).body((*body).to_owned());
-        let (status, answer) = cluster.send(request).await;
+        let (status, response_body) = cluster.send(request).await;
         let shown = body.chars().take(60).collect::<String>();
-        assert_eq!(status.as_u16(), *code, "{method} {path} {shown}: {answer}");
+        assert_eq!(status.as_u16(), *code, "{method} {path} {shown}: {response_body}");
         if status != StatusCode::OK {
-            assert_eq!(answer["definite"], json!(true), "{method} {path} {shown}");
-            assert!(answer["error"].is_string() && answer["message"].is_string(), "{answer}");
+            assert_eq!(response_body["definite"], json!(true), "{method} {path} {shown}");
+            assert!(
+                response_body["error"].is_string() && response_body["message"].is_string(),
+                "{response_body}"
+            );
         }
     }
 }
 
 #[tokio::test]
-async fn sessions_that_make_no_sense_are_refused() {
+async fn invalid_session_headers_are_rejected() {
     let cluster = Cluster::start(1).await;
     cluster.leader().await;
     let long = "c".repeat(CLIENT_MAX + 1);
@@ -262,28 +274,29 @@ async fn sessions_that_make_no_sense_are_refused() {
         if let Some(sequence) = sequence {
             request = request.header(SEQUENCE_HEADER, *sequence);
         }
-        let (status, answer) = cluster.send(request).await;
-        assert_eq!(status, StatusCode::BAD_REQUEST, "{client:?} {sequence:?}: {answer}");
+        let (status, response_body) = cluster.send(request).await;
+        assert_eq!(status, StatusCode::BAD_REQUEST, "{client:?} {sequence:?}: {response_body}");
     }
     expect_ok(&cluster, N1, (Method::GET, "/kv/x", Value::Null), json!({"value": null})).await;
 }
 
 #[tokio::test]
-async fn contexts_are_refused_where_there_are_none_and_where_they_are_nonsense() {
+async fn unsupported_and_malformed_contexts_are_rejected() {
     let cluster = Cluster::start(1).await;
     cluster.leader().await;
     for (context, code) in [("n1:2@3.0", StatusCode::CONFLICT), ("n1", StatusCode::BAD_REQUEST)] {
         for method in [Method::GET, Method::PUT] {
             let request = cluster.request(N1, method, "/kv/x").json(&json!({"value": 1}));
-            let (status, answer) = cluster.send(request.header(CONTEXT_HEADER, context)).await;
-            assert_eq!(status, code, "{context}: {answer}");
-            assert_eq!(answer["definite"], json!(true), "{answer}");
+            let (status, response_body) =
+                cluster.send(request.header(CONTEXT_HEADER, context)).await;
+            assert_eq!(status, code, "{context}: {response_body}");
+            assert_eq!(response_body["definite"], json!(true), "{response_body}");
         }
     }
 }
 
-/// Asks a node of an eventual store, with a context if there is one; expects 200 and this much of the
-/// body, and returns the context in it.
+/// Sends a request with an optional causal context to a node of an eventual store. Asserts status
+/// 200 and the body `expected`, apart from its context, which is returned.
 async fn causal(
     cluster: &Cluster,
     (at, method, path): (u16, Method, &str),
@@ -298,10 +311,17 @@ async fn causal(
     if let Some(context) = context {
         request = request.header(CONTEXT_HEADER, context);
     }
-    let (status, mut answer) = cluster.send(request).await;
-    let told = answer.as_object_mut().and_then(|answer| answer.remove("context"));
-    assert_eq!((status, &answer), (StatusCode::OK, &expected), "{method} {path} at n{at} {body}");
-    told.and_then(|told| told.as_str().map(str::to_owned)).expect("a context")
+    let (status, mut response_body) = cluster.send(request).await;
+    let returned_context =
+        response_body.as_object_mut().and_then(|response_body| response_body.remove("context"));
+    assert_eq!(
+        (status, &response_body),
+        (StatusCode::OK, &expected),
+        "{method} {path} at n{at} {body}"
+    );
+    returned_context
+        .and_then(|returned_context| returned_context.as_str().map(str::to_owned))
+        .expect("a context")
 }
 
 async fn eventual(settings: &str) -> Cluster {
@@ -309,13 +329,14 @@ async fn eventual(settings: &str) -> Cluster {
 }
 
 #[tokio::test]
-async fn concurrent_values_are_all_read_until_somebody_has_seen_them() {
+async fn siblings_are_returned_until_a_write_supersedes_them() {
     let mut cluster = eventual("siblings,sessions").await;
     let put = |at| (at, Method::PUT, "/kv/x");
     let get = |at| (at, Method::GET, "/kv/x");
     causal(&cluster, put(1), json!({"value": 1}), None, json!({})).await;
     let two = causal(&cluster, put(2), json!({"value": 2}), None, json!({})).await;
-    // A node that has less than its client asks the others: no waiting and no looking again.
+    // A node that is behind the client's context fetches from its peers, so the test needs no
+    // polling.
     let both = json!({"values": [1, 2]});
     let seen = causal(&cluster, get(1), Value::Null, Some(&two), both.clone()).await;
     causal(&cluster, get(3), Value::Null, Some(&seen), both).await;
@@ -335,7 +356,7 @@ async fn concurrent_values_are_all_read_until_somebody_has_seen_them() {
 }
 
 #[tokio::test]
-async fn overlapping_quorums_see_what_was_added_and_live_without_one_node() {
+async fn overlapping_quorums_read_updates_with_one_node_down() {
     let mut cluster = eventual("r=2,w=2").await;
     let (get, post) = (Method::GET, Method::POST);
     cluster.stop(NodeId(2)).await;
@@ -352,30 +373,33 @@ async fn overlapping_quorums_see_what_was_added_and_live_without_one_node() {
         causal(&cluster, read, Value::Null, None, json!({"value": sum})).await;
     }
     let append = cluster.request(N1, post, "/kv/list/append").json(&json!({"value": 1}));
-    let (status, answer) = cluster.send(append).await;
-    assert_eq!((status, &answer["error"]), (StatusCode::CONFLICT, &json!("inapplicable")));
+    let (status, response_body) = cluster.send(append).await;
+    assert_eq!((status, &response_body["error"]), (StatusCode::CONFLICT, &json!("inapplicable")));
     cluster.stop(NodeId(3)).await;
     let put = cluster.request(N1, Method::PUT, "/kv/x").json(&json!({"value": 1}));
-    let (status, answer) = cluster.send(put).await;
-    assert_eq!((status, &answer["error"]), (StatusCode::SERVICE_UNAVAILABLE, &json!("unfinished")));
-    assert_eq!(answer["definite"], json!(false), "one disk has it");
+    let (status, response_body) = cluster.send(put).await;
+    assert_eq!(
+        (status, &response_body["error"]),
+        (StatusCode::SERVICE_UNAVAILABLE, &json!("unfinished"))
+    );
+    assert_eq!(response_body["definite"], json!(false), "one replica stored the write");
 }
 
 #[tokio::test]
-async fn a_counter_that_is_full_is_refused() {
+async fn counter_overflow_is_rejected() {
     let cluster = Cluster::start(1).await;
     cluster.leader().await;
     let by = |by: i64| (Method::POST, "/kv/sum/increment", json!({ "by": by }));
     expect_ok(&cluster, N1, by(i64::MAX), json!({})).await;
     let full = cluster.request(N1, Method::POST, "/kv/sum/increment").json(&json!({"by": 1}));
-    let (status, answer) = cluster.send(full).await;
-    assert_eq!((status, &answer["error"]), (StatusCode::CONFLICT, &json!("overflow")));
+    let (status, response_body) = cluster.send(full).await;
+    assert_eq!((status, &response_body["error"]), (StatusCode::CONFLICT, &json!("overflow")));
     expect_ok(&cluster, N1, (Method::GET, "/kv/sum", Value::Null), json!({"value": i64::MAX}))
         .await;
 }
 
 #[tokio::test]
-async fn appending_to_a_number_is_refused_and_changes_nothing() {
+async fn appending_to_a_number_is_rejected_and_changes_nothing() {
     let cluster = Cluster::start(1).await;
     cluster.leader().await;
     expect_ok(&cluster, N1, (Method::PUT, "/kv/x", json!({"value": 7})), json!({})).await;
@@ -387,41 +411,42 @@ async fn appending_to_a_number_is_refused_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn three_nodes_elect_replicate_and_survive_their_leader() {
+async fn three_nodes_elect_replicate_and_survive_leader_failure() {
     let mut cluster = Cluster::start(3).await;
-    cluster.done(Method::PUT, "/kv/x", &json!({"value": "kept"})).await;
+    cluster.send_until_ok(Method::PUT, "/kv/x", &json!({"value": "kept"})).await;
 
     let first = cluster.leader().await;
     cluster.stop(first).await;
-    let read = cluster.done(Method::GET, "/kv/x", &Value::Null).await;
+    let read = cluster.send_until_ok(Method::GET, "/kv/x", &Value::Null).await;
     assert_eq!(read, json!({"value": "kept"}));
     assert_ne!(cluster.leader().await, first);
-    cluster.done(Method::POST, "/kv/x/append", &json!({"value": "!"})).await;
+    cluster.send_until_ok(Method::POST, "/kv/x/append", &json!({"value": "!"})).await;
 
     cluster.restart(first).await;
-    let read = cluster.done(Method::GET, "/kv/x", &Value::Null).await;
+    let read = cluster.send_until_ok(Method::GET, "/kv/x", &Value::Null).await;
     assert_eq!(read, json!({"value": "kept!"}));
     assert_eq!(cluster.status(first).await.about.incarnation, 2);
 }
 
 #[tokio::test]
-async fn who_does_not_lead_says_who_does() {
+async fn follower_redirects_to_the_leader() {
     let cluster = Cluster::start(3).await;
     for method in [Method::GET, Method::DELETE] {
-        // Again only if the leader changes between the questions.
-        let (leader, answer) = loop {
+        // Retry only if the leader changes between these requests.
+        let (leader, response_body) = loop {
             let leader = cluster.leader().await;
             let follower = (1..=3).map(NodeId).find(|id| *id != leader).expect("two others");
             let before = cluster.status(follower).await.status;
-            let answer = cluster.send(cluster.request(follower, method.clone(), "/kv/x")).await;
+            let response_body =
+                cluster.send(cluster.request(follower, method.clone(), "/kv/x")).await;
             let after = cluster.status(follower).await.status;
             if (before.leader, before.term) == (after.leader, after.term)
                 && before.leader == Some(leader)
             {
-                break (leader, answer);
+                break (leader, response_body);
             }
         };
-        let (status, body) = answer;
+        let (status, body) = response_body;
         assert_eq!(status, StatusCode::MISDIRECTED_REQUEST);
         assert_eq!(body["error"], json!("not-leader"));
         assert_eq!(body["leader"], json!(leader));
@@ -430,11 +455,11 @@ async fn who_does_not_lead_says_who_does() {
 }
 
 #[tokio::test]
-async fn what_was_acknowledged_survives_a_restart_of_all() {
+async fn acknowledged_writes_survive_a_full_cluster_restart() {
     let mut cluster = Cluster::start(3).await;
     for number in 0..20 {
         let path = format!("/kv/key-{number}");
-        cluster.done(Method::PUT, &path, &json!({"value": number})).await;
+        cluster.send_until_ok(Method::PUT, &path, &json!({"value": number})).await;
     }
     let leader = cluster.leader().await;
     let term = cluster.status(leader).await.status.term;
@@ -445,32 +470,31 @@ async fn what_was_acknowledged_survives_a_restart_of_all() {
         cluster.restart(id).await;
     }
     let leader = cluster.leader().await;
-    assert!(cluster.status(leader).await.status.term > term, "terms never start again");
+    assert!(cluster.status(leader).await.status.term > term, "the term survives a restart");
     for number in 0..20 {
         let path = format!("/kv/key-{number}");
-        let read = cluster.done(Method::GET, &path, &Value::Null).await;
+        let read = cluster.send_until_ok(Method::GET, &path, &Value::Null).await;
         assert_eq!(read, json!({"value": number}));
     }
 }
 
-/// What a killed process leaves behind is the file as it is while the node runs.
 #[tokio::test]
-async fn a_node_that_was_away_gets_a_snapshot_and_keeps_it() {
+async fn lagging_node_receives_and_persists_a_snapshot() {
     let snapshots = Snapshots { every: 5, chunk_bytes: 64 };
     let mut cluster = Cluster::start_with(3, snapshots).await;
     let leader = cluster.leader().await;
-    let away = NodeId(if leader == NodeId(3) { 1 } else { 3 });
-    cluster.stop(away).await;
+    let lagging = NodeId(if leader == NodeId(3) { 1 } else { 3 });
+    cluster.stop(lagging).await;
     for number in 0..40 {
         let body = json!({ "value": number });
-        cluster.done(Method::POST, "/kv/list/append", &body).await;
+        cluster.send_until_ok(Method::POST, "/kv/list/append", &body).await;
     }
-    cluster.restart(away).await;
+    cluster.restart(lagging).await;
     let caught_up = async |cluster: &Cluster| {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let commit = cluster.status(cluster.leader().await).await.status.commit_index;
-            let status = cluster.status(away).await.status;
+            let status = cluster.status(lagging).await.status;
             if status.applied_index >= commit {
                 return status;
             }
@@ -480,49 +504,50 @@ async fn a_node_that_was_away_gets_a_snapshot_and_keeps_it() {
     };
     let status = caught_up(&cluster).await;
     assert!(status.last_index - status.snapshot_index < 5, "{status:?}");
-    // Alone with what it has on its disk: it begins where its snapshot ends.
+    // Restarted without its peers, the node recovers its state from the snapshot on disk.
     for id in 1..=3 {
         cluster.stop(NodeId(id)).await;
     }
-    cluster.restart(away).await;
-    assert!(cluster.status(away).await.status.applied_index >= 35);
-    for id in (1..=3).filter(|id| *id != away.0) {
+    cluster.restart(lagging).await;
+    assert!(cluster.status(lagging).await.status.applied_index >= 35);
+    for id in (1..=3).filter(|id| *id != lagging.0) {
         cluster.restart(NodeId(id)).await;
     }
     let all: Vec<u32> = (0..40).collect();
-    let answer = cluster.done(Method::GET, "/kv/list", &Value::Null).await;
-    assert_eq!(answer, json!({ "value": all }));
+    let response_body = cluster.send_until_ok(Method::GET, "/kv/list", &Value::Null).await;
+    assert_eq!(response_body, json!({ "value": all }));
 }
 
-/// Sends an operator's order to whoever leads until it is done.
-async fn order(cluster: &Cluster, path: &str, body: Value) {
-    let deadline = Instant::now() + PATIENCE;
+/// Retries an admin request at the current leader until it succeeds.
+async fn admin_request(cluster: &Cluster, path: &str, body: Value) {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let request = cluster.request(cluster.leader().await, Method::POST, path).json(&body);
-        let (status, answer) = cluster.send(request).await;
+        let (status, response_body) = cluster.send(request).await;
         if status == StatusCode::OK {
             return;
         }
-        let passing = [421, 503, 504].contains(&status.as_u16());
-        assert!(passing && Instant::now() < deadline, "{path} {body}: {status} {answer}");
+        let retryable = [421, 503, 504].contains(&status.as_u16());
+        assert!(retryable && Instant::now() < deadline, "{path} {body}: {status} {response_body}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[tokio::test]
-async fn leadership_is_handed_over_and_members_come_and_go() {
+async fn admin_api_transfers_leadership_and_changes_membership() {
     let mut cluster = Cluster::start(3).await;
-    cluster.done(Method::PUT, "/kv/x", &json!({"value": 1})).await;
+    cluster.send_until_ok(Method::PUT, "/kv/x", &json!({"value": 1})).await;
     let before = cluster.leader().await;
     let after = NodeId(before.0 % 3 + 1);
-    order(&cluster, "/admin/transfer", json!({ "to": after })).await;
-    let deadline = Instant::now() + PATIENCE;
+    admin_request(&cluster, "/admin/transfer", json!({ "to": after })).await;
+    let deadline = Instant::now() + TIMEOUT;
     while cluster.leader().await == before {
-        assert!(Instant::now() < deadline, "{before} leads again and again");
-        order(&cluster, "/admin/transfer", json!({ "to": after })).await;
+        assert!(Instant::now() < deadline, "{before} keeps the leadership");
+        admin_request(&cluster, "/admin/transfer", json!({ "to": after })).await;
     }
 
-    // A fourth node knows where the others are; they are told where it is.
+    // The fourth node is configured with its peers' addresses; they learn its address from the
+    // request.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = |address| format!("http://{address}");
     let address = url(listener.local_addr().expect("an address"));
@@ -533,38 +558,40 @@ async fn leadership_is_handed_over_and_members_come_and_go() {
     config.listen.set_port(0);
     (config.id, config.data_dir) = (NodeId(4), data.path().to_owned());
     let fourth = Node::start_on(config.clone(), listener).await.expect("it starts");
-    order(&cluster, "/admin/add", json!({ "node": 4, "address": address })).await;
-    // So that nobody waits for it to follow whoever leads then.
+    admin_request(&cluster, "/admin/add", json!({ "node": 4, "address": address })).await;
+    // Stop the node first, so that `Cluster::leader` does not wait for a removed node to follow the
+    // leader.
     cluster.stop(before).await;
-    order(&cluster, "/admin/remove", json!({ "node": before })).await;
+    admin_request(&cluster, "/admin/remove", json!({ "node": before })).await;
     let status = cluster.status(cluster.leader().await).await.status;
     let voters: Vec<NodeId> = (1..=4).map(NodeId).filter(|id| *id != before).collect();
     assert_eq!((status.voters, status.learners), (voters, Vec::new()));
-    cluster.done(Method::PUT, "/kv/x", &json!({"value": 2})).await;
+    cluster.send_until_ok(Method::PUT, "/kv/x", &json!({"value": 2})).await;
 
-    let nonsense = [
+    let invalid_requests = [
         ("/admin/transfer", json!({ "to": 9 }), 409),
         ("/admin/add", json!({ "node": 0 }), 400),
         ("/admin/add", json!({ "node": 5, "address": "nowhere" }), 400),
         ("/admin/remove", json!({ "nodes": [1] }), 400),
     ];
-    for (path, body, code) in nonsense {
+    for (path, body, code) in invalid_requests {
         let request = cluster.request(cluster.leader().await, Method::POST, path).json(&body);
-        let (status, answer) = cluster.send(request).await;
-        assert_eq!(status.as_u16(), code, "{path} {body}: {answer}");
+        let (status, response_body) = cluster.send(request).await;
+        assert_eq!(status.as_u16(), code, "{path} {body}: {response_body}");
     }
-    // What it is now a member of is in its log.
-    fourth.stop().await.expect("it ran");
+    // The new node restarts with the configuration from its log.
+    fourth.stop().await.expect("the node stops cleanly");
     let fourth = Node::start(config).await.expect("it starts again");
-    fourth.stop().await.expect("it ran");
+    fourth.stop().await.expect("the node stops cleanly");
 }
 
+/// Copying the database of a running node gives the same file that a killed process leaves behind.
 #[tokio::test]
-async fn what_was_acknowledged_needs_no_orderly_end() {
+async fn acknowledged_writes_survive_an_unclean_shutdown() {
     let cluster = Cluster::start(1).await;
     for number in 0..20 {
         let path = format!("/kv/key-{number}");
-        cluster.done(Method::PUT, &path, &json!({"value": number})).await;
+        cluster.send_until_ok(Method::PUT, &path, &json!({"value": number})).await;
     }
     let mut config = cluster.config(N1).clone();
     let copy = tempfile::tempdir().expect("a directory");
@@ -575,7 +602,7 @@ async fn what_was_acknowledged_needs_no_orderly_end() {
     let node = Node::start(config).await.expect("it recovers");
     for number in 0..20 {
         let url = format!("http://{}/kv/key-{number}", node.address());
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let read = loop {
             let (status, body) = cluster.send(cluster.client.get(&url)).await;
             if status == StatusCode::OK {
@@ -586,7 +613,7 @@ async fn what_was_acknowledged_needs_no_orderly_end() {
         };
         assert_eq!(read, json!({"value": number}));
     }
-    node.stop().await.expect("it ran");
+    node.stop().await.expect("the node stops cleanly");
 }
 
 #[tokio::test]
@@ -599,32 +626,32 @@ async fn a_leader_without_a_majority_acknowledges_nothing() {
     let put = cluster.request(leader, Method::PUT, "/kv/x").json(&json!({"value": 1}));
     let get = cluster.request(leader, Method::GET, "/kv/x");
     let ((put_status, put), (get_status, get)) = tokio::join!(cluster.send(put), cluster.send(get));
-    // It notices before the clients lose their patience.
+    // Check quorum makes the leader step down before the requests time out.
     assert_eq!((put_status.as_u16(), &put["error"]), (503, &json!("lost-leadership")));
-    assert_eq!(put["definite"], json!(false), "it may still happen");
+    assert_eq!(put["definite"], json!(false), "the write may still take effect");
     assert_eq!((get_status.as_u16(), &get["error"]), (503, &json!("lost-leadership")));
-    assert_eq!(get["definite"], json!(true), "a read never happens later");
+    assert_eq!(get["definite"], json!(true), "a read has no effect");
     let again = cluster.request(leader, Method::GET, "/kv/x");
     let (status, body) = cluster.send(again).await;
-    assert_eq!((status.as_u16(), &body["leader"]), (421, &Value::Null), "nobody leads");
+    assert_eq!((status.as_u16(), &body["leader"]), (421, &Value::Null), "there is no leader");
 }
 
 #[tokio::test]
-async fn a_node_refuses_data_that_is_not_its_own() {
+async fn node_rejects_another_nodes_data_directory() {
     let mut cluster = Cluster::start(1).await;
     let good = cluster.config(N1).clone();
 
     let busy = Node::start(good.clone()).await;
     assert!(matches!(busy, Err(NodeError::Listen { .. })), "{busy:?}");
-    let mut elsewhere = good.clone();
-    elsewhere.listen.set_port(0);
-    let open_twice = Node::start(elsewhere.clone()).await;
+    let mut other_port = good.clone();
+    other_port.listen.set_port(0);
+    let open_twice = Node::start(other_port.clone()).await;
     assert!(matches!(open_twice, Err(NodeError::Storage(_))), "{open_twice:?}");
 
     cluster.stop(N1).await;
-    let mut other_node = elsewhere.clone();
+    let mut other_node = other_port.clone();
     other_node.id = NodeId(2);
-    let mut other_cluster = elsewhere.clone();
+    let mut other_cluster = other_port.clone();
     other_cluster.cluster = "another".to_owned();
     for (config, differs) in [(other_node, "node"), (other_cluster, "cluster")] {
         match Node::start(config).await {
@@ -634,26 +661,26 @@ async fn a_node_refuses_data_that_is_not_its_own() {
             other => panic!("{differs}: {other:?}"),
         }
     }
-    let node = Node::start(elsewhere).await.expect("its own node still may");
-    node.stop().await.expect("it ran");
+    let node = Node::start(other_port).await.expect("the owner can still open its data");
+    node.stop().await.expect("the node stops cleanly");
 }
 
 #[tokio::test]
-async fn a_corrupt_data_directory_is_refused_with_its_name() {
+async fn corrupt_database_is_rejected_with_its_file_name() {
     let mut cluster = Cluster::start(1).await;
     cluster.stop(N1).await;
     let file = cluster.config(N1).data_dir.join("node.redb");
-    let sound = std::fs::read(&file).expect("the database");
-    let overwritten = vec![0x5a; sound.len()];
-    for broken in [&overwritten[..], &sound[..sound.len() / 2], b"not a database"] {
+    let intact = std::fs::read(&file).expect("the database");
+    let overwritten = vec![0x5a; intact.len()];
+    for broken in [&overwritten[..], &intact[..intact.len() / 2], b"not a database"] {
         std::fs::write(&file, broken).expect("it can be overwritten");
         let error = Node::start(cluster.config(N1).clone()).await.expect_err("a corrupt file");
         assert!(error.to_string().contains("node.redb"), "{error}");
     }
 }
 
-/// When the node's own clock says that a change was made: the clock's reading in the context that a
-/// write is answered with, in seconds.
+/// Returns the node's clock reading in seconds, taken from the causal context in the response to a
+/// write.
 async fn clock_of(cluster: &Cluster, id: NodeId) -> f64 {
     let request = cluster.request(id, Method::PUT, "/kv/clock").json(&json!({"value": 1}));
     let (status, body) = cluster.send(request).await;
@@ -666,37 +693,40 @@ async fn clock_of(cluster: &Cluster, id: NodeId) -> f64 {
 }
 
 #[tokio::test]
-async fn a_clock_that_is_made_to_be_wrong_shows_it_and_no_other_does() {
+async fn clock_jump_affects_only_the_target_node() {
     let mut cluster = Cluster::start_store("eventual", 1, Snapshots::default()).await;
     let other = Cluster::start_store("eventual", 1, Snapshots::default()).await;
     let ahead = async |cluster: &Cluster| clock_of(cluster, N1).await - clock_of(&other, N1).await;
     let before = ahead(&cluster).await;
-    assert!(before.abs() < 20.0, "both began with the time of day: {before}");
+    assert!(before.abs() < 20.0, "both clocks start at wall-clock time: {before}");
     cluster.node(N1).faults().inject(NodeFault::Leap(Duration::from_secs(3_600)));
     let after = ahead(&cluster).await;
     assert!((3_580.0..3_620.0).contains(&(after - before)), "{before} {after}");
 }
 
 #[tokio::test]
-async fn a_slow_disk_holds_answers_back_and_a_full_one_stops_its_node() {
+async fn slow_disk_delays_responses_and_full_disk_stops_the_node() {
     let mut cluster = Cluster::start_store("single", 1, Snapshots::default()).await;
     let stall = Duration::from_millis(400);
     cluster.node(N1).faults().inject(NodeFault::Stall(stall));
-    let began = Instant::now();
+    let start = Instant::now();
     let put = |value: u8| json!({"value": value});
     let slow = cluster.request(N1, Method::PUT, "/kv/x").json(&put(1));
     assert_eq!(cluster.send(slow).await.0, 200);
-    assert!(began.elapsed() >= stall, "it is not acknowledged before it is durable");
+    assert!(start.elapsed() >= stall, "it is not acknowledged before it is durable");
 
     let faults = cluster.node(N1).faults().clone();
     faults.inject(NodeFault::Stall(Duration::ZERO));
     faults.inject(NodeFault::Full(true));
     let lost = cluster.request(N1, Method::PUT, "/kv/x").json(&put(2)).send().await;
-    assert!(lost.is_err() || lost.is_ok_and(|answer| answer.status() != 200), "no room, no answer");
-    let error = cluster.node(N1).ended().await.expect_err("it cannot go on");
-    assert!(error.to_string().contains("no room"), "{error}");
+    assert!(
+        lost.is_err() || lost.is_ok_and(|response| response.status() != 200),
+        "the write must fail"
+    );
+    let error = cluster.node(N1).ended().await.expect_err("the node stops");
+    assert!(error.to_string().contains("the disk is full"), "{error}");
     cluster.forget(N1);
     cluster.restart(N1).await;
     let (_, body) = cluster.send(cluster.request(N1, Method::GET, "/kv/x")).await;
-    assert_eq!(body["value"], 1, "what was acknowledged is there, and nothing else");
+    assert_eq!(body["value"], 1, "only the acknowledged write survives");
 }

@@ -1,4 +1,5 @@
-//! The state machine against a plain map: any sequence of commands, with and without sessions.
+//! Property tests that compare the state machine with a plain map, for arbitrary commands with and
+//! without sessions.
 
 use std::collections::BTreeMap;
 
@@ -45,9 +46,9 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What a transaction should do: its steps one after the other as commands, and none of them if one is
-/// refused.
-fn one_by_one(store: &mut Store, steps: &[Step]) -> Output {
+/// Reference implementation of a transaction: applies the steps as separate commands, and rolls
+/// back if one is rejected.
+fn reference_transaction(store: &mut Store, steps: &[Step]) -> Output {
     let (mut after, mut reads) = (store.clone(), Vec::new());
     for step in steps {
         let current = after.get(step.key());
@@ -66,18 +67,18 @@ fn one_by_one(store: &mut Store, steps: &[Step]) -> Output {
         };
         match after.apply(&Command { session: None, op }) {
             Output::Done => {}
-            refused => return refused,
+            rejected => return rejected,
         }
     }
     *store = after;
     Output::Reads(reads)
 }
 
-/// What the store should do, said in another way: JSON values in a map, null for what is absent.
+/// Reference model of the store: a map of JSON values, with null for absent keys.
 #[derive(Default)]
-struct Plain(BTreeMap<String, serde_json::Value>);
+struct Model(BTreeMap<String, serde_json::Value>);
 
-impl Plain {
+impl Model {
     fn apply(&mut self, op: &Op) -> Output {
         use serde_json::Value as Json;
         let json = |value: &Value| serde_json::to_value(value).expect("JSON");
@@ -139,65 +140,65 @@ fn mismatch(current: &serde_json::Value, added: &serde_json::Value) -> Output {
 
 proptest! {
     #[test]
-    fn does_what_a_plain_map_does(ops in vec(op(), 0..30)) {
-        let (mut store, mut plain) = (Store::default(), Plain::default());
+    fn store_matches_the_reference_model(ops in vec(op(), 0..30)) {
+        let (mut store, mut model) = (Store::default(), Model::default());
         for op in ops {
-            let expected = plain.apply(&op);
+            let expected = model.apply(&op);
             let output = store.apply(&Command { session: None, op: op.clone() });
             prop_assert_eq!(output, expected, "{:?}", op);
-            for (key, value) in &plain.0 {
+            for (key, value) in &model.0 {
                 prop_assert_eq!(&serde_json::to_value(store.get(key)).expect("JSON"), value);
             }
         }
-        let present = plain.0.values().filter(|value| !value.is_null()).count();
+        let present = model.0.values().filter(|value| !value.is_null()).count();
         prop_assert_eq!(store.iter().count(), present);
     }
 
     #[test]
-    fn a_transaction_is_all_of_its_steps_or_none(
+    fn transactions_are_atomic(
         transactions in vec((vec(step(), 1..6), 1usize..3), 0..12),
     ) {
-        let (mut store, mut once) = (Store::default(), Store::default());
+        let (mut store, mut reference) = (Store::default(), Store::default());
         for ((steps, copies), sequence) in transactions.into_iter().zip(1..) {
-            let expected = one_by_one(&mut once, &steps);
+            let expected = reference_transaction(&mut reference, &steps);
             let session = Some(Session { client: "c".into(), sequence });
             let transaction = Transaction { session, steps, view: None };
             for _ in 0..copies {
                 prop_assert_eq!(store.transact(&transaction), expected.clone());
             }
-            prop_assert!(store.iter().eq(once.iter()));
+            prop_assert!(store.iter().eq(reference.iter()));
         }
     }
 
-    /// Each command is sent up to three times, some of them late: what happens and what is answered
-    /// is the same as if each had been sent once.
+    /// Each command is sent up to three times, followed by a stale one. The state and outputs must
+    /// be the same as if each had been sent once.
     #[test]
     fn commands_of_a_session_take_effect_once(
         commands in vec((0u8..3, op(), 1usize..4), 0..30),
         gap in 1u64..3,
     ) {
-        let (mut store, mut once) = (Store::default(), Store::default());
+        let (mut store, mut reference) = (Store::default(), Store::default());
         let mut sequences = [0; 3];
         for (client, op, copies) in commands {
             let sequence = &mut sequences[client as usize];
             *sequence += gap;
             let session = Session { client: client.to_string().into(), sequence: *sequence };
-            let expected = once.apply(&Command { session: None, op: op.clone() });
+            let expected = reference.apply(&Command { session: None, op: op.clone() });
             for _ in 0..copies {
                 let command = Command { session: Some(session.clone()), op: op.clone() };
                 prop_assert_eq!(store.apply(&command), expected.clone());
             }
-            let late = Session { sequence: session.sequence - gap, ..session.clone() };
-            let answer = store.apply(&Command { session: Some(late), op });
+            let stale = Session { sequence: session.sequence - gap, ..session.clone() };
+            let response_body = store.apply(&Command { session: Some(stale), op });
             let last = session.sequence;
-            prop_assert_eq!(answer, Output::Rejected(Rejection::StaleSequence { last }));
-            prop_assert!(store.iter().eq(once.iter()));
+            prop_assert_eq!(response_body, Output::Rejected(Rejection::StaleSequence { last }));
+            prop_assert!(store.iter().eq(reference.iter()));
         }
     }
 
-    /// A snapshot of the state, sessions included, goes on like the state itself.
+    /// A store restored from a snapshot, including its sessions, behaves like the original.
     #[test]
-    fn survives_being_written_down(
+    fn store_round_trips_through_json(
         before in vec((option::of(0u8..2), op()), 0..15),
         after in vec((option::of(0u8..2), op()), 0..15),
     ) {
@@ -238,7 +239,7 @@ fn an_absent_key_is_null_and_null_is_absent() {
 }
 
 #[test]
-fn appending_has_an_end() {
+fn appends_stop_at_the_size_limit() {
     let mut store = Store::default();
     let text = Value::text(&"x".repeat(60_000));
     let mut append = || {

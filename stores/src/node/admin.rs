@@ -1,5 +1,5 @@
-//! The HTTP API for operators: `POST /admin/transfer`, `/admin/add` and `/admin/remove`, at the
-//! leader.
+//! The admin HTTP API, served by the leader: `POST /admin/transfer`, `/admin/add` and
+//! `/admin/remove`.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use axum::response::Response;
 use serde::Deserialize;
 
 use super::config::check_url;
-use super::server::{Api, Body, Failure, answer, parse};
+use super::server::{Api, Body, Failure, parse, respond};
 use crate::replica::{Admin, NodeId, Request};
 
 #[derive(Deserialize)]
@@ -33,13 +33,14 @@ struct Remove {
 
 type Shared = State<Arc<Api>>;
 
-/// `{"to": 3}`: transfers leadership.
+/// Transfers leadership. The body has the form `{"to": 3}`.
 pub(super) async fn transfer(State(api): Shared, body: Body) -> Result<Response, Failure> {
     let Transfer { to } = parse(&body?)?;
-    order(&api, Admin::Transfer { to }).await
+    submit_admin(&api, Admin::Transfer { to }).await
 }
 
-/// `{"node": 4, "address": "http://127.0.0.1:4004"}`: makes a node a member.
+/// Adds a node to the cluster. The body has the form `{"node": 4, "address":
+/// "http://127.0.0.1:4004"}`.
 pub(super) async fn add(State(api): Shared, body: Body) -> Result<Response, Failure> {
     let Add { node, address } = parse(&body?)?;
     if node == NodeId(0) {
@@ -48,15 +49,15 @@ pub(super) async fn add(State(api): Shared, body: Body) -> Result<Response, Fail
     if let Some(address) = &address {
         check_url(address).map_err(|why| Failure::bad(format!("the address: {why}")))?;
     }
-    order(&api, Admin::AddServer { node, address }).await
+    submit_admin(&api, Admin::AddServer { node, address }).await
 }
 
-/// `{"node": 4}`: removes a node from the members.
+/// Removes a node from the cluster. The body has the form `{"node": 4}`.
 pub(super) async fn remove(State(api): Shared, body: Body) -> Result<Response, Failure> {
     let Remove { node } = parse(&body?)?;
-    order(&api, Admin::RemoveServer { node }).await
+    submit_admin(&api, Admin::RemoveServer { node }).await
 }
 
-async fn order(api: &Api, order: Admin) -> Result<Response, Failure> {
-    answer(api.ask(Request::Admin(order)).await?)
+async fn submit_admin(api: &Api, request: Admin) -> Result<Response, Failure> {
+    respond(api.submit(Request::Admin(request)).await?)
 }

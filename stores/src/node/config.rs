@@ -1,4 +1,4 @@
-//! The configuration of a node. It is JSON, for a harness that starts nodes as processes.
+//! The configuration of a node, which the harness passes to node processes as JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -19,47 +19,48 @@ use crate::{eventual, single};
 pub struct Config {
     /// This node's number, from 1.
     pub id: NodeId,
-    /// Where to listen; port 0 lets the system choose one.
+    /// Address to listen on. With port 0, the operating system chooses a port.
     #[serde(default = "loopback")]
     pub listen: SocketAddr,
-    /// The base URL under which each other node is reached from this one, such as
-    /// `http://127.0.0.1:4002`. Those that are added later may be missing.
+    /// Base URL at which this node reaches each peer, such as `http://127.0.0.1:4002`. Nodes that
+    /// join later may be missing.
     #[serde(default)]
     pub peers: BTreeMap<NodeId, String>,
-    /// The cluster's first members; if absent, this node and all its peers. They are the same for
-    /// every node, also for one that is added later and is not among them. Later changes are in the
-    /// log.
+    /// The cluster's initial members; defaults to this node and all its peers. The set must be the
+    /// same on every node, including nodes that join later and are not in it. Later membership
+    /// changes are stored in the log.
     #[serde(default)]
     pub members: Option<BTreeSet<NodeId>>,
-    /// Where the node keeps its data; created if it does not exist.
+    /// Directory for the node's data; created if it does not exist.
     pub data_dir: PathBuf,
-    /// Which store to run: one of [`Store`] with its settings, or the name of a core that is given to
+    /// The store to run: a [`Store`] with its settings, or the name of a core passed to
     /// [`Node::start_core`](super::Node::start_core).
     #[serde(default = "default_store")]
     pub store: String,
     /// The name of a planted bug, from [`Store::mutants`].
     #[serde(default)]
     pub bug: Option<String>,
-    /// The seed of the node's randomness, mixed with its number and how often it has started.
+    /// Seed for the node's randomness, mixed with its id and incarnation.
     #[serde(default)]
     pub seed: u64,
-    /// The name of the cluster. Nodes refuse messages and data of other clusters, so that a process
-    /// left over from another run does no harm.
+    /// Name of the cluster. Nodes reject messages and data from other clusters, so a process left
+    /// over from another run does no harm.
     #[serde(default = "default_cluster")]
     pub cluster: String,
-    /// Time-outs.
+    /// Timeouts.
     #[serde(default)]
     pub timing: Timing,
-    /// How reads are answered.
+    /// Method that Raft uses to serve reads.
     #[serde(default)]
     pub reads: ReadMode,
-    /// The sizes of quorums, for the store paxos.
+    /// Quorum sizes for the `paxos` store.
     #[serde(default)]
     pub quorums: QuorumSizes,
-    /// When the log is compacted.
+    /// Log compaction settings.
     #[serde(default)]
     pub snapshots: Snapshots,
-    /// The file to which the node appends its trace ([`crate::observe::trace`]); none if absent.
+    /// File to which the node appends its trace ([`crate::observe::trace`]). Tracing is off if
+    /// absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace: Option<PathBuf>,
 }
@@ -76,18 +77,17 @@ fn default_cluster() -> String {
     "rashomon".to_owned()
 }
 
-/// The time-outs of a node, in milliseconds.
+/// The timeouts of a node, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Timing {
-    /// How often a leader sends to its followers.
+    /// Interval between a leader's heartbeats.
     pub heartbeat_ms: u64,
-    /// The least time without a leader before a node stands for election; also the time-out of
-    /// messages to peers.
+    /// Minimum election timeout; also the timeout for messages to peers.
     pub election_min_ms: u64,
-    /// The most such time.
+    /// Maximum election timeout.
     pub election_max_ms: u64,
-    /// The time-out of a client's request.
+    /// Timeout for a client's request.
     pub request_timeout_ms: u64,
 }
 
@@ -102,24 +102,24 @@ impl Default for Timing {
     }
 }
 
-/// The sizes of quorums of promises and acceptances. The default is a majority, or the size that
-/// suits the other.
+/// Paxos quorum sizes. An omitted size is derived from the other one; if both are omitted, both are
+/// majorities.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct QuorumSizes {
-    /// The size of a quorum of promises.
+    /// Size of the prepare (phase 1) quorum.
     pub prepare: Option<u16>,
-    /// The size of a quorum of acceptances.
+    /// Size of the accept (phase 2) quorum.
     pub accept: Option<u16>,
 }
 
-/// When a node compacts its log.
+/// Settings for log compaction and snapshot transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Snapshots {
-    /// After how many applied entries a snapshot replaces them.
+    /// Number of applied entries after which the log is compacted.
     pub every: u64,
-    /// The size of one chunk of a snapshot on its way to another node, in bytes.
+    /// Size of the chunks in which a snapshot is sent to another node, in bytes.
     pub chunk_bytes: usize,
 }
 
@@ -130,8 +130,8 @@ impl Default for Snapshots {
     }
 }
 
-/// The largest chunk of a snapshot that may be configured, in bytes: with every byte escaped it
-/// still fits into a message.
+/// Maximum configurable snapshot chunk size, in bytes. A chunk of this size fits in a message even
+/// if every byte is escaped.
 pub const CHUNK_BYTES_MAX: usize = 1 << 20;
 
 impl Timing {
@@ -139,10 +139,10 @@ impl Timing {
         Duration::from_millis(self.request_timeout_ms)
     }
 
-    /// How long a core waits for other nodes before it refuses a request: less than the time-out of
-    /// the request, so that the client gets the refusal, which says whether the request may have
-    /// taken effect.
-    fn patience(&self) -> Duration {
+    /// Returns how long a core waits for other nodes before it fails a request. This is shorter
+    /// than the request timeout, so that the client gets the core's error, which states whether the
+    /// request may have taken effect.
+    fn core_timeout(&self) -> Duration {
         self.request_timeout() * 3 / 4
     }
 
@@ -151,19 +151,19 @@ impl Timing {
     }
 }
 
-/// What is wrong with a configuration.
+/// Error for an invalid node configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Node numbers start at 1.
+    /// A node has id 0, but ids start at 1.
     #[error("node numbers start at 1, but there is a node 0")]
     NodeZero,
     /// A peer has this node's own number.
     #[error("{0} is among its own peers; name only the other nodes")]
     OwnPeer(NodeId),
-    /// There are no members.
+    /// The member list is empty.
     #[error("members must name at least one node, or be absent for this node and its peers")]
     NoMembers,
-    /// The store always has exactly one node.
+    /// A single-node store has peers or other members.
     #[error("the store {0} has exactly one node: it cannot have peers or other members")]
     NotAlone(Store),
     /// A peer's address is invalid.
@@ -173,22 +173,22 @@ pub enum ConfigError {
         peer: NodeId,
         /// The address.
         url: String,
-        /// What is wrong with it.
+        /// Reason that the address is invalid.
         why: String,
     },
-    /// The time-outs contradict each other.
+    /// The timeouts are inconsistent.
     #[error(
         "timing must satisfy 0 < heartbeat_ms < election_min_ms <= election_max_ms and \
          0 < request_timeout_ms, not {0:?}"
     )]
     Timing(Timing),
-    /// The limits of snapshots are invalid.
+    /// The snapshot settings are out of range.
     #[error("snapshots need 0 < every and 0 < chunk_bytes <= {CHUNK_BYTES_MAX}, not {0:?}")]
     Snapshots(Snapshots),
-    /// Quorums need not meet, or are larger than the cluster.
+    /// Quorums might not intersect, or are larger than the cluster.
     #[error(transparent)]
     Quorums(#[from] QuorumError),
-    /// The store's settings do not suit the number of nodes.
+    /// The store's settings do not support the cluster size.
     #[error(transparent)]
     Nodes(#[from] UnfitNodes),
     /// The store or its bug is not in the catalogue.
@@ -197,7 +197,7 @@ pub enum ConfigError {
 }
 
 impl Config {
-    /// The cluster's first members, in order.
+    /// Returns the cluster's initial members, sorted.
     pub fn members(&self) -> Vec<NodeId> {
         if let Some(members) = &self.members {
             return members.iter().copied().collect();
@@ -208,16 +208,16 @@ impl Config {
         members
     }
 
-    /// Checks the configuration of a node of the catalogue.
+    /// Validates the configuration for a built-in store.
     ///
     /// # Errors
-    /// When it is invalid.
+    /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.check()?;
         self.check_store(self.store.parse()?)
     }
 
-    /// Checks what every core's node needs.
+    /// Validates the settings that are common to all cores.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let members = self.members();
         if [&self.id].into_iter().chain(self.peers.keys()).chain(&members).any(|id| id.0 == 0) {
@@ -269,7 +269,7 @@ impl Config {
         Ok(())
     }
 
-    /// The settings of the Raft core.
+    /// Returns the options for the Raft core.
     pub(super) fn raft_options(
         &self,
         settings: raft::Settings,
@@ -287,13 +287,14 @@ impl Config {
         })
     }
 
-    /// The sizes of quorums: `quorums` has precedence over the store's settings.
+    /// Returns the Paxos quorum sizes. The `quorums` field takes precedence over the store's
+    /// settings.
     fn quorums(&self, settings: paxos::Settings) -> paxos::Settings {
         let QuorumSizes { prepare, accept } = self.quorums;
         paxos::Settings { prepare, accept, competes: false }.or(settings)
     }
 
-    /// The settings of the CASPaxos core.
+    /// Returns the options for the CASPaxos core.
     pub(super) fn paxos_options(
         &self,
         settings: paxos::Settings,
@@ -304,26 +305,26 @@ impl Config {
             trust: if competes { Duration::ZERO } else { defaults.trust },
             prepare_quorum: prepare.map(usize::from),
             accept_quorum: accept.map(usize::from),
-            patience: self.timing.patience(),
-            change_limit: self.timing.patience(),
+            patience: self.timing.core_timeout(),
+            change_limit: self.timing.core_timeout(),
             bug: self.bug.as_deref().map(str::parse).transpose()?,
             ..defaults
         })
     }
 
-    /// The settings of the single node.
+    /// Returns the options for the single-node core.
     pub(super) fn single_options(&self) -> single::Options {
         single::Options { snapshot_every: self.snapshots.every }
     }
 
-    /// The settings of the eventual store's core.
+    /// Returns the options for the eventual store's core.
     pub(super) fn eventual_options(
         &self,
         settings: eventual::Settings,
     ) -> Result<eventual::Options, ConfigError> {
         Ok(eventual::Options {
             settings,
-            patience: self.timing.patience(),
+            patience: self.timing.core_timeout(),
             bug: self.bug.as_deref().map(str::parse).transpose()?,
             ..eventual::Options::default()
         })
@@ -347,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn little_has_to_be_said() {
+    fn minimal_config_gets_defaults() {
         let config = parse(r#"{"id": 2, "data_dir": "d", "peers": {"1": "http://127.0.0.1:1"}}"#);
         assert_eq!(config.validate(), Ok(()));
         assert_eq!(config.members(), [NodeId(1), NodeId(2)]);
@@ -359,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_misspelt_is_not_ignored() {
+    fn unknown_and_missing_fields_are_rejected() {
         for json in [
             r#"{"id": 1, "data_dir": "d", "bugs": "stale-read"}"#,
             r#"{"id": 1, "data_dir": "d", "timing": {"heartbeat": 5}}"#,
@@ -370,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_with_a_reason() {
+    fn invalid_config_is_rejected_with_a_reason() {
         let cases = [
             (r#""id": 0"#, "start at 1"),
             (r#""id": 1, "peers": {"0": "http://127.0.0.1:1"}"#, "start at 1"),

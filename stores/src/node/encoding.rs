@@ -1,7 +1,8 @@
-//! Messages and records of any core as bytes, in [MessagePack](https://msgpack.org).
+//! [MessagePack](https://msgpack.org) encoding of any core's messages and records.
 //!
-//! Fields keep their names, so every type that works with JSON works here, also one that leaves fields out. Links and
-//! the disk do not know the types: both are compiled once, not once for every core.
+//! Field names are encoded, so every type that works with JSON works here, including types that
+//! skip fields. The transport and storage layers see only type-erased values, so they are compiled
+//! once instead of once per core.
 
 use std::fmt::Debug;
 
@@ -10,22 +11,22 @@ pub(super) use rmp_serde::encode::Error as EncodeError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Deeper values are refused, so that no bytes can overflow the stack.
+/// Maximum nesting depth when decoding, so that no input can overflow the stack.
 const DEPTH_MAX: usize = 128;
 
-/// A message or a record. It is encoded when it is sent or written, by the task or thread that does so.
+/// A type-erased message or record. The task or thread that sends or stores it also encodes it.
 pub(super) trait Encode: Debug + Send {
-    /// Appends its bytes.
-    fn write(&self, to: &mut Vec<u8>) -> Result<(), EncodeError>;
+    /// Appends the encoded value to `buffer`.
+    fn write(&self, buffer: &mut Vec<u8>) -> Result<(), EncodeError>;
 }
 
 impl<T: Serialize + Debug + Send> Encode for T {
-    fn write(&self, to: &mut Vec<u8>) -> Result<(), EncodeError> {
-        rmp_serde::encode::write_named(to, self)
+    fn write(&self, buffer: &mut Vec<u8>) -> Result<(), EncodeError> {
+        rmp_serde::encode::write_named(buffer, self)
     }
 }
 
-/// Takes a value off the beginning of some bytes.
+/// Decodes one value from the start of `bytes` and advances the slice past it.
 pub(super) fn read<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, DecodeError> {
     let mut decoder = rmp_serde::Deserializer::new(bytes);
     decoder.set_max_depth(DEPTH_MAX);
@@ -50,7 +51,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_register_with_sessions_comes_back(writes in vec((".{0,2}", 0..4_u64, any::<i64>(), ".{0,3}"), 0..9)) {
+        fn register_with_sessions_round_trips(writes in vec((".{0,2}", 0..4_u64, any::<i64>(), ".{0,3}"), 0..9)) {
             let mut register = Register::default();
             for (client, sequence, number, text) in writes {
                 let session = Some(Session { client: client.into(), sequence });
@@ -66,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_without_an_end_are_refused() {
+    fn excessively_nested_lists_are_rejected() {
         let list_of_one = 0x91;
         assert!(read::<Value>(&mut &vec![list_of_one; 1 << 20][..]).is_err());
     }

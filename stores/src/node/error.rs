@@ -1,4 +1,4 @@
-//! Why a node does not start, or fails.
+//! Errors from starting or running a node.
 
 use std::net::SocketAddr;
 
@@ -8,24 +8,24 @@ use super::storage::StorageError;
 use super::trace_file::TraceError;
 use crate::replica::RecoverError;
 
-/// Why a node does not start, or fails.
+/// An error that prevents a node from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     /// The configuration is invalid.
-    #[error("the configuration of the node is wrong: {0}")]
+    #[error("invalid node configuration: {0}")]
     Config(#[from] ConfigError),
-    /// The address cannot be listened on.
+    /// The listen address cannot be bound.
     #[error("cannot listen on {address}; is another process using it?")]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// The disk cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The storage thread ended without a reason.
+    /// The storage thread ended without reporting an error.
     #[error("the storage thread ended unexpectedly")]
     StorageGone,
     /// The node's trace cannot be written.
@@ -34,10 +34,10 @@ pub enum NodeError {
     /// The protocol cannot use the records on the disk.
     #[error("cannot recover from the data directory: {0}")]
     Recover(#[from] RecoverError),
-    /// The client for talking to peers cannot be made.
-    #[error("cannot prepare the links to the peers")]
+    /// The HTTP client for peer connections cannot be created.
+    #[error("cannot create the HTTP client for peer connections")]
     Links(#[source] reqwest::Error),
-    /// The server stopped.
+    /// The HTTP server failed.
     #[error("the server failed")]
     Serve(#[source] std::io::Error),
     /// A task of the node panicked: a bug.

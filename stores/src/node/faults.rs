@@ -1,22 +1,22 @@
-//! Faults that can be injected into a running node: a wrong clock, a slow, full or failing disk, a
-//! power failure.
+//! Faults that can be injected into a running node: clock faults, a slow, full or failing disk, and
+//! power loss.
 //!
 //! The machine itself is not affected. The node reads its clock and writes to its disk through this
-//! module, and gets the faults on its standard input, one a line:
+//! module, and receives faults on its standard input, one per line:
 //!
-//! | line | what it does |
+//! | line | effect |
 //! |---|---|
-//! | `leap NS` | the clock leaps ahead by NS nanoseconds |
-//! | `rate PERCENT` | the clock runs at PERCENT % of the right rate |
-//! | `strobe NS` | it runs at 190 % and at 10 % in turn, for NS nanoseconds each |
-//! | `stall NS` | every write takes NS nanoseconds longer to be durable |
+//! | `leap NS` | the clock jumps forward by NS nanoseconds |
+//! | `rate PERCENT` | the clock runs at PERCENT % of real time |
+//! | `strobe NS` | the clock alternates between 190 % and 10 %, for NS nanoseconds each |
+//! | `stall NS` | every write takes NS nanoseconds longer to become durable |
 //! | `fill` | the disk is full: the next write fails, and the node stops |
-//! | `balk SEED` | the next sync of the disk fails, and the node stops |
-//! | `room` | the disk has room again, and syncs |
-//! | `meet N ADDRESS` | the new node N has this address |
-//! | `unplug SEED` | the power fails: writes that are not synced are lost, or a part of them that the seed decides |
+//! | `balk SEED` | the next fsync fails, and the node stops |
+//! | `room` | clears a full disk and a pending fsync failure |
+//! | `meet N ADDRESS` | sets the address of the new node N |
+//! | `unplug SEED` | power loss: some or all unsynced writes are lost, as chosen by the seed |
 //!
-//! The clock stays monotonic: it never goes back.
+//! The clock always stays monotonic.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -31,31 +31,32 @@ use tokio::time::Instant;
 use super::volatile::{Loss, VolatileFile};
 use crate::replica::{NodeId, Time};
 
-/// A fault for a node.
+/// A fault to inject into a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeFault {
-    /// Its clock leaps ahead.
+    /// The clock jumps forward.
     Leap(Duration),
-    /// Its clock runs at this percentage of the right rate.
+    /// The clock runs at this percentage of real time.
     Rate(u32),
-    /// Its clock is fast and slow in turn, for this long each; a microsecond at least.
+    /// The clock alternates between fast and slow phases of this length, at least one microsecond.
     Strobe(Duration),
-    /// Its writes take this much longer to be durable.
+    /// Writes take this much longer to become durable.
     Stall(Duration),
-    /// Its disk is full, or has room again and syncs.
+    /// Marks the disk as full or not. Either value also cancels a pending fsync failure.
     Full(bool),
-    /// The next sync of its disk fails; the seed decides which of its writes are lost.
+    /// The next fsync fails; the seed selects which unsynced writes are lost.
     Balk(u64),
-    /// Its power fails; the seed decides which of the unsynced writes are lost.
+    /// Power loss; the seed selects which unsynced writes are lost.
     Unplug(u64),
-    /// Not a fault, but the address of a node that was added.
+    /// Not a fault: announces the address of a node that was added.
     Meet(NodeId, SocketAddr),
 }
 
-/// A line that is not a fault.
+/// Error from parsing a [`NodeFault`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is not a fault of a node: use `leap NS`, `rate PERCENT`, `strobe NS`, `stall NS`, `fill`, `balk SEED`, `room`, `unplug SEED` or `meet N ADDRESS`"
+    "invalid node fault {0:?}: use `leap NS`, `rate PERCENT`, `strobe NS`, `stall NS`, `fill`, \
+     `balk SEED`, `room`, `unplug SEED` or `meet N ADDRESS`"
 )]
 pub struct NoAilment(String);
 
@@ -63,30 +64,30 @@ impl FromStr for NodeFault {
     type Err = NoAilment;
 
     fn from_str(line: &str) -> Result<Self, NoAilment> {
-        let none = || NoAilment(line.to_owned());
+        let invalid = || NoAilment(line.to_owned());
         let (verb, number) = line.split_once(' ').unwrap_or((line, ""));
-        let nanoseconds = || number.parse().map(Duration::from_nanos).map_err(|_| none());
+        let nanoseconds = || number.parse().map(Duration::from_nanos).map_err(|_| invalid());
         match (verb, number) {
             ("leap", _) => Ok(NodeFault::Leap(nanoseconds()?)),
             ("stall", _) => Ok(NodeFault::Stall(nanoseconds()?)),
             ("strobe", _) => match nanoseconds()? {
-                turn if turn >= Duration::from_micros(1) => Ok(NodeFault::Strobe(turn)),
-                _ => Err(none()),
+                phase if phase >= Duration::from_micros(1) => Ok(NodeFault::Strobe(phase)),
+                _ => Err(invalid()),
             },
             ("rate", _) => match number.parse() {
                 Ok(rate @ 1..=1000) => Ok(NodeFault::Rate(rate)),
-                _ => Err(none()),
+                _ => Err(invalid()),
             },
-            ("meet", whom) => {
-                let (node, address) = whom.split_once(' ').ok_or_else(none)?;
-                let node = NodeId(node.parse().map_err(|_| none())?);
-                Ok(NodeFault::Meet(node, address.parse().map_err(|_| none())?))
+            ("meet", arguments) => {
+                let (node, address) = arguments.split_once(' ').ok_or_else(invalid)?;
+                let node = NodeId(node.parse().map_err(|_| invalid())?);
+                Ok(NodeFault::Meet(node, address.parse().map_err(|_| invalid())?))
             }
-            ("balk", seed) => seed.parse().map(NodeFault::Balk).map_err(|_| none()),
-            ("unplug", seed) => seed.parse().map(NodeFault::Unplug).map_err(|_| none()),
+            ("balk", seed) => seed.parse().map(NodeFault::Balk).map_err(|_| invalid()),
+            ("unplug", seed) => seed.parse().map(NodeFault::Unplug).map_err(|_| invalid()),
             ("fill", "") => Ok(NodeFault::Full(true)),
             ("room", "") => Ok(NodeFault::Full(false)),
-            _ => Err(none()),
+            _ => Err(invalid()),
         }
     }
 }
@@ -94,69 +95,69 @@ impl FromStr for NodeFault {
 /// A node's clock and disk, with their faults.
 #[derive(Clone, Debug)]
 pub struct NodeFaults {
-    clock: watch::Sender<Reading>,
+    clock: watch::Sender<ClockState>,
     pub(super) disk: Arc<Disk>,
-    pub(super) met: Met,
+    pub(super) added_peers: AddedPeers,
 }
 
-/// The addresses of nodes that were added while the node runs.
+/// The addresses of peers that were added after this node started.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Met(Arc<Mutex<BTreeMap<NodeId, SocketAddr>>>);
+pub(super) struct AddedPeers(Arc<Mutex<BTreeMap<NodeId, SocketAddr>>>);
 
-impl Met {
-    /// The address of an added node, if it is known.
+impl AddedPeers {
+    /// Returns the base URL of an added node, if known.
     pub(super) fn address(&self, node: NodeId) -> Option<String> {
-        let met = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        met.get(&node).map(|address| format!("http://{address}"))
+        let added_peers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        added_peers.get(&node).map(|address| format!("http://{address}"))
     }
 
-    fn meet(&self, node: NodeId, address: SocketAddr) {
+    fn insert(&self, node: NodeId, address: SocketAddr) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(node, address);
     }
 }
 
-/// The faults of a disk.
+/// The active faults of a node's disk.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     stall_ns: AtomicU64,
     full: AtomicBool,
-    /// If the next sync fails, the seed that decides which of its writes are lost.
-    balk: Mutex<Option<u64>>,
-    /// The database file, once there is one.
+    /// Set if the next fsync must fail; the seed selects which unsynced writes are lost.
+    sync_failure: Mutex<Option<u64>>,
+    /// The database file, once it is open.
     file: OnceLock<Weak<VolatileFile>>,
 }
 
 impl Disk {
-    /// Whether there is room.
+    /// Returns `false` while the disk is full.
     pub(super) fn has_room(&self) -> bool {
         !self.full.load(Ordering::Relaxed)
     }
 
-    /// Waits for a stalled disk, in one of several steps of a write.
-    pub(super) fn linger(&self, steps: u32) {
+    /// Sleeps for one of `steps` equal shares of the injected write delay.
+    pub(super) fn sleep_for_stall(&self, steps: u32) {
         let stall = Duration::from_nanos(self.stall_ns.load(Ordering::Relaxed));
         if !stall.is_zero() {
             std::thread::sleep(stall / steps);
         }
     }
 
-    /// Sets whether the next sync fails.
-    pub(super) fn balk(&self, seed: Option<u64>) {
-        *self.balk.lock().unwrap_or_else(PoisonError::into_inner) = seed;
+    /// Makes the next fsync fail with this seed, or cancels the failure if `seed` is `None`.
+    pub(super) fn set_sync_failure(&self, seed: Option<u64>) {
+        *self.sync_failure.lock().unwrap_or_else(PoisonError::into_inner) = seed;
     }
 
-    /// If this sync fails, the seed that decides which of its writes are lost.
-    pub(super) fn balks(&self) -> Option<u64> {
-        self.balk.lock().unwrap_or_else(PoisonError::into_inner).take()
+    /// Takes the seed of the pending fsync failure, if there is one.
+    pub(super) fn take_sync_failure(&self) -> Option<u64> {
+        self.sync_failure.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Sets the database file.
-    pub(super) fn holds(&self, file: &Arc<VolatileFile>) {
-        // One node opens one file, once.
+    /// Registers the database file, so that a power loss can drop its unsynced writes.
+    pub(super) fn register_file(&self, file: &Arc<VolatileFile>) {
+        // A node opens only one file, so the cell cannot already be set.
         let _ = self.file.set(Arc::downgrade(file));
     }
 
-    fn unplug(&self, seed: u64) {
+    fn lose_power(&self, seed: u64) {
         let file = self.file.get().and_then(Weak::upgrade);
         match file.map(|file| file.lose_power(seed)) {
             Some(Ok(Loss { unsynced, lost })) => {
@@ -168,52 +169,52 @@ impl Disk {
     }
 }
 
-/// What a clock showed at a moment, and its rate since then.
+/// A clock's reading at a reference instant, and its rate since then.
 #[derive(Clone, Copy, Debug)]
-struct Reading {
+struct ClockState {
     at: Instant,
-    shown: Duration,
-    pace: Pace,
+    time: Duration,
+    clock_rate: ClockRate,
 }
 
 /// The rate of a clock.
 #[derive(Clone, Copy, Debug)]
-enum Pace {
-    /// This percentage of the right rate.
-    Even(u32),
-    /// 190 % for this many nanoseconds, and then 10 % for as many, again and again. The average is
-    /// right.
+enum ClockRate {
+    /// A constant rate, as a percentage of real time.
+    Constant(u32),
+    /// Alternates between 190 % and 10 %, for this number of nanoseconds each. The average rate is
+    /// 100 %.
     Strobe(u64),
 }
 
-impl Pace {
-    /// How far the clock advances in this time.
-    fn gains(self, passed: Duration) -> Duration {
+impl ClockRate {
+    /// Returns how far the clock advances during the real time `elapsed`.
+    fn advance_during(self, elapsed: Duration) -> Duration {
         match self {
-            Pace::Even(rate) => passed * rate / 100,
-            Pace::Strobe(turn) => {
-                let (round, passed) = (2 * u128::from(turn), passed.as_nanos());
-                let within = passed % round;
-                let (fast, slow) = (within.min(round / 2), within.saturating_sub(round / 2));
-                nanoseconds(passed - within + (fast * 190 + slow * 10) / 100)
+            ClockRate::Constant(rate) => elapsed * rate / 100,
+            ClockRate::Strobe(phase) => {
+                let (period, elapsed) = (2 * u128::from(phase), elapsed.as_nanos());
+                let within = elapsed % period;
+                let (fast, slow) = (within.min(period / 2), within.saturating_sub(period / 2));
+                nanoseconds(elapsed - within + (fast * 190 + slow * 10) / 100)
             }
         }
     }
 
-    /// The time in which the clock advances this far, or a little further.
-    fn takes(self, gain: Duration) -> Duration {
-        let takes = match self {
-            Pace::Even(rate) => gain.saturating_mul(100) / rate,
-            Pace::Strobe(turn) => {
-                let (round, gain) = (2 * u128::from(turn), gain.as_nanos());
-                let within = gain % round;
-                let fast = u128::from(turn) * 190 / 100;
+    /// Returns the real time that the clock needs to advance by `gain`, rounded up.
+    fn time_to_advance(self, gain: Duration) -> Duration {
+        let real_time = match self {
+            ClockRate::Constant(rate) => gain.saturating_mul(100) / rate,
+            ClockRate::Strobe(phase) => {
+                let (period, gain) = (2 * u128::from(phase), gain.as_nanos());
+                let within = gain % period;
+                let fast = u128::from(phase) * 190 / 100;
                 let (fast, slow) = (within.min(fast), within.saturating_sub(fast));
                 nanoseconds(gain - within + fast * 100 / 190 + slow * 10)
             }
         };
-        // Rounded up twice, so that it is never too early.
-        takes + Duration::from_nanos(12)
+        // Compensates for the two truncating divisions, so that a deadline is never early.
+        real_time + Duration::from_nanos(12)
     }
 }
 
@@ -221,51 +222,52 @@ fn nanoseconds(count: u128) -> Duration {
     Duration::from_nanos(u64::try_from(count).unwrap_or(u64::MAX))
 }
 
-impl Reading {
-    fn shows(self, at: Instant) -> Time {
-        self.shown + self.pace.gains(at.saturating_duration_since(self.at))
+impl ClockState {
+    fn time_at(self, at: Instant) -> Time {
+        self.time + self.clock_rate.advance_during(at.saturating_duration_since(self.at))
     }
 
-    /// Advances the clock, or changes its rate.
-    fn turn(&mut self, at: Instant, fault: NodeFault) {
-        *self = Reading { at, shown: self.shows(at), pace: self.pace };
+    /// Applies a clock jump or rate change at the instant `at`. Ignores other faults.
+    fn apply(&mut self, at: Instant, fault: NodeFault) {
+        *self = ClockState { at, time: self.time_at(at), clock_rate: self.clock_rate };
         match fault {
-            NodeFault::Leap(by) => self.shown += by,
-            NodeFault::Rate(rate) => self.pace = Pace::Even(rate),
-            NodeFault::Strobe(turn) => {
-                self.pace = Pace::Strobe(u64::try_from(turn.as_nanos()).unwrap_or(u64::MAX / 4));
+            NodeFault::Leap(by) => self.time += by,
+            NodeFault::Rate(rate) => self.clock_rate = ClockRate::Constant(rate),
+            NodeFault::Strobe(phase) => {
+                self.clock_rate =
+                    ClockRate::Strobe(u64::try_from(phase.as_nanos()).unwrap_or(u64::MAX / 4));
             }
             _ => {}
         }
     }
 
-    /// The moment at which it shows a time.
-    fn when(self, shown: Time) -> Instant {
-        let left = self.pace.takes(shown.saturating_sub(self.shown));
-        // A deadline that is too far away for the system's clock is as good as none.
-        self.at.checked_add(left).unwrap_or(self.at + Duration::from_secs(3600))
+    /// Returns the instant at which the clock will read `time`.
+    fn instant_of(self, time: Time) -> Instant {
+        let remaining = self.clock_rate.time_to_advance(time.saturating_sub(self.time));
+        // A deadline that overflows `Instant` is replaced by one an hour away.
+        self.at.checked_add(remaining).unwrap_or(self.at + Duration::from_secs(3600))
     }
 }
 
 impl Default for NodeFaults {
-    /// No faults. The clock starts at the time of day, so that stores that order writes by clocks
-    /// give a sensible order for different nodes and incarnations.
+    /// Starts without faults. The clock is initialised from the wall clock, so that timestamps from
+    /// different nodes and incarnations are comparable.
     fn default() -> Self {
         // A time before 1970 counts as 1970.
-        let shown = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let pace = Pace::Even(100);
-        let clock = watch::Sender::new(Reading { at: Instant::now(), shown, pace });
-        NodeFaults { clock, disk: Arc::default(), met: Met::default() }
+        let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let clock_rate = ClockRate::Constant(100);
+        let clock = watch::Sender::new(ClockState { at: Instant::now(), time, clock_rate });
+        NodeFaults { clock, disk: Arc::default(), added_peers: AddedPeers::default() }
     }
 }
 
 impl NodeFaults {
-    /// Injects a fault. After an [`NodeFault::Unplug`] the unsynced writes are lost, and no write
-    /// becomes durable any more; the process must then end at once.
+    /// Injects a fault. After [`NodeFault::Unplug`], unsynced writes are lost and no further write
+    /// becomes durable; the process must then exit immediately.
     pub fn inject(&self, fault: NodeFault) {
         match fault {
             NodeFault::Leap(_) | NodeFault::Rate(_) | NodeFault::Strobe(_) => {
-                self.clock.send_modify(|reading| reading.turn(Instant::now(), fault));
+                self.clock.send_modify(|state| state.apply(Instant::now(), fault));
             }
             NodeFault::Stall(by) => {
                 let nanoseconds = u64::try_from(by.as_nanos()).unwrap_or(u64::MAX);
@@ -273,11 +275,11 @@ impl NodeFaults {
             }
             NodeFault::Full(full) => {
                 self.disk.full.store(full, Ordering::Relaxed);
-                self.disk.balk(None);
+                self.disk.set_sync_failure(None);
             }
-            NodeFault::Balk(seed) => self.disk.balk(Some(seed)),
-            NodeFault::Unplug(seed) => self.disk.unplug(seed),
-            NodeFault::Meet(node, address) => self.met.meet(node, address),
+            NodeFault::Balk(seed) => self.disk.set_sync_failure(Some(seed)),
+            NodeFault::Unplug(seed) => self.disk.lose_power(seed),
+            NodeFault::Meet(node, address) => self.added_peers.insert(node, address),
         }
     }
 
@@ -288,22 +290,22 @@ impl NodeFaults {
 
 /// The node's clock.
 #[derive(Clone, Debug)]
-pub(super) struct Clock(watch::Receiver<Reading>);
+pub(super) struct Clock(watch::Receiver<ClockState>);
 
 impl Clock {
     pub(super) fn now(&self) -> Time {
-        self.0.borrow().shows(Instant::now())
+        self.0.borrow().time_at(Instant::now())
     }
 
-    /// The moment at which it shows a time, at its current rate.
-    pub(super) fn instant(&self, shown: Time) -> Instant {
-        self.0.borrow().when(shown)
+    /// Returns the instant at which the clock will read `time`, at its current rate.
+    pub(super) fn instant(&self, time: Time) -> Instant {
+        self.0.borrow().instant_of(time)
     }
 
-    /// Waits until the clock is changed, after which deadlines must be computed again.
-    pub(super) async fn turned(&mut self) {
+    /// Waits until a fault changes the clock, after which deadlines must be recomputed.
+    pub(super) async fn changed(&mut self) {
         if self.0.changed().await.is_err() {
-            // The clock cannot change any more.
+            // The sender is gone, so the clock will never change again.
             std::future::pending::<()>().await;
         }
     }
@@ -314,7 +316,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_read_and_nonsense_is_refused() {
+    fn parses_fault_lines_and_rejects_invalid_ones() {
         let ns = Duration::from_nanos;
         for (line, fault) in [
             ("leap 3000000000", NodeFault::Leap(ns(3_000_000_000))),
@@ -348,55 +350,55 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_leaps_and_drifts_and_never_goes_back() {
-        let (second, began) = (Duration::from_secs(1), Instant::now());
-        let pace = Pace::Even(100);
-        let mut reading = Reading { at: began, shown: 100 * second, pace };
-        let turn = |reading: &mut Reading, after: u32, shown: u32, fault| {
-            let at = began + after * second;
-            assert_eq!(reading.shows(at), shown * second, "before {fault:?}");
-            reading.turn(at, fault);
+    fn clock_stays_monotonic_under_jumps_and_drift() {
+        let (second, start) = (Duration::from_secs(1), Instant::now());
+        let clock_rate = ClockRate::Constant(100);
+        let mut state = ClockState { at: start, time: 100 * second, clock_rate };
+        let check_and_apply = |state: &mut ClockState, after: u32, time: u32, fault| {
+            let at = start + after * second;
+            assert_eq!(state.time_at(at), time * second, "before {fault:?}");
+            state.apply(at, fault);
         };
-        turn(&mut reading, 1, 101, NodeFault::Leap(5 * second));
-        turn(&mut reading, 1, 106, NodeFault::Rate(200));
-        turn(&mut reading, 2, 108, NodeFault::Rate(25));
-        turn(&mut reading, 6, 109, NodeFault::Rate(100));
-        turn(&mut reading, 7, 110, NodeFault::Full(true));
-        turn(&mut reading, 8, 111, NodeFault::Strobe(5 * second));
-        // A round is fast for five seconds and slow for as many.
-        turn(&mut reading, 18, 121, NodeFault::Strobe(10 * second));
-        turn(&mut reading, 28, 140, NodeFault::Rate(100));
+        check_and_apply(&mut state, 1, 101, NodeFault::Leap(5 * second));
+        check_and_apply(&mut state, 1, 106, NodeFault::Rate(200));
+        check_and_apply(&mut state, 2, 108, NodeFault::Rate(25));
+        check_and_apply(&mut state, 6, 109, NodeFault::Rate(100));
+        check_and_apply(&mut state, 7, 110, NodeFault::Full(true));
+        check_and_apply(&mut state, 8, 111, NodeFault::Strobe(5 * second));
+        // One strobe period is five seconds fast and five seconds slow.
+        check_and_apply(&mut state, 18, 121, NodeFault::Strobe(10 * second));
+        check_and_apply(&mut state, 28, 140, NodeFault::Rate(100));
     }
 
     #[test]
-    fn a_deadline_is_never_told_too_early_and_hardly_too_late() {
+    fn deadline_is_never_early_and_barely_late() {
         let at = Instant::now();
-        let even = [1, 33, 100, 137, 1000].map(|rate| (Pace::Even(rate), rate.min(100)));
-        let strobes = [1_000, 77_777, 200_000_000].map(|turn| (Pace::Strobe(turn), 10));
-        for (pace, slowest) in even.into_iter().chain(strobes) {
+        let even = [1, 33, 100, 137, 1000].map(|rate| (ClockRate::Constant(rate), rate.min(100)));
+        let strobes = [1_000, 77_777, 200_000_000].map(|phase| (ClockRate::Strobe(phase), 10));
+        for (clock_rate, slowest) in even.into_iter().chain(strobes) {
             for ahead in [0, 1, 999, 1_000_003, 7_000_000_001] {
-                let reading = Reading { at, shown: Duration::from_secs(9), pace };
-                let deadline = reading.shown + Duration::from_nanos(ahead);
-                let when = reading.when(deadline);
-                assert!(reading.shows(when) >= deadline, "{pace:?} {ahead}");
-                let most = Duration::from_nanos(ahead * 100 / u64::from(slowest) + 12);
-                assert!(when - at <= most, "{pace:?} {ahead}");
+                let state = ClockState { at, time: Duration::from_secs(9), clock_rate };
+                let deadline = state.time + Duration::from_nanos(ahead);
+                let wake_at = state.instant_of(deadline);
+                assert!(state.time_at(wake_at) >= deadline, "{clock_rate:?} {ahead}");
+                let max_delay = Duration::from_nanos(ahead * 100 / u64::from(slowest) + 12);
+                assert!(wake_at - at <= max_delay, "{clock_rate:?} {ahead}");
             }
         }
     }
 
     #[tokio::test]
-    async fn whoever_waits_for_a_deadline_hears_that_the_clock_was_turned() {
+    async fn clock_change_wakes_waiters() {
         let faults = NodeFaults::default();
         let mut clock = faults.clock();
         let before = clock.now();
         faults.inject(NodeFault::Leap(Duration::from_secs(3600)));
-        clock.turned().await;
+        clock.changed().await;
         assert!(clock.now() >= before + Duration::from_secs(3600));
     }
 
     #[test]
-    fn a_full_disk_refuses_until_it_has_room() {
+    fn full_disk_fault_can_be_set_and_cleared() {
         let faults = NodeFaults::default();
         assert!(faults.disk.has_room());
         faults.inject(NodeFault::Full(true));

@@ -1,47 +1,47 @@
-//! The live host of a core: carries out its effects with real time, disk and network.
+//! The live host of a core, which executes its effects with a real clock, disk and network.
 //!
 //! One task owns the core and feeds it one input at a time, as [`crate::replica`] requires.
-//! Requests, messages and reports of the storage thread arrive through channels. They are handled
-//! before timers that are due: a node that was delayed should handle a waiting heartbeat before its
-//! election timer.
+//! Requests, messages and storage completions arrive through channels and take priority over
+//! expired timers, so that a delayed node handles a queued heartbeat before its election timeout.
 
 use std::collections::BTreeMap;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::faults::{Clock, Met};
+use super::faults::{AddedPeers, Clock};
 use super::snapshot::{self, PartBody};
 use super::storage::{Reports, Storage, StorageError};
 use super::trace_file::{TraceError, TraceFile};
-use super::transport::{Delivery, Letter, Links, Parcel};
+use super::transport::{Delivery, Enveloped, LinkItem, Links};
 use crate::observe::Observer;
 use crate::observe::snapshot::View;
 use crate::replica::{
     Effect, Effects, Gate, Input, NodeId, Replica, Reply, Request, RequestId, Status, Ticket, Time,
 };
 
-/// How many inputs may be queued before their senders have to wait.
+/// Capacity of the host's input queue; senders wait when it is full.
 pub(super) const INBOX_MAX: usize = 1024;
 
-/// How many inputs are handled before timers are checked.
-const TURN: usize = 64;
+/// Maximum number of inputs handled between timer checks.
+const BATCH_MAX: usize = 64;
 
-/// A call of the server to the host.
+/// A call from the HTTP server to the host.
 #[derive(Debug)]
 pub(super) enum Call {
-    /// Messages of a peer, in order.
+    /// Messages from a peer, in order.
     Messages(NodeId, Delivery),
     /// A client's request.
     Request(Request, oneshot::Sender<Reply>),
     /// Asks for the node's status.
     Status(oneshot::Sender<Status>),
-    /// Begins the snapshot of this number, if given, and asks for the number of the latest one.
+    /// Starts the snapshot with this number, if given, and asks for the number of the latest
+    /// snapshot.
     Snapshot(Option<u64>, oneshot::Sender<u64>),
     /// Asks for the node's part of the latest snapshot.
     Part(oneshot::Sender<Option<PartBody>>),
 }
 
-/// Why a host failed.
+/// An error that stops the host.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum HostError {
     #[error(transparent)]
@@ -62,8 +62,9 @@ pub(super) struct Host<R: Replica> {
     clock: Clock,
     storage: Storage,
     links: Links,
-    /// The addresses of nodes that were given to this node only, not to the cluster.
-    met: Met,
+    /// Peer addresses that were announced to this node directly, not through the cluster
+    /// configuration.
+    added_peers: AddedPeers,
     replies: BTreeMap<RequestId, oneshot::Sender<Reply>>,
     requests: u64,
     observer: Observer<R>,
@@ -71,13 +72,13 @@ pub(super) struct Host<R: Replica> {
 }
 
 impl<R: Replica> Host<R> {
-    /// A host for a core that has just recovered, with the effects of its recovery.
+    /// Creates a host for a freshly recovered core and the effects of its recovery.
     pub(super) fn new(
         id: NodeId,
         (core, effects): (R, Effects<R>),
         clock: Clock,
         storage: Storage,
-        (links, met): (Links, Met),
+        (links, added_peers): (Links, AddedPeers),
         (observer, trace): (Observer<R>, Option<TraceFile>),
     ) -> Self {
         Host {
@@ -89,7 +90,7 @@ impl<R: Replica> Host<R> {
             clock,
             storage,
             links,
-            met,
+            added_peers,
             replies: BTreeMap::new(),
             requests: 0,
             observer,
@@ -103,8 +104,8 @@ impl<R: Replica> Host<R> {
         mut calls: mpsc::Receiver<Call>,
         mut reports: Reports,
     ) -> Result<(), HostError> {
-        self.carry_out()?;
-        let mut turn = Vec::with_capacity(TURN);
+        self.execute_effects()?;
+        let mut batch = Vec::with_capacity(BATCH_MAX);
         loop {
             let due = self.timers.values().copied().chain(self.observer.deadline()).min();
             let deadline = due.map(|at| self.clock.instant(at));
@@ -117,20 +118,20 @@ impl<R: Replica> Host<R> {
                     }
                     self.stored(ticket)?;
                 }
-                count = calls.recv_many(&mut turn, TURN) => {
+                count = calls.recv_many(&mut batch, BATCH_MAX) => {
                     if count == 0 {
                         return Ok(());
                     }
-                    for call in turn.drain(..) {
-                        self.take(call)?;
+                    for call in batch.drain(..) {
+                        self.handle_call(call)?;
                     }
                 }
-                // The clock was changed, so the deadlines are computed again.
-                () = self.clock.turned() => {}
+                // A fault changed the clock, so recompute the deadline.
+                () = self.clock.changed() => {}
                 () = sleep_until(deadline) => {}
             }
             self.fire_timers()?;
-            self.look(|observer, now, view| observer.tick(now, view))?;
+            self.observe_with_view(|observer, now, view| observer.tick(now, view))?;
         }
     }
 
@@ -138,12 +139,12 @@ impl<R: Replica> Host<R> {
         self.clock.now()
     }
 
-    fn take(&mut self, call: Call) -> Result<(), HostError> {
+    fn handle_call(&mut self, call: Call) -> Result<(), HostError> {
         match call {
             Call::Messages(from, delivery) => {
-                let parcels = delivery.downcast::<Vec<Parcel<R::Message>>>();
-                for parcel in *parcels.expect("the server reads this core's messages") {
-                    self.unpack(from, parcel)?;
+                let items = delivery.downcast::<Vec<LinkItem<R::Message>>>();
+                for item in *items.expect("the server reads this core's messages") {
+                    self.handle_item(from, item)?;
                 }
             }
             Call::Request(request, reply) => {
@@ -153,11 +154,13 @@ impl<R: Replica> Host<R> {
                 self.observe(|observer, now| observer.asked(now, id, &request))?;
                 self.step(Input::Request { id, request })?;
             }
-            // The caller may have timed out; then the answer is dropped.
+            // The caller may have timed out, in which case the response is dropped.
             Call::Status(reply) => drop(reply.send(self.core.status())),
             Call::Snapshot(begin, reply) => {
                 if let Some(number) = begin {
-                    self.look(|observer, now, view| observer.begin(now, number, view))?;
+                    self.observe_with_view(|observer, now, view| {
+                        observer.begin(now, number, view)
+                    })?;
                 }
                 let _ = reply.send(self.observer.snapshot());
             }
@@ -166,24 +169,23 @@ impl<R: Replica> Host<R> {
         Ok(())
     }
 
-    fn unpack(&mut self, from: NodeId, parcel: Parcel<R::Message>) -> Result<(), HostError> {
-        match parcel {
-            Parcel::Message(Letter { envelope, message }) => {
-                self.look(|observer, now, view| {
+    fn handle_item(&mut self, from: NodeId, item: LinkItem<R::Message>) -> Result<(), HostError> {
+        match item {
+            LinkItem::Message(Enveloped { envelope, message }) => {
+                self.observe_with_view(|observer, now, view| {
                     observer.received(now, from, Some(&envelope), &message, view);
                 })?;
                 self.step(Input::Message { from, message })
             }
-            Parcel::Marker(marker) => {
-                self.look(|observer, now, view| observer.marked(now, from, marker, view))
-            }
+            LinkItem::Marker(marker) => self
+                .observe_with_view(|observer, now, view| observer.marked(now, from, marker, view)),
         }
     }
 
     fn stored(&mut self, ticket: Ticket) -> Result<(), HostError> {
         self.observe(|observer, now| observer.persisted(now, ticket))?;
         for effect in self.gate.stored(ticket).collect::<Vec<_>>() {
-            self.carry_out_one(effect)?;
+            self.execute_effect(effect)?;
         }
         self.step(Input::Stored(ticket))
     }
@@ -193,7 +195,7 @@ impl<R: Replica> Host<R> {
         let due: Vec<R::Timer> =
             self.timers.iter().filter(|(_, at)| **at <= now).map(|(timer, _)| *timer).collect();
         for timer in due {
-            // An earlier one of this round may have moved it.
+            // A timer that fired earlier in this loop may have rescheduled this one.
             if self.timers.get(&timer).is_some_and(|at| *at <= now) {
                 self.timers.remove(&timer);
                 self.step(Input::Timer(timer))?;
@@ -204,32 +206,32 @@ impl<R: Replica> Host<R> {
 
     fn step(&mut self, input: Input<R>) -> Result<(), HostError> {
         self.core.step(self.now(), input, &mut self.effects);
-        self.carry_out()
+        self.execute_effects()
     }
 
-    fn carry_out(&mut self) -> Result<(), HostError> {
+    fn execute_effects(&mut self) -> Result<(), HostError> {
         let effects: Vec<Effect<R>> = self.effects.drain().collect();
         for effect in effects {
             if let Some(effect) = self.gate.admit(effect) {
-                self.carry_out_one(effect)?;
+                self.execute_effect(effect)?;
             }
         }
         Ok(())
     }
 
-    fn carry_out_one(&mut self, effect: Effect<R>) -> Result<(), HostError> {
+    fn execute_effect(&mut self, effect: Effect<R>) -> Result<(), HostError> {
         match effect {
             Effect::Persist { ticket, writes } => self.storage.write(ticket, writes),
             Effect::Send { to, message, .. } => {
-                self.link(to);
+                self.ensure_link(to);
                 let envelope = self.observe(|observer, now| observer.sent(now, to, &message))?;
-                let letter = Letter { envelope, message: Box::new(message) as _ };
-                self.links.send(to, Parcel::Message(letter));
+                let enveloped = Enveloped { envelope, message: Box::new(message) as _ };
+                self.links.send(to, LinkItem::Message(enveloped));
             }
             Effect::Reply { to, reply, .. } => {
                 self.observe(|observer, now| observer.answered(now, to, &reply))?;
                 if let Some(waiting) = self.replies.remove(&to) {
-                    // The client may have timed out; then the reply is dropped.
+                    // The client may have timed out, in which case the reply is dropped.
                     drop(waiting.send(reply));
                 }
             }
@@ -248,32 +250,33 @@ impl<R: Replica> Host<R> {
         Ok(())
     }
 
-    /// Makes a link to a node if there is none yet: it may have been added just now.
-    fn link(&mut self, to: NodeId) {
+    /// Creates a link to `to` if there is none yet, as for a newly added node.
+    fn ensure_link(&mut self, to: NodeId) {
         if !self.links.has(to)
             && let Some(address) =
-                self.met.address(to).or_else(|| self.core.address(to).map(str::to_owned))
+                self.added_peers.address(to).or_else(|| self.core.address(to).map(str::to_owned))
             && let Err(error) = self.links.connect(to, &address)
         {
             tracing::error!("{}: no link to {to}: {error}", self.id);
         }
     }
 
-    /// Reports an event to the observer; its trace is in the file when this returns.
+    /// Reports an event to the observer and writes the resulting trace to the file.
     fn observe<T>(
         &mut self,
-        tell: impl FnOnce(&mut Observer<R>, Time) -> T,
+        report: impl FnOnce(&mut Observer<R>, Time) -> T,
     ) -> Result<T, TraceError> {
         let now = self.now();
-        let said = tell(&mut self.observer, now);
+        let result = report(&mut self.observer, now);
         self.trace.iter_mut().try_for_each(|trace| trace.write(&self.observer.take_trace()))?;
-        Ok(said)
+        Ok(result)
     }
 
-    /// The same with a view of the node. Sends the markers of the observer.
-    fn look(
+    /// Like `observe`, but also gives the observer a view of the node's state, and sends any
+    /// snapshot markers.
+    fn observe_with_view(
         &mut self,
-        tell: impl FnOnce(&mut Observer<R>, Time, &dyn Fn() -> View<R, R::Message>),
+        report: impl FnOnce(&mut Observer<R>, Time, &dyn Fn() -> View<R, R::Message>),
     ) -> Result<(), HostError> {
         let now = self.now();
         let (core, gate) = (&self.core, &self.gate);
@@ -281,10 +284,10 @@ impl<R: Replica> Host<R> {
             let held = gate.messages().map(|(to, message)| (to, message.clone()));
             View { state: core.clone(), held: held.collect() }
         };
-        tell(&mut self.observer, now, &view);
+        report(&mut self.observer, now, &view);
         self.trace.iter_mut().try_for_each(|trace| trace.write(&self.observer.take_trace()))?;
         for (to, marker) in self.observer.take_markers() {
-            self.links.send(to, Parcel::Marker(marker));
+            self.links.send(to, LinkItem::Marker(marker));
         }
         Ok(())
     }

@@ -1,16 +1,16 @@
-//! A node as a process runs it: a core with HTTP, disk and network around it.
+//! A live node: a protocol core with an HTTP server, storage and peer connections.
 //!
 //! | module | role |
 //! |---|---|
 //! | `config` | the configuration of a node |
-//! | `faults` | faults of its clock and its disk |
-//! | `host` | the task that owns the core and carries out its effects |
-//! | `encoding` | messages and records of any core as bytes |
-//! | [`server`], `admin` | the HTTP API, for clients, peers and operators |
+//! | `faults` | injected clock and disk faults |
+//! | `host` | the task that owns the core and executes its effects |
+//! | `encoding` | binary encoding of any core's messages and records |
+//! | [`server`], `admin` | the HTTP API for clients, peers and operators |
 //! | `transport`, `stream` | messages to peers, and their connections |
-//! | `snapshot` | the node's part of a snapshot, over HTTP |
-//! | `storage`, `volatile` | the disk, and the writes that it loses in a power failure |
-//! | `trace_file` | the file with the node's trace |
+//! | `snapshot` | the HTTP API for the node's part of a distributed snapshot |
+//! | `storage`, `volatile` | durable storage, and the loss of unsynced writes on power loss |
+//! | `trace_file` | the node's trace file |
 //!
 //! ```no_run
 //! # async fn example(json: &str) -> Result<(), Box<dyn std::error::Error>> {
@@ -68,16 +68,16 @@ use crate::single::Single;
 use faults::Clock;
 use host::{Call, Host, HostError};
 use server::{About, Api};
-use storage::{Found, Owner, Reports, Storage};
+use storage::{Owner, Reports, Storage, StoredState};
 use trace_file::TraceFile;
 use transport::{Deliver, Links, Traffic};
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// How long a stopping node waits for requests that are being answered.
-const GRACE: Duration = Duration::from_millis(500);
+/// Time that a stopping node waits for in-flight requests.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
-/// A running node. Dropping it stops it, without waiting until it has stopped.
+/// A running node. Dropping the handle stops the node without waiting for it.
 #[derive(Debug)]
 pub struct Node {
     address: SocketAddr,
@@ -87,32 +87,32 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node of the catalogue, on the address in its configuration. Needs a tokio runtime with
-    /// time and I/O; a current-thread runtime is enough.
+    /// Starts a node of a built-in store on its configured address. Requires a tokio runtime with
+    /// time and I/O enabled; a current-thread runtime is enough.
     ///
     /// # Errors
-    /// When the configuration is wrong, the address is taken, or the disk cannot be used.
+    /// Fails if the configuration is invalid, the address is in use, or the disk cannot be used.
     pub async fn start(config: Config) -> Result<Node, NodeError> {
         config.validate()?;
         let listener = listen(config.listen)?;
         Node::start_on(config, listener).await
     }
 
-    /// Starts a node on a bound listener, not on the address in its configuration. So the ports of
-    /// all nodes can be known before any of them runs.
+    /// Starts a node on an already bound listener instead of its configured address. This lets a
+    /// caller know all nodes' ports before starting any of them.
     ///
     /// # Errors
-    /// Like [`Node::start`].
+    /// Same as [`Node::start`].
     pub async fn start_on(config: Config, listener: TcpListener) -> Result<Node, NodeError> {
         config.validate()?;
         start_store(config, listener)?.await
     }
 
-    /// Starts a node of any core, also of one that is not in the catalogue. Of the configuration, the
-    /// settings of the catalogue's stores are not used.
+    /// Starts a node with any core, including one outside the catalogue. Settings in `config` that
+    /// are specific to built-in stores are ignored.
     ///
     /// # Errors
-    /// Like [`Node::start`].
+    /// Same as [`Node::start`].
     pub async fn start_core<R: Replica>(
         config: Config,
         options: R::Options,
@@ -122,10 +122,11 @@ impl Node {
         start::<R>(config, options, listener).await
     }
 
-    /// Runs until `until` resolves, which may inject faults meanwhile, or until the node fails.
+    /// Runs until the future `until` resolves or the node fails. `until` receives a handle for
+    /// injecting faults.
     ///
     /// # Errors
-    /// When the node fails.
+    /// Returns the error that stopped the node.
     pub async fn run(mut self, until: impl AsyncFnOnce(NodeFaults)) -> Result<(), NodeError> {
         tokio::select! {
             () = until(self.faults.clone()) => self.stop().await,
@@ -133,20 +134,20 @@ impl Node {
         }
     }
 
-    /// The faults of its clock and its disk.
+    /// Returns the handle for injecting clock and disk faults.
     pub fn faults(&self) -> &NodeFaults {
         &self.faults
     }
 
-    /// The address on which the node listens.
+    /// Returns the address on which the node listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Stops the node and waits until its disk is closed and its port free.
+    /// Stops the node and waits until its database is closed and its port is free.
     ///
     /// # Errors
-    /// When it had failed before.
+    /// Returns the node's error if it had already failed.
     pub async fn stop(mut self) -> Result<(), NodeError> {
         self.stop.send_replace(true);
         self.ended().await
@@ -155,7 +156,7 @@ impl Node {
     /// Waits until the node fails.
     ///
     /// # Errors
-    /// The reason.
+    /// Returns the error that stopped the node.
     pub async fn ended(&mut self) -> Result<(), NodeError> {
         (&mut self.task).await.unwrap_or_else(|panic| Err(NodeError::Panic(panic)))
     }
@@ -165,8 +166,8 @@ fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
     TcpListener::bind(address).map_err(|source| NodeError::Listen { address, source })
 }
 
-/// Starts a node of the catalogue. This is no `async fn`, because the body of one is compiled in every crate
-/// that calls it, and with it the nodes of all stores.
+/// Starts a node of a built-in store. This is not an `async fn` because every calling crate would
+/// then compile its body, and with it the nodes of all stores.
 fn start_store(
     config: Config,
     listener: TcpListener,
@@ -191,7 +192,7 @@ fn start_store(
     })
 }
 
-/// Starts a node of one core. Only this and the [`Host`] are compiled for each core.
+/// Starts a node with the core `R`. Only this function and [`Host`] are instantiated per core.
 fn start<R: Replica>(
     config: Config,
     options: R::Options,
@@ -200,32 +201,33 @@ fn start<R: Replica>(
     Box::pin(async move {
         let link_timeout = config.timing.link_timeout();
         let (parts, server) = prepare(config, listener, encoding::from_json::<R::Record>).await?;
-        let Parts { setup, found, clock, storage, reports, links, trace } = parts;
-        let (id, incarnation) = (setup.id, found.incarnation);
+        let HostParts { setup, stored, clock, storage, reports, links, trace } = parts;
+        let (id, incarnation) = (setup.id, stored.incarnation);
         let mut effects = Effects::default();
-        let core = R::recover(setup, options, found.records()?, clock.now(), &mut effects)?;
+        let core = R::recover(setup, options, stored.records()?, clock.now(), &mut effects)?;
         let status = core.status();
         let (term, entries) = (status.term, status.last_index);
         tracing::info!(
-            "{id} starts on {}: start {incarnation}, term {term}, {entries} entries",
+            "{id} starts on {}: incarnation {incarnation}, term {term}, {entries} entries",
             server.address
         );
         let (trace, tracer) = trace.unzip();
-        let mut observer = Observer::new(id, tracer, snapshot::manner(link_timeout));
+        let mut observer = Observer::new(id, tracer, snapshot::snapshot_options(link_timeout));
         server.peers.iter().for_each(|peer| observer.meet(*peer));
         observer.started(clock.now(), incarnation);
-        let met = server.faults.met.clone();
-        let host = Host::new(id, (core, effects), clock, storage, (links, met), (observer, trace));
+        let added_peers = server.faults.added_peers.clone();
+        let host =
+            Host::new(id, (core, effects), clock, storage, (links, added_peers), (observer, trace));
         let (calls, inbox) = mpsc::channel(host::INBOX_MAX);
         let host = Box::pin(host.run(inbox, reports));
         Ok(server.start(host, calls, transport::deliver::<R::Message>))
     })
 }
 
-/// What a core and its host start with.
-struct Parts {
+/// The resources needed to start a core and its host.
+struct HostParts {
     setup: Setup,
-    found: Found,
+    stored: StoredState,
     clock: Clock,
     storage: Storage,
     reports: Reports,
@@ -233,7 +235,7 @@ struct Parts {
     trace: Option<(TraceFile, Tracer)>,
 }
 
-/// What the server of a node starts with.
+/// The resources needed to start a node's HTTP server.
 struct Server {
     listener: tokio::net::TcpListener,
     address: SocketAddr,
@@ -246,18 +248,18 @@ struct Server {
     request_timeout: Duration,
 }
 
-/// Opens what a node needs, whatever its core.
+/// Opens the listener, storage, peer links and trace file, none of which depend on the core's type.
 fn prepare(
     config: Config,
     listener: TcpListener,
     convert: storage::Convert,
-) -> BoxFuture<Result<(Parts, Server), NodeError>> {
+) -> BoxFuture<Result<(HostParts, Server), NodeError>> {
     Box::pin(async move {
         let Config { id, ref cluster, ref store, .. } = config;
-        let listening = |source| NodeError::Listen { address: config.listen, source };
-        listener.set_nonblocking(true).map_err(listening)?;
-        let listener = tokio::net::TcpListener::from_std(listener).map_err(listening)?;
-        let address = listener.local_addr().map_err(listening)?;
+        let listen_error = |source| NodeError::Listen { address: config.listen, source };
+        listener.set_nonblocking(true).map_err(listen_error)?;
+        let listener = tokio::net::TcpListener::from_std(listener).map_err(listen_error)?;
+        let address = listener.local_addr().map_err(listen_error)?;
 
         let owner = Owner { cluster: cluster.clone(), id, store: store.clone() };
         let data_dir = config.data_dir.clone();
@@ -266,8 +268,8 @@ fn prepare(
         let opened =
             tokio::task::spawn_blocking(move || storage::open(&data_dir, &owner, disk, convert))
                 .await;
-        let (storage, reports, found) = opened.map_err(NodeError::Panic)??;
-        let incarnation = found.incarnation;
+        let (storage, reports, stored) = opened.map_err(NodeError::Panic)??;
+        let incarnation = stored.incarnation;
         let timeout = config.timing.link_timeout();
         let links = Links::new(cluster, id, &config.peers, timeout).map_err(NodeError::Links)?;
         let trace = config.trace.as_deref().map(|path| TraceFile::open(path, id)).transpose()?;
@@ -292,7 +294,7 @@ fn prepare(
             faults,
         };
         let clock = server.faults.clock();
-        Ok((Parts { setup, found, clock, storage, reports, links, trace }, server))
+        Ok((HostParts { setup, stored, clock, storage, reports, links, trace }, server))
     })
 }
 
@@ -314,12 +316,13 @@ impl Server {
     }
 }
 
-/// Different nodes and incarnations wait differently, also under one seed (SplitMix64's constants).
+/// Derives a distinct seed for each node and incarnation, so that their random timeouts differ. The
+/// constants are from SplitMix64.
 fn mix_seed(seed: u64, id: u64, incarnation: u64) -> u64 {
     seed ^ id.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ incarnation.wrapping_mul(0xbf58_476d_1ce4_e5b9)
 }
 
-/// Runs host and server until the node is stopped or either ends, and then stops both.
+/// Runs the host and the server until the node is stopped or either task ends, then stops both.
 async fn supervise(
     host: BoxFuture<Result<(), HostError>>,
     listener: tokio::net::TcpListener,
@@ -328,14 +331,15 @@ async fn supervise(
 ) -> Result<(), NodeError> {
     let mut tasks = JoinSet::new();
     let host = tasks.spawn(async { host.await.map_err(NodeError::from) });
-    let (down, mut downed) = watch::channel(());
-    let closing = async move { drop(downed.changed().await) };
-    // Answers are small and must not wait for each other. Without the option they still arrive.
+    let (shutdown_sender, mut shutdown_receiver) = watch::channel(());
+    let closing = async move { drop(shutdown_receiver.changed().await) };
+    // Disable Nagle's algorithm, because responses are small. A failure only adds latency, so it is
+    // ignored.
     let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
     let serve = axum::serve(listener, server::router(api)).with_graceful_shutdown(closing);
     tasks.spawn(async { serve.await.map_err(NodeError::Serve) });
     let result = tokio::select! {
-        // A handle that was dropped asks to stop, too.
+        // Dropping the `Node` handle also stops the node.
         _ = stop.wait_for(|stop| *stop) => Ok(()),
         ended = tasks.join_next() => match ended {
             Some(Ok(result)) => result,
@@ -343,12 +347,12 @@ async fn supervise(
             None => Ok(()),
         },
     };
-    // Aborting drops the host where it stands, and with it the disk; requests that wait for it are
-    // answered by that. What the server still has to say then, it may say within the grace.
+    // Aborting the host closes the storage and fails the requests that wait for it. The server then
+    // has the grace period to send those responses.
     host.abort();
-    down.send_replace(());
-    let rest = async { while tasks.join_next().await.is_some() {} };
-    if tokio::time::timeout(GRACE, rest).await.is_err() {
+    shutdown_sender.send_replace(());
+    let remaining_tasks = async { while tasks.join_next().await.is_some() {} };
+    if tokio::time::timeout(SHUTDOWN_GRACE, remaining_tasks).await.is_err() {
         tasks.shutdown().await;
     }
     result

@@ -1,10 +1,10 @@
-//! The HTTP side of a node: `/kv/{key}`, `/txn` and `/status` for clients, `/admin` for operators, `/peer`
-//! for the other nodes.
+//! The HTTP API of a node: `/kv/{key}`, `/txn` and `/status` for clients, `/admin` for operators,
+//! and `/peer` for other nodes.
 //!
-//! Everything that is not an answer is an error in JSON, also for a route that does not exist or a
-//! body that is not JSON: `{"error": "<code>", "message": "...", "leader": <id or null>,
-//! "definite": <bool>}`, where `definite` says that a write certainly has not taken effect and
-//! never will. Reads change nothing, so their errors are always definite.
+//! Every error response has a JSON body, even for an unknown route or a malformed request:
+//! `{"error": "<code>", "message": "...", "leader": <id or null>, "definite": <bool>}`. `definite`
+//! means that a write has certainly not taken effect and never will. Reads change nothing, so their
+//! errors are always definite.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,43 +32,44 @@ use super::transport::{Deliver, Traffic};
 use crate::kv::{self, Command, Op, Output, Rejection, Session, Value};
 use crate::replica::{NodeId, Refusal, Request, Status};
 
-/// The longest key, in bytes.
+/// Maximum key length, in bytes.
 pub const KEY_MAX: usize = 256;
 
 /// The largest value that a request may carry, in bytes; see [`Value::size`].
 pub const VALUE_MAX: usize = 64 << 10;
 
-/// How deeply lists may be nested in a value.
+/// Maximum nesting depth of lists in a value.
 pub const DEPTH_MAX: usize = 16;
 
-/// The longest name of a client in a session, in bytes.
+/// Maximum length of a session's client name, in bytes.
 pub const CLIENT_MAX: usize = 128;
 
 /// The header that names the client of a session.
 pub const SESSION_HEADER: &str = "rashomon-session";
-/// The header with the intended node, as [`addressee`] writes it. It is optional; it prevents that
-/// a request reaches a node of another cluster which has got the port of a stopped one.
+/// Optional header that names the intended node, in the format of [`addressee`]. It keeps a request
+/// from being served by a node of another cluster that has reused the port of a stopped node.
 pub const TO_HEADER: &str = "rashomon-to";
 
-/// A node as [`TO_HEADER`] names it: `CLUSTER/3`.
+/// Formats a node for [`TO_HEADER`], as in `CLUSTER/3`.
 pub fn addressee(cluster: &str, node: u16) -> String {
     format!("{cluster}/{node}")
 }
 
-/// The header that numbers the client's commands.
+/// The header with the sequence number of the client's command.
 pub const SEQUENCE_HEADER: &str = "rashomon-sequence";
 
-/// The header with the client's context of the key, which is the `context` of an earlier answer.
+/// The header with the client's causal context for the key, taken from the `context` field of an
+/// earlier response.
 pub const CONTEXT_HEADER: &str = "rashomon-context";
 
-/// Enough for two values in which every byte is escaped to six.
+/// Maximum size of a client's request body: enough for two values with every byte escaped as six.
 const CLIENT_BODY_MAX: usize = 2 * 6 * VALUE_MAX + 1024;
 
-/// The state of the handlers.
+/// State shared by the HTTP handlers.
 #[derive(Debug)]
 pub(super) struct Api {
     pub(super) calls: mpsc::Sender<Call>,
-    /// Reads the messages of the core.
+    /// Decoder for the core's peer messages.
     pub(super) deliver: Deliver,
     pub(super) traffic: Arc<Traffic>,
     pub(super) commits: Arc<AtomicU64>,
@@ -82,13 +83,13 @@ pub(super) struct Api {
 /// Information that does not change while a node runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct About {
-    /// The name of its cluster.
+    /// Name of the node's cluster.
     pub cluster: String,
-    /// The store it runs.
+    /// Name and settings of the store that the node runs.
     pub store: String,
-    /// The bug planted in it.
+    /// Name of the enabled planted bug, if any.
     pub bug: Option<String>,
-    /// The number of its starts on this data directory.
+    /// Number of times that the node has started on this data directory.
     pub incarnation: u64,
 }
 
@@ -101,23 +102,23 @@ pub struct StatusBody {
     /// Information that does not change while the node runs.
     #[serde(flatten)]
     pub about: About,
-    /// The number of messages sent to peers on connections that worked.
+    /// Number of messages successfully sent to peers.
     pub messages_sent: u64,
     /// The number of messages dropped because a link failed, hung, or was too slow.
     pub messages_dropped: u64,
-    /// The number of durable transactions, each of which may contain several batches.
+    /// Number of database commits, each of which may contain several batches.
     #[serde(default)]
     pub disk_commits: u64,
 }
 
-/// The body of every answer that is not 2xx.
+/// The body of every error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorBody {
-    /// The code of the error, for programs.
+    /// Machine-readable error code.
     pub error: String,
-    /// The description of the error, for people.
+    /// Human-readable description of the error.
     pub message: String,
-    /// The leader, or a member, if that is useful and known.
+    /// The node to retry at, if known: the leader, or a cluster member.
     pub leader: Option<NodeId>,
     /// Whether a write certainly has not taken effect and never will.
     pub definite: bool,
@@ -150,14 +151,14 @@ pub(super) fn router(api: Arc<Api>) -> Router {
         .with_state(api)
 }
 
-/// Refuses requests for other nodes.
+/// Rejects requests that are addressed to another node.
 async fn check_addressee(
     State(api): State<Arc<Api>>,
     request: extract::Request,
     next: middleware::Next,
 ) -> Response {
-    let is_ours = |to: &HeaderValue| to.as_bytes() == api.addressee.as_bytes();
-    if request.headers().get(TO_HEADER).is_none_or(is_ours) {
+    let is_this_node = |to: &HeaderValue| to.as_bytes() == api.addressee.as_bytes();
+    if request.headers().get(TO_HEADER).is_none_or(is_this_node) {
         return next.run(request).await;
     }
     let message = format!("this is {}", api.addressee);
@@ -171,7 +172,7 @@ const NO_METHOD: &str = "GET, PUT and DELETE go to /kv/{key}; POST to its /cas, 
                          /increment, to /txn, /admin/... and /snapshot; GET to /status, /snapshot and \
                          /snapshot/{number}";
 
-/// An answer that is not 2xx.
+/// An error response.
 #[derive(Debug)]
 pub(super) struct Failure {
     code: StatusCode,
@@ -179,7 +180,7 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    /// A failure of a request that certainly had no effect.
+    /// Creates a definite failure: the request had no effect.
     pub(super) fn new(code: StatusCode, error: &str, message: impl Into<String>) -> Self {
         let body = ErrorBody {
             error: error.into(),
@@ -198,8 +199,8 @@ impl Failure {
         Failure::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", message)
     }
 
-    /// A failure after which a write may or may not have taken effect.
-    fn unsure(code: StatusCode, error: &str, message: impl Into<String>) -> Self {
+    /// Creates an indeterminate failure: a write may or may not have taken effect.
+    fn indeterminate(code: StatusCode, error: &str, message: impl Into<String>) -> Self {
         let mut failure = Failure::new(code, error, message);
         failure.body.definite = false;
         failure
@@ -239,15 +240,16 @@ impl Failure {
                 Failure::new(StatusCode::CONFLICT, "unexpected", message)
             }
             Rejection::Overflow => Failure::new(StatusCode::CONFLICT, "overflow", message),
-            // It has no effect now, but an earlier copy of it may have had one.
+            // This attempt has no effect, but an earlier attempt of the same command may have had
+            // one.
             Rejection::StaleSequence { .. } => {
-                Failure::unsure(StatusCode::CONFLICT, "stale-sequence", message)
+                Failure::indeterminate(StatusCode::CONFLICT, "stale-sequence", message)
             }
         }
     }
 
-    /// The same failure for a read, which changes nothing.
-    fn of_a_read(mut self) -> Self {
+    /// Marks the failure as definite, because a read has no effect.
+    fn for_read(mut self) -> Self {
         self.body.definite = true;
         self
     }
@@ -279,33 +281,34 @@ type KeyPath = Result<Path<kv::Key>, PathRejection>;
 pub(super) type Body = Result<Bytes, BytesRejection>;
 
 async fn read(State(api): Shared, key: KeyPath, headers: HeaderMap) -> Result<Response, Failure> {
-    let request = in_context(&headers, Request::Read(checked_key(key)?))?;
-    let output = api.ask(request).await.map_err(Failure::of_a_read)?;
-    answer(output)
+    let request = with_context(&headers, Request::Read(checked_key(key)?))?;
+    let output = api.submit(request).await.map_err(Failure::for_read)?;
+    respond(output)
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ValueBody {
-    #[serde(deserialize_with = "present")]
+    #[serde(deserialize_with = "required")]
     value: Value,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CasBody {
-    #[serde(deserialize_with = "present")]
+    #[serde(deserialize_with = "required")]
     expected: Value,
-    #[serde(deserialize_with = "present")]
+    #[serde(deserialize_with = "required")]
     new: Value,
 }
 
-/// With a function of its own, a field that is missing is an error also where null would do.
-fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
+/// Deserializes a required value. With `deserialize_with`, serde rejects a missing field instead of
+/// treating it as null.
+fn required<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
     Value::deserialize(deserializer)
 }
 
-/// The route of a change that takes a value.
+/// Returns the route for a write operation whose body is `{"value": ...}`.
 fn with_value(method: MethodFilter, op: fn(kv::Key, Value) -> Op) -> MethodRouter<Arc<Api>> {
     on(method, move |State(api): Shared, key: KeyPath, headers: HeaderMap, body: Body| async move {
         let key = checked_key(key)?;
@@ -348,8 +351,8 @@ async fn increment(
 }
 
 async fn status(State(api): Shared) -> Result<Json<StatusBody>, Failure> {
-    let (reply, said) = oneshot::channel();
-    let status = api.hear(Call::Status(reply), said).await?;
+    let (reply, receiver) = oneshot::channel();
+    let status = api.query(Call::Status(reply), receiver).await?;
     Ok(Json(StatusBody {
         status,
         about: api.about.clone(),
@@ -366,36 +369,37 @@ async fn peer(State(api): Shared, request: extract::Request) -> Result<Response,
 impl Api {
     async fn write(&self, headers: &HeaderMap, op: Op) -> Result<Response, Failure> {
         let session = session(headers)?;
-        let request = in_context(headers, Request::Write(Command { session, op }))?;
-        answer(self.ask(request).await?)
+        let request = with_context(headers, Request::Write(Command { session, op }))?;
+        respond(self.submit(request).await?)
     }
 
-    /// Sends a request to the core and waits for the outcome, up to the time-out.
-    pub(super) async fn ask(&self, request: Request) -> Result<Output, Failure> {
+    /// Submits a client request to the core and waits for the outcome, up to the request timeout.
+    pub(super) async fn submit(&self, request: Request) -> Result<Output, Failure> {
         let (reply, outcome) = oneshot::channel();
-        let asked = async {
+        let exchange = async {
             self.call(Call::Request(request, reply)).await?;
             outcome.await.map_err(|_| {
                 let message = "the node stopped before it knew the outcome";
-                Failure::unsure(StatusCode::SERVICE_UNAVAILABLE, "stopped", message)
+                Failure::indeterminate(StatusCode::SERVICE_UNAVAILABLE, "stopped", message)
             })
         };
-        tokio::time::timeout(self.request_timeout, asked)
+        tokio::time::timeout(self.request_timeout, exchange)
             .await
             .map_err(|_| self.timed_out())??
             .map_err(|refusal| Failure::refused(&refusal))
     }
 
-    /// Sends another call to the host and waits for the answer, up to the time-out.
-    pub(super) async fn hear<T>(
+    /// Sends a status or snapshot call to the host and waits for the response, up to the request
+    /// timeout.
+    pub(super) async fn query<T>(
         &self,
         call: Call,
-        said: oneshot::Receiver<T>,
+        receiver: oneshot::Receiver<T>,
     ) -> Result<T, Failure> {
         self.call(call).await?;
-        tokio::time::timeout(self.request_timeout, said)
+        tokio::time::timeout(self.request_timeout, receiver)
             .await
-            .map_err(|_| self.timed_out().of_a_read())?
+            .map_err(|_| self.timed_out().for_read())?
             .map_err(|_| stopping())
     }
 
@@ -405,20 +409,20 @@ impl Api {
 
     fn timed_out(&self) -> Failure {
         let message = format!("no outcome within {} ms", self.request_timeout.as_millis());
-        Failure::unsure(StatusCode::GATEWAY_TIMEOUT, "timeout", message)
+        Failure::indeterminate(StatusCode::GATEWAY_TIMEOUT, "timeout", message)
     }
 }
 
-/// The host did not accept the call.
+/// Returns the error for a call that the host cannot handle because it is shutting down.
 fn stopping() -> Failure {
     Failure::new(StatusCode::SERVICE_UNAVAILABLE, "stopping", "the node is stopping")
 }
 
-pub(super) fn answer(output: Output) -> Result<Response, Failure> {
-    Ok(Json(answer_body(output)?).into_response())
+pub(super) fn respond(output: Output) -> Result<Response, Failure> {
+    Ok(Json(response_body(output)?).into_response())
 }
 
-fn answer_body(output: Output) -> Result<serde_json::Value, Failure> {
+fn response_body(output: Output) -> Result<serde_json::Value, Failure> {
     Ok(match output {
         Output::Done => json!({}),
         Output::Value(value) => json!({ "value": value }),
@@ -428,7 +432,7 @@ fn answer_body(output: Output) -> Result<serde_json::Value, Failure> {
         Output::Cas { applied: false, current } => json!({ "applied": false, "current": current }),
         Output::Rejected(rejection) => return Err(Failure::rejected(&rejection)),
         Output::Causal { context, output } => {
-            let mut body = answer_body(*output)?;
+            let mut body = response_body(*output)?;
             body["context"] = json!(context);
             body
         }
@@ -467,8 +471,8 @@ pub(super) fn check_value(value: &Value) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Adds the client's context to a request, if there is one.
-fn in_context(headers: &HeaderMap, request: Request) -> Result<Request, Failure> {
+/// Wraps `request` with the causal context from the headers, if there is one.
+fn with_context(headers: &HeaderMap, request: Request) -> Result<Request, Failure> {
     let Some(header) = headers.get(CONTEXT_HEADER) else { return Ok(request) };
     let bad = |why: String| Failure::bad(format!("{CONTEXT_HEADER}: {why}"));
     let text = header.to_str().map_err(|_| bad("it is no visible ASCII".to_owned()))?;
@@ -476,14 +480,15 @@ fn in_context(headers: &HeaderMap, request: Request) -> Result<Request, Failure>
     Ok(Request::Causal { context, request: Box::new(request) })
 }
 
-/// The session of a request: both headers or neither.
+/// Parses the optional session from the request headers. The client and sequence headers must
+/// appear together.
 pub(super) fn session(headers: &HeaderMap) -> Result<Option<Session>, Failure> {
     let (client, sequence) = match (headers.get(SESSION_HEADER), headers.get(SEQUENCE_HEADER)) {
         (None, None) => return Ok(None),
         (Some(client), Some(sequence)) => (client, sequence),
         _ => {
-            let both = format!("{SESSION_HEADER} and {SEQUENCE_HEADER} go together");
-            return Err(Failure::bad(both));
+            let message = format!("{SESSION_HEADER} and {SEQUENCE_HEADER} go together");
+            return Err(Failure::bad(message));
         }
     };
     let client = client.to_str().ok().filter(|name| (1..=CLIENT_MAX).contains(&name.len()));

@@ -1,6 +1,6 @@
-//! Snapshots over HTTP: `GET /snapshot` returns the number of the latest one, `POST /snapshot`
-//! begins one, and `GET /snapshot/{number}` returns the node's part of it, as far as it is
-//! recorded; see [`crate::observe::snapshot`].
+//! The HTTP API for distributed snapshots: `GET /snapshot` returns the number of the latest
+//! snapshot, `POST /snapshot` starts one, and `GET /snapshot/{number}` returns the node's part as
+//! recorded so far. See [`crate::observe::snapshot`].
 
 use std::time::Duration;
 
@@ -18,38 +18,39 @@ use crate::observe::cut::would_change;
 use crate::observe::snapshot::{Manner, Part};
 use crate::replica::{Replica, Status};
 
-/// The time-outs of a live node: twice as long as messages may wait for a link.
-pub(super) fn manner(link_timeout: Duration) -> Manner {
+/// Returns the snapshot timeouts for a live node. A node waits twice as long as a message may stay
+/// queued on a link.
+pub(super) fn snapshot_options(link_timeout: Duration) -> Manner {
     Manner { patience: 2 * link_timeout, resend: link_timeout / 6, bug: None }
 }
 
-/// The body of `GET /snapshot` and `POST /snapshot`, and of the answers to them.
+/// The request body of `POST /snapshot`, and the response body of both `GET` and `POST /snapshot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SnapshotBody {
-    /// The number of a snapshot; 0 is none.
+    /// Number of the snapshot; 0 means none.
     pub snapshot: u64,
 }
 
-/// The body of `GET /snapshot/{number}`: a node's part, with its status as its state, and messages
-/// as text.
+/// The response body of `GET /snapshot/{number}`: a node's part of a snapshot, with its [`Status`]
+/// as the state and its messages as text.
 pub type PartBody = Part<Status, Told>;
 
-/// A message that was under way.
+/// A message that was in flight when a snapshot was taken.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Told {
-    /// What kind of message it is, such as `Append`.
+    /// Type of the message, such as `Append`.
     pub kind: String,
-    /// The key that it is about, if it is about one.
+    /// The key that the message concerns, if any.
     pub key: Option<String>,
-    /// Its text.
+    /// Debug representation of the message.
     pub text: String,
-    /// Whether it would change its receiver's digest; unknown for messages that the sender's host
-    /// held back.
+    /// Whether the message would change the receiver's data digest; `None` for messages that the
+    /// sender's host was still holding back.
     pub changes: Option<bool>,
 }
 
-/// A node's part in this form.
+/// Converts a node's part of a snapshot into the response body.
 pub(super) fn body<R: Replica>(part: &Part<R, R::Message>) -> PartBody {
     part.map(
         |part| part.state.status(),
@@ -61,28 +62,28 @@ pub(super) fn body<R: Replica>(part: &Part<R, R::Message>) -> PartBody {
     )
 }
 
-/// The kind of a message, and its key. The messages of all stores have a body, whose variant is the kind; the
-/// key is in the body or beside it.
+/// Extracts a message's type and key. Every store's message has a `body` whose variant name is the
+/// type; the key is a field of either the message or its body.
 fn kind_and_key(message: &impl Serialize) -> (String, Option<String>) {
     let message = serde_json::to_value(message).unwrap_or_default();
-    let (kind, said) = match &message["body"] {
+    let (kind, fields) = match &message["body"] {
         Value::Object(body) => {
-            body.iter().next().map_or(("", &Value::Null), |(kind, it)| (kind, it))
+            body.iter().next().map_or(("", &Value::Null), |(kind, payload)| (kind, payload))
         }
         body => (body.as_str().unwrap_or_default(), &Value::Null),
     };
-    let key = message.get("key").or_else(|| said.get("key"));
+    let key = message.get("key").or_else(|| fields.get("key"));
     (kind.to_owned(), key.and_then(Value::as_str).map(str::to_owned))
 }
 
-/// The number of the latest snapshot.
+/// Returns the number of the latest snapshot.
 pub(super) async fn latest(State(api): Shared) -> Result<Json<SnapshotBody>, Failure> {
-    let (reply, said) = oneshot::channel();
-    let snapshot = api.hear(Call::Snapshot(None, reply), said).await?;
+    let (reply, receiver) = oneshot::channel();
+    let snapshot = api.query(Call::Snapshot(None, reply), receiver).await?;
     Ok(Json(SnapshotBody { snapshot }))
 }
 
-/// Begins a snapshot: the next one, or the one of the number in the body.
+/// Starts the snapshot with the number given in the body, or the next one if the body is empty.
 pub(super) async fn begin(State(api): Shared, body: Body) -> Result<Json<SnapshotBody>, Failure> {
     let body = body?;
     let snapshot = if body.is_empty() {
@@ -90,19 +91,19 @@ pub(super) async fn begin(State(api): Shared, body: Body) -> Result<Json<Snapsho
     } else {
         parse::<SnapshotBody>(&body)?.snapshot
     };
-    let (reply, said) = oneshot::channel();
-    let snapshot = api.hear(Call::Snapshot(Some(snapshot), reply), said).await?;
+    let (reply, receiver) = oneshot::channel();
+    let snapshot = api.query(Call::Snapshot(Some(snapshot), reply), receiver).await?;
     Ok(Json(SnapshotBody { snapshot }))
 }
 
-/// The node's part of a snapshot, if that is the latest one.
+/// Returns the node's part of the requested snapshot, which must be the latest one.
 pub(super) async fn part(
     State(api): Shared,
     number: Result<Path<u64>, PathRejection>,
 ) -> Result<Json<PartBody>, Failure> {
     let Path(number) = number.map_err(|error| Failure::bad(error.body_text()))?;
-    let (reply, said) = oneshot::channel();
-    let part = api.hear(Call::Part(reply), said).await?;
+    let (reply, receiver) = oneshot::channel();
+    let part = api.query(Call::Part(reply), receiver).await?;
     part.filter(|part| part.snapshot == number).map(Json).ok_or_else(|| {
         let message = format!("this node has no part of snapshot {number}, or of a later one");
         Failure::new(StatusCode::NOT_FOUND, "no-snapshot", message)
@@ -115,7 +116,7 @@ mod tests {
     use crate::{eventual, paxos, raft};
 
     #[test]
-    fn a_message_has_a_kind_and_perhaps_a_key() {
+    fn extracts_kind_and_optional_key_from_messages() {
         let at = crate::clock::hybrid::Stamp::default();
         let body = eventual::message::Body::Fetch { key: "x1".into(), read: 3 };
         let fetch = eventual::message::Message { at, body };

@@ -1,19 +1,19 @@
-//! The disk: one redb database per node, written by a thread of its own.
+//! Durable storage: one redb database per node, written by a dedicated thread.
 //!
-//! A commit with its fsync takes milliseconds, and a core may have persisted many batches by then:
-//! the thread takes everything that is waiting into one transaction (group commit), commits it,
-//! and reports the last ticket. Redb's transactions are atomic and durable when they return; after
-//! a crash, the last one committed is found again.
+//! A commit with its fsync takes milliseconds, during which a core may submit many batches. The
+//! thread writes all queued batches in one transaction (group commit) and reports the last ticket.
+//! Redb transactions are atomic, and durable once `commit` returns; after a crash, redb recovers
+//! the last committed one.
 //!
-//! A disk may also return other bytes than were written. Redb's checksums are verified at every
-//! start, and a node with a damaged disk does not start, because a node that has lost data must not
-//! return under its old number (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based
-//! Storage", FAST 2018). For the same reason every commit has two phases: with one phase, redb
-//! treats a damaged transaction like one that a crash has interrupted, and returns to the one
-//! before.
+//! A disk may also corrupt data. Redb's checksums are verified at every start, and a node with a
+//! corrupt database refuses to start, because a node that has lost data must not rejoin under its
+//! old id (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018). For
+//! the same reason every commit uses two phases: with one phase, redb treats a corrupt transaction
+//! as interrupted by a crash and rolls back to the previous one.
 //!
-//! A database of format 1, whose records are JSON, is converted when it is opened. The records and the format number
-//! change in one transaction, so a crash leaves either the old format or the new one.
+//! A database in format 1, whose records are JSON, is converted when it is opened. The records and
+//! the format number change in one transaction, so a crash leaves either the old format or the new
+//! one.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
@@ -31,16 +31,16 @@ use tokio::sync::mpsc as channel;
 
 use super::encoding::{self, Encode};
 use super::faults::Disk;
-use super::volatile::{Held, VolatileFile};
+use super::volatile::{Backend, VolatileFile};
 use crate::replica::{NodeId, Slot, Ticket, Write};
 
 const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records");
-const ABOUT: TableDefinition<'_, &str, &str> = TableDefinition::new("about");
+const METADATA: TableDefinition<'_, &str, &str> = TableDefinition::new("about");
 const FORMAT: &str = "2";
 const JSON_FORMAT: &str = "1";
 const FILE: &str = "node.redb";
 
-/// The owner of the data.
+/// Identity of the node that a database belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Owner {
     pub(super) cluster: String,
@@ -48,15 +48,15 @@ pub(super) struct Owner {
     pub(super) store: String,
 }
 
-/// Why the disk cannot be used.
+/// An error in a node's storage.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The directory cannot be made.
+    /// The data directory cannot be created.
     #[error("cannot create the data directory {}", path.display())]
     Directory {
         /// The directory.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// The database cannot be opened, read or written.
@@ -66,7 +66,7 @@ pub enum StorageError {
         doing: &'static str,
         /// The database file.
         path: PathBuf,
-        /// The error of the database.
+        /// The underlying database error.
         source: Box<redb::Error>,
     },
     /// The database belongs to another node, cluster, store or version of this program.
@@ -78,48 +78,48 @@ pub enum StorageError {
     Foreign {
         /// The database file.
         path: PathBuf,
-        /// What differs.
+        /// Name of the property that differs.
         what: &'static str,
         /// The value in the database.
         found: String,
-        /// The value of this node.
+        /// The value that this node expects.
         expected: String,
     },
     /// The disk is full.
-    #[error("there is no room for {}", path.display())]
+    #[error("cannot write to {}: the disk is full", path.display())]
     Full {
         /// The database file.
         path: PathBuf,
     },
-    /// A record is not as it was written.
+    /// The database is corrupt.
     #[error(
-        "{} is damaged: {why}; the node must not start again under this number, also not with an \
-         empty disk: remove it from the cluster and add another under a new number",
+        "{} is damaged: {why}; the node must not restart with this id, even with an empty disk: \
+         remove it from the cluster and add a node with a new id",
         path.display()
     )]
     Corrupt {
         /// The database file.
         path: PathBuf,
-        /// What is wrong.
+        /// Description of the corruption.
         why: String,
     },
-    /// The thread that writes could not be started.
+    /// The storage thread could not be started.
     #[error("cannot start the storage thread")]
     Thread(#[source] std::io::Error),
 }
 
-/// The content of the disk.
+/// The contents of the database at startup.
 #[derive(Debug)]
-pub(super) struct Found {
-    /// Every record as bytes, in the order of slots.
+pub(super) struct StoredState {
+    /// The encoded records, in slot order.
     records: Vec<(Slot, Vec<u8>)>,
-    /// The number of starts of the node, this one included.
+    /// Number of times that the node has started, including this start.
     pub(super) incarnation: u64,
-    file: File,
+    file: DatabaseFile,
 }
 
-impl Found {
-    /// Every record, in the order of slots.
+impl StoredState {
+    /// Decodes all records, in slot order.
     pub(super) fn records<Record: DeserializeOwned>(
         self,
     ) -> Result<Vec<(Slot, Record)>, StorageError> {
@@ -131,7 +131,7 @@ impl Found {
     }
 }
 
-/// The open database; dropping it waits for the write under way.
+/// A handle to the storage thread. Dropping it waits for pending writes.
 #[derive(Debug)]
 pub(super) struct Storage {
     batches: Option<mpsc::Sender<Batch>>,
@@ -141,34 +141,35 @@ pub(super) struct Storage {
 
 type Batch = (Ticket, Vec<Write<Box<dyn Encode>>>);
 
-/// The reports of the thread: the last durable ticket, or a failure, after which there are no more.
+/// Completion reports from the storage thread: the last durable ticket, or an error, which is the
+/// final report.
 pub(super) type Reports = channel::UnboundedReceiver<Result<Ticket, StorageError>>;
 
 /// Converts a record from JSON to the current encoding; see [`encoding::from_json`].
 pub(super) type Convert = fn(&[u8]) -> Result<Vec<u8>, String>;
 
-/// Opens the database in the directory, creating both if need be.
+/// Opens the database in `directory`, creating both if necessary, and starts the storage thread.
 pub(super) fn open(
     directory: &Path,
     owner: &Owner,
     disk: Arc<Disk>,
     convert: Convert,
-) -> Result<(Storage, Reports, Found), StorageError> {
+) -> Result<(Storage, Reports, StoredState), StorageError> {
     std::fs::create_dir_all(directory)
         .map_err(|source| StorageError::Directory { path: directory.to_owned(), source })?;
-    let file = File { path: directory.join(FILE) };
+    let file = DatabaseFile { path: directory.join(FILE) };
     let database = file.open(&disk)?;
     let incarnation = file.claim(&database, owner, convert)?;
-    let found = Found { records: file.read(&database)?, incarnation, file: file.clone() };
-    let (batches, waiting) = mpsc::channel();
+    let stored = StoredState { records: file.read(&database)?, incarnation, file: file.clone() };
+    let (batches, queue) = mpsc::channel();
     let commits = Arc::new(AtomicU64::new(0));
     let committed = commits.clone();
     let (reporter, reports) = channel::unbounded_channel();
     let thread = std::thread::Builder::new()
         .name(format!("storage-{}", owner.id))
         .spawn(move || {
-            let mut waiting = waiting;
-            while let Some(result) = file.write_waiting(&database, &disk, &mut waiting) {
+            let mut queue = queue;
+            while let Some(result) = file.write_queued(&database, &disk, &mut queue) {
                 let failed = result.is_err();
                 committed.fetch_add(u64::from(!failed), Ordering::Relaxed);
                 if reporter.send(result).is_err() || failed {
@@ -178,26 +179,26 @@ pub(super) fn open(
         })
         .map_err(StorageError::Thread)?;
     let storage = Storage { batches: Some(batches), thread: Some(thread), commits };
-    Ok((storage, reports, found))
+    Ok((storage, reports, stored))
 }
 
 impl Storage {
-    /// A counter of the durable transactions.
+    /// Returns the shared counter of database commits.
     pub(super) fn commits(&self) -> Arc<AtomicU64> {
         self.commits.clone()
     }
 
-    /// Starts to write a batch. If the thread has failed, there is a report.
+    /// Queues a batch for writing. Completion or failure arrives through [`Reports`].
     pub(super) fn write<Record: Encode + 'static>(
         &self,
         ticket: Ticket,
         writes: Vec<Write<Record>>,
     ) {
-        let any = |write| match write {
+        let erase_type = |write| match write {
             Write::Put(slot, record) => Write::Put(slot, Box::new(record) as Box<dyn Encode>),
             Write::Erase(from, to) => Write::Erase(from, to),
         };
-        let writes = writes.into_iter().map(any).collect();
+        let writes = writes.into_iter().map(erase_type).collect();
         if let Some(batches) = &self.batches {
             // The thread ends early only after reporting a failure, which stops the node.
             let _ = batches.send((ticket, writes));
@@ -209,19 +210,20 @@ impl Drop for Storage {
     fn drop(&mut self) {
         self.batches = None;
         if let Some(thread) = self.thread.take() {
-            // A panic of the thread has been printed and has closed its reports.
+            // If the thread panicked, the panic was already printed and its report channel is
+            // closed.
             let _ = thread.join();
         }
     }
 }
 
-/// The database file, with its path for errors.
+/// The path of the database file, with the operations that mention it in their errors.
 #[derive(Clone, Debug)]
-struct File {
+struct DatabaseFile {
     path: PathBuf,
 }
 
-impl File {
+impl DatabaseFile {
     fn error(&self, doing: &'static str, source: impl Into<redb::Error>) -> StorageError {
         StorageError::Database { doing, path: self.path.clone(), source: Box::new(source.into()) }
     }
@@ -235,15 +237,15 @@ impl File {
         let opened = panic::catch_unwind(AssertUnwindSafe(|| {
             let file = VolatileFile::open(&self.path, disk.clone());
             let file = file.map_err(|e| self.cannot_open(e))?;
-            disk.holds(&file);
-            let database = Database::builder().create_with_backend(Held(file));
+            disk.register_file(&file);
+            let database = Database::builder().create_with_backend(Backend(file));
             let mut database = database.map_err(|e| self.cannot_open(e))?;
             match database.check_integrity().map_err(|e| self.cannot_open(e))? {
                 true => Ok(database),
                 false => Err(self.corrupt("its checksums do not match")),
             }
         }));
-        // Redb panics over some damage; what it says has been printed.
+        // Redb panics on some kinds of corruption; the panic message has already been printed.
         opened.unwrap_or_else(|_| Err(self.corrupt("it cannot be read")))
     }
 
@@ -254,7 +256,7 @@ impl File {
         }
     }
 
-    /// Begins a transaction, whose commit has two phases; see the module.
+    /// Begins a write transaction with two-phase commit; see the module documentation.
     fn begin(
         &self,
         database: &Database,
@@ -265,25 +267,26 @@ impl File {
         Ok(transaction)
     }
 
-    /// Checks the owner of the data, or sets it if the database is new, converts an old format, and counts the start.
+    /// Checks that the database belongs to `owner`, or records the owner if it is new. Also
+    /// converts an old format, and returns the incremented incarnation.
     fn claim(
         &self,
         database: &Database,
         owner: &Owner,
         convert: Convert,
     ) -> Result<u64, StorageError> {
-        let doing = "write the description in";
+        let doing = "write the metadata in";
         let transaction = self.begin(database, doing)?;
-        let mut about = transaction.open_table(ABOUT).map_err(|e| self.error(doing, e))?;
-        let described = [
+        let mut metadata = transaction.open_table(METADATA).map_err(|e| self.error(doing, e))?;
+        let expected_metadata = [
             ("format", FORMAT.to_owned()),
             ("cluster", owner.cluster.clone()),
             ("store", owner.store.to_string()),
             ("node", owner.id.to_string()),
         ];
         let mut has_json = false;
-        for (what, expected) in described {
-            let found = self.swap(&mut about, what, &expected)?;
+        for (what, expected) in expected_metadata {
+            let found = self.replace_metadata(&mut metadata, what, &expected)?;
             if what == "format" && found.as_deref() == Some(JSON_FORMAT) {
                 has_json = true;
             } else if let Some(found) = found.filter(|found| *found != expected) {
@@ -295,17 +298,17 @@ impl File {
                 });
             }
         }
-        let before = self.swap(&mut about, "incarnation", "")?;
+        let before = self.replace_metadata(&mut metadata, "incarnation", "")?;
         let before: u64 = match before {
             Some(count) => {
-                count.parse().map_err(|_| self.corrupt("its number of starts is invalid"))?
+                count.parse().map_err(|_| self.corrupt("its incarnation counter is invalid"))?
             }
             None => 0,
         };
         let incarnation = before + 1;
-        self.swap(&mut about, "incarnation", &incarnation.to_string())?;
-        self.swap(&mut about, "version", env!("CARGO_PKG_VERSION"))?;
-        drop(about);
+        self.replace_metadata(&mut metadata, "incarnation", &incarnation.to_string())?;
+        self.replace_metadata(&mut metadata, "version", env!("CARGO_PKG_VERSION"))?;
+        drop(metadata);
         let mut records = transaction.open_table(RECORDS).map_err(|e| self.error(doing, e))?;
         if has_json {
             self.convert(&mut records, convert)?;
@@ -335,15 +338,15 @@ impl File {
         Ok(())
     }
 
-    fn swap(
+    fn replace_metadata(
         &self,
-        about: &mut Table<'_, &str, &str>,
+        metadata: &mut Table<'_, &str, &str>,
         what: &str,
         value: &str,
     ) -> Result<Option<String>, StorageError> {
-        let before = about
+        let before = metadata
             .insert(what, value)
-            .map_err(|e| self.error("write the description in", e))?
+            .map_err(|e| self.error("write the metadata in", e))?
             .map(|found| found.value().to_owned());
         Ok(before)
     }
@@ -362,19 +365,19 @@ impl File {
         Ok(records)
     }
 
-    /// Waits for a batch, writes it and all that have arrived meanwhile, and returns the last
-    /// durable ticket; `None` when there will be no more batches.
-    fn write_waiting(
+    /// Waits for a batch, commits it with all other queued batches, and returns the last durable
+    /// ticket. Returns `None` once the channel is closed.
+    fn write_queued(
         &self,
         database: &Database,
         disk: &Disk,
-        waiting: &mut mpsc::Receiver<Batch>,
+        queue: &mut mpsc::Receiver<Batch>,
     ) -> Option<Result<Ticket, StorageError>> {
-        let first = waiting.recv().ok()?;
+        let first = queue.recv().ok()?;
         if !disk.has_room() {
             return Some(Err(StorageError::Full { path: self.path.clone() }));
         }
-        let batches = std::iter::once(first).chain(waiting.try_iter());
+        let batches = std::iter::once(first).chain(queue.try_iter());
         Some(self.write(database, batches))
     }
 
@@ -425,7 +428,7 @@ impl File {
     }
 }
 
-/// Bytes whose order is the order of slots.
+/// Encodes a slot as a database key whose byte order matches the slot order.
 fn encode_slot(slot: &Slot) -> Vec<u8> {
     match slot {
         Slot::Numbered(area, number) => {
@@ -466,18 +469,18 @@ mod tests {
         Owner { cluster: "test".to_owned(), id: NodeId(1), store: "raft".to_owned() }
     }
 
-    /// An open database, the number of its starts, and its records.
+    /// An open database with its report channel, incarnation and records.
     type Opened<Record> = (Storage, Reports, u64, Vec<(Slot, Record)>);
 
-    /// Opens a database whose records are of this type.
+    /// Opens a database with records of type `Record`.
     fn open<Record: DeserializeOwned + Encode>(
         directory: &Path,
         disk: Arc<Disk>,
     ) -> Result<Opened<Record>, StorageError> {
-        let (storage, reports, found) =
+        let (storage, reports, stored) =
             super::open(directory, &owner(), disk, encoding::from_json::<Record>)?;
-        let incarnation = found.incarnation;
-        Ok((storage, reports, incarnation, found.records()?))
+        let incarnation = stored.incarnation;
+        Ok((storage, reports, incarnation, stored.records()?))
     }
 
     fn slot() -> impl Strategy<Value = Slot> {
@@ -504,16 +507,16 @@ mod tests {
             prop_assert_eq!(decode_slot(&encode_slot(&a)), Some(a));
         }
 
-        /// However the thread groups the batches, all of them are there when the last is reported,
-        /// and after opening the database again.
+        /// However the thread groups the batches, all of them are present after the last is
+        /// reported and the database is reopened.
         #[test]
-        fn a_database_holds_what_was_written(lives in vec(vec(vec(write(), 1..4), 0..8), 1..3)) {
+        fn batches_survive_reopening(runs in vec(vec(vec(write(), 1..4), 0..8), 1..3)) {
             let directory = tempfile::tempdir().expect("a directory");
             let mut expected = BTreeMap::new();
-            for (life, batches) in lives.into_iter().enumerate() {
+            for (restarts, batches) in runs.into_iter().enumerate() {
                 let (storage, mut reports, incarnation, records) =
-                    open::<u32>(directory.path(), Arc::default()).expect("it opens");
-                prop_assert_eq!(incarnation, life as u64 + 1);
+                    open::<u32>(directory.path(), Arc::default()).expect("the database opens");
+                prop_assert_eq!(incarnation, restarts as u64 + 1);
                 let held: Vec<_> = expected.clone().into_iter().collect();
                 prop_assert_eq!(records, held);
                 let count = batches.len() as u64;
@@ -529,25 +532,25 @@ mod tests {
                 let mut last = Ticket::NONE;
                 while last < Ticket(count) {
                     let report = reports.blocking_recv().expect("a report").expect("no failure");
-                    prop_assert!(report > last, "reports go forward");
+                    prop_assert!(report > last, "reported tickets increase");
                     last = report;
                 }
             }
         }
     }
 
-    /// Whenever the power goes, whatever of the unsynced writes is lost: the database opens, and
-    /// what it had called durable is in it, whole batches of what came after at most.
+    /// After a power loss at any moment, the database opens and contains every batch reported as
+    /// durable, followed by at most a prefix of the later batches.
     #[test]
-    fn what_was_called_durable_survives_a_loss_of_power() {
+    fn durable_batches_survive_power_loss() {
         let mut lost = 0;
         for seed in 0..24 {
             let directory = tempfile::tempdir().expect("a directory");
             let faults = NodeFaults::default();
             let disk = faults.disk.clone();
             let (storage, mut reports, ..) =
-                open::<String>(directory.path(), disk).expect("it opens");
-            // A sync takes its time, so that there are unsynced writes most of the time.
+                open::<String>(directory.path(), disk).expect("the database opens");
+            // Slow down fsync, so that there are unsynced writes most of the time.
             faults.inject(NodeFault::Stall(Duration::from_millis(2)));
             let mut durable = Ticket::NONE;
             for number in 1..=100 {
@@ -567,20 +570,21 @@ mod tests {
             let (_, _, _, found) = reopened.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             let count = found.len() as u64;
             assert!(count >= durable.0, "seed {seed}: {count} of {durable:?}");
-            for (place, (slot, record)) in found.iter().enumerate() {
-                let number = place as u64 + 1;
+            for (position, (slot, record)) in found.iter().enumerate() {
+                let number = position as u64 + 1;
                 assert_eq!(*slot, Slot::Numbered(2, number), "seed {seed}");
                 assert!(record.starts_with(&format!("record {number}:")), "seed {seed}");
             }
             lost += u32::from(count < 100);
         }
-        assert!(lost > 12, "something was lost in {lost} of 24 only");
+        assert!(lost > 12, "only {lost} of 24 runs lost writes");
     }
 
-    /// A database of sixty records: its file after a clean end, and as a loss of power leaves it.
+    /// Writes sixty records and returns the file's contents after a clean shutdown and after a
+    /// crash.
     fn files(directory: &Path) -> [Vec<u8>; 2] {
         let (storage, mut reports, ..) =
-            open::<String>(directory, Arc::default()).expect("it opens");
+            open::<String>(directory, Arc::default()).expect("the database opens");
         for number in 1..=60 {
             let record = format!("record {number} of a log with something in it");
             storage.write(Ticket(number), vec![Write::Put(Slot::Numbered(2, number), record)]);
@@ -592,35 +596,35 @@ mod tests {
         [read(), after_a_crash]
     }
 
-    /// Whatever byte of the file is another one than was written: the node does not start, or finds
-    /// exactly what it was told to be durable.
+    /// If any byte of the file is corrupted, the node either refuses to start or recovers exactly
+    /// the durable records.
     #[test]
-    fn a_damaged_disk_is_noticed() {
+    fn corruption_is_detected() {
         let directory = tempfile::tempdir().expect("a directory");
-        for (sound, kind) in files(directory.path()).into_iter().zip(["closed", "crashed"]) {
+        for (intact, kind) in files(directory.path()).into_iter().zip(["closed", "crashed"]) {
             let path = directory.path().join(FILE);
-            let used: Vec<usize> = (0..sound.len()).filter(|at| sound[*at] != 0).collect();
-            let mut noticed = 0;
+            let used: Vec<usize> = (0..intact.len()).filter(|at| intact[*at] != 0).collect();
+            let mut detected = 0;
             for at in used.iter().step_by(1 + used.len() / 80) {
-                let mut damaged = sound.clone();
+                let mut damaged = intact.clone();
                 damaged[*at] ^= 0x11;
                 std::fs::write(&path, damaged).expect("it can be written");
                 match open::<String>(directory.path(), Arc::default()) {
                     Ok((_storage, _reports, _, found)) => {
                         assert_eq!(found.len(), 60, "{kind}, byte {at}");
-                        let is_sound = |(slot, record): &(Slot, String)| {
+                        let is_intact = |(slot, record): &(Slot, String)| {
                             let Slot::Numbered(2, number) = slot else { return false };
                             *record == format!("record {number} of a log with something in it")
                         };
-                        assert!(found.iter().all(is_sound), "{kind}, byte {at}");
+                        assert!(found.iter().all(is_intact), "{kind}, byte {at}");
                     }
                     Err(error) => {
                         assert!(error.to_string().contains(FILE), "{error}");
-                        noticed += 1;
+                        detected += 1;
                     }
                 }
             }
-            assert!(noticed > 5, "{kind}: {noticed} of {} were noticed", used.len());
+            assert!(detected > 5, "{kind}: {detected} of {} were detected", used.len());
         }
     }
 
@@ -628,17 +632,17 @@ mod tests {
     fn write_format_1(directory: &Path, records: &[String]) {
         let database = Database::create(directory.join(FILE)).unwrap();
         let transaction = database.begin_write().unwrap();
-        let mut about = transaction.open_table(ABOUT).unwrap();
+        let mut metadata = transaction.open_table(METADATA).unwrap();
         for (key, value) in
             [("format", "1"), ("cluster", "test"), ("store", "raft"), ("node", "n1")]
         {
-            about.insert(key, value).unwrap();
+            metadata.insert(key, value).unwrap();
         }
         let mut table = transaction.open_table(RECORDS).unwrap();
         for (number, json) in (0..).zip(records) {
             table.insert(&encode_slot(&Slot::Numbered(0, number))[..], json.as_bytes()).unwrap();
         }
-        drop((about, table));
+        drop((metadata, table));
         transaction.commit().unwrap();
     }
 
@@ -652,8 +656,8 @@ mod tests {
 
     #[test]
     fn a_power_loss_during_the_conversion_of_format_1_loses_nothing() {
-        let expected: Vec<Counts> = (0..300).map(|it| [(7, it)].into()).collect();
-        let json: Vec<String> = (0..300).map(|it| format!(r#"{{"7":{it}}}"#)).collect();
+        let expected: Vec<Counts> = (0..300).map(|count| [(7, count)].into()).collect();
+        let json: Vec<String> = (0..300).map(|count| format!(r#"{{"7":{count}}}"#)).collect();
         for seed in 0..12 {
             let directory = tempfile::tempdir().unwrap();
             write_format_1(directory.path(), &json);
@@ -681,12 +685,14 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_another_shape_is_corruption() {
+    fn record_of_the_wrong_type_is_reported_as_corruption() {
         let directory = tempfile::tempdir().expect("a directory");
-        let (storage, ..) = open::<u32>(directory.path(), Arc::default()).expect("it opens");
+        let (storage, ..) =
+            open::<u32>(directory.path(), Arc::default()).expect("the database opens");
         storage.write(Ticket(1), vec![Write::Put(Slot::Numbered(0, 0), 5)]);
         drop(storage);
-        let error = open::<String>(directory.path(), Arc::default()).expect_err("5 is no text");
+        let error =
+            open::<String>(directory.path(), Arc::default()).expect_err("5 is not a string");
         assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
         assert!(error.to_string().contains(FILE), "{error}");
     }

@@ -1,9 +1,10 @@
-//! The connection of a link: frames go one way, and now and then comes an acknowledgement.
+//! The connection behind a peer link: a one-way stream of frames with occasional acknowledgements.
 //!
-//! It begins as an HTTP request to the port that serves clients, with the first frame in its body, and is upgraded
-//! (RFC 9110, section 7.8). After that a frame is its length in four bytes and its content, and an acknowledgement is
-//! one byte. It tells the sender that the connection still works, and is asked for by the highest bit of a length. So
-//! most frames cost one write and one read. A request for each would cost several times as much.
+//! The connection starts as an HTTP request to the client port, with the first frame as its body,
+//! and is then upgraded (RFC 9110, section 7.8). After that, a frame is a four-byte length followed
+//! by the content. The highest bit of the length requests a one-byte acknowledgement, which shows
+//! the sender that the connection still works. Most frames thus cost one write and one read; an
+//! HTTP request per frame would cost several times as much.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -21,46 +22,47 @@ use super::host::Call;
 use super::server::{Api, Failure, TO_HEADER};
 use crate::replica::NodeId;
 
-/// The path for connections of peers.
+/// URL path for peer connections.
 pub(super) const PATH: &str = "/peer";
 
-/// What such a connection speaks.
+/// Protocol name in the `Upgrade` header.
 const PROTOCOL: &str = "rashomon-peer";
 
-/// The header with the number of the node that sends.
+/// The header with the sending node's id.
 const FROM_HEADER: &str = "rashomon-from";
 
-/// The largest frame: a megabyte, and the largest message on top.
+/// Maximum frame size: enough for one megabyte of messages plus the largest single message.
 const FRAME_MAX: usize = 16 << 20;
 
-/// The bytes for a frame's length.
-const LENGTH: usize = size_of::<u32>();
+/// Size of a frame's length prefix, in bytes.
+const PREFIX_BYTES: usize = size_of::<u32>();
 
-/// The bit of a length that asks for an acknowledgement.
-const ASKS: u32 = 1 << 31;
+/// Bit in the length prefix that requests an acknowledgement.
+const ACK_REQUEST_BIT: u32 = 1 << 31;
 
-/// The least time between two frames that ask for one.
-const TRUST: Duration = Duration::from_millis(20);
+/// Minimum time between two acknowledgement requests.
+const ACK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The only acknowledgement.
-const TAKEN: u8 = b'.';
+/// The acknowledgement byte.
+const ACK: u8 = b'.';
 
-/// A frame to which content is appended.
+/// Returns an empty frame with room for the length prefix.
 pub(super) fn frame() -> Vec<u8> {
-    vec![0; LENGTH]
+    vec![0; PREFIX_BYTES]
 }
 
 /// The sending end of a link.
 #[derive(Debug)]
 pub(super) struct Stream {
     connection: Upgraded,
-    /// When the latest frame was sent that the peer has acknowledged.
-    asked: Instant,
+    /// Send time of the latest acknowledged frame.
+    last_ack_request: Instant,
 }
 
 impl Stream {
-    /// Connects to the node with this base address, which has to be the one that `to` names, and sends a frame: on a
-    /// slow link it comes no later than on an open connection.
+    /// Connects to the node at `base`, which must be the node named by `to`. The first frame
+    /// travels in the upgrade request, so on a slow link it arrives no later than over an open
+    /// connection.
     pub(super) async fn open(
         client: &reqwest::Client,
         base: &str,
@@ -73,43 +75,45 @@ impl Stream {
             .header(UPGRADE, PROTOCOL)
             .header(TO_HEADER, to)
             .header(FROM_HEADER, from.0)
-            .body(frame.split_off(LENGTH));
-        let asked = Instant::now();
+            .body(frame.split_off(PREFIX_BYTES));
+        let last_ack_request = Instant::now();
         let response = request.send().await.map_err(reqwest::Error::without_url)?;
         match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => {
-                Ok(Stream { connection: response.upgrade().await?, asked })
+                Ok(Stream { connection: response.upgrade().await?, last_ack_request })
             }
             status => Err(format!("{status}: {}", response.text().await?).into()),
         }
     }
 
-    /// Sends a frame. Waits until the peer has it, if it has not been heard of for a while.
+    /// Sends a frame. Also waits for an acknowledgement if the last one was requested at least
+    /// [`ACK_INTERVAL`] ago.
     pub(super) async fn send(&mut self, mut frame: Vec<u8>) -> io::Result<()> {
-        let length = u32::try_from(frame.len() - LENGTH).map_err(io::Error::other)?;
+        let length = u32::try_from(frame.len() - PREFIX_BYTES).map_err(io::Error::other)?;
         let now = Instant::now();
-        let asks = now >= self.asked + TRUST;
-        let length = if asks { length | ASKS } else { length };
-        frame[..LENGTH].copy_from_slice(&length.to_be_bytes());
+        let request_ack = now >= self.last_ack_request + ACK_INTERVAL;
+        let length = if request_ack { length | ACK_REQUEST_BIT } else { length };
+        frame[..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
         self.connection.write_all(&frame).await?;
-        if !asks {
+        if !request_ack {
             return Ok(());
         }
-        self.asked = now;
+        self.last_ack_request = now;
         match self.connection.read_u8().await? {
-            TAKEN => Ok(()),
-            other => Err(io::Error::other(format!("{other} is no acknowledgement"))),
+            ACK => Ok(()),
+            other => Err(io::Error::other(format!("invalid acknowledgement byte {other}"))),
         }
     }
 
     /// Waits until the peer closes the connection.
     pub(super) async fn closed(&mut self) {
-        // Between two frames the peer has nothing to say.
+        // The peer sends nothing between frames, so this read returns only when the connection
+        // ends.
         let _ = self.connection.read_u8().await;
     }
 }
 
-/// Takes a connection of a peer, and hands its frames to the host.
+/// Accepts a peer's connection and forwards its frames to the host.
 pub(super) async fn accept(api: &Arc<Api>, mut request: Request) -> Result<Response, Failure> {
     let from = sender(request.headers()).filter(|from| *from != api.id);
     let Some(from) = from.filter(|_| request.headers().contains_key(TO_HEADER)) else {
@@ -123,7 +127,7 @@ pub(super) async fn accept(api: &Arc<Api>, mut request: Request) -> Result<Respo
     api.call(Call::Messages(from, delivery)).await?;
     let api = Arc::downgrade(api);
     tokio::spawn(async move {
-        // A connection that breaks now is made again by the peer.
+        // If the connection fails from here on, the peer reconnects.
         if let Ok(upgraded) = upgrade.await {
             let _ = receive(&api, from, upgraded.into()).await;
         }
@@ -136,27 +140,27 @@ fn sender(headers: &HeaderMap) -> Option<NodeId> {
     headers.get(FROM_HEADER)?.to_str().ok()?.parse().ok().map(NodeId)
 }
 
-/// Hands on frames until the connection or the node ends.
+/// Forwards frames to the host until the connection closes or the node stops.
 async fn receive(api: &Weak<Api>, from: NodeId, stream: Upgraded) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut frame = Vec::new();
     loop {
-        let head = stream.read_u32().await?;
-        let length = (head & !ASKS) as usize;
+        let prefix = stream.read_u32().await?;
+        let length = (prefix & !ACK_REQUEST_BIT) as usize;
         if length > FRAME_MAX {
             return Err(io::Error::other("a frame is too long"));
         }
         frame.resize(length, 0);
         stream.read_exact(&mut frame).await?;
-        // A node that has ended is not kept by its connections.
+        // The reference is weak so that open connections do not keep a stopped node alive.
         let Some(api) = api.upgrade() else { return Ok(()) };
         let delivery = (api.deliver)(&frame).map_err(|error| {
-            tracing::error!("{}: {from} sent what is no message: {error}", api.id);
+            tracing::error!("{}: {from} sent an invalid message: {error}", api.id);
             io::Error::other(error)
         })?;
         api.call(Call::Messages(from, delivery)).await.map_err(|_| io::ErrorKind::NotConnected)?;
-        if head & ASKS != 0 {
-            stream.write_u8(TAKEN).await?;
+        if prefix & ACK_REQUEST_BIT != 0 {
+            stream.write_u8(ACK).await?;
         }
     }
 }

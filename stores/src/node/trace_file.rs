@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::observe::trace::{NoEvent, Tracer, read};
 use crate::replica::NodeId;
 
-/// Why a node cannot be traced. The node stops then, because a trace must not have gaps.
+/// An error in the trace file. It stops the node, because a trace must not have gaps.
 #[derive(Debug, thiserror::Error)]
 pub enum TraceError {
     /// The file cannot be read or written.
@@ -19,7 +19,7 @@ pub enum TraceError {
     NoTrace(PathBuf, #[source] NoEvent),
 }
 
-/// The file.
+/// An open trace file.
 #[derive(Debug)]
 pub(super) struct TraceFile {
     path: PathBuf,
@@ -27,24 +27,25 @@ pub(super) struct TraceFile {
 }
 
 impl TraceFile {
-    /// Begins a trace, or continues that of earlier incarnations. A last line that a crash cut off
-    /// is removed.
+    /// Creates a trace, or continues the trace of earlier incarnations. Removes a final line that a
+    /// crash left incomplete.
     pub(super) fn open(path: &Path, node: NodeId) -> Result<(Self, Tracer), TraceError> {
-        let failed = |why| TraceError::Write(path.to_owned(), why);
+        let write_error = |error| TraceError::Write(path.to_owned(), error);
         if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).map_err(failed)?;
+            fs::create_dir_all(parent).map_err(write_error)?;
         }
-        let file = OpenOptions::new().create(true).append(true).open(path).map_err(failed)?;
-        let earlier = fs::read(path).map_err(failed)?;
-        let earlier = read(&earlier).map_err(|why| TraceError::NoTrace(path.to_owned(), why))?;
-        file.set_len(earlier.whole as u64).map_err(failed)?;
+        let file = OpenOptions::new().create(true).append(true).open(path).map_err(write_error)?;
+        let earlier = fs::read(path).map_err(write_error)?;
+        let earlier =
+            read(&earlier).map_err(|error| TraceError::NoTrace(path.to_owned(), error))?;
+        file.set_len(earlier.whole as u64).map_err(write_error)?;
         let tracer = Tracer::resume(node, &earlier.events);
         Ok((TraceFile { path: path.to_owned(), file }, tracer))
     }
 
-    /// Writes lines to the file.
+    /// Appends `lines` to the file.
     pub(super) fn write(&mut self, lines: &[u8]) -> Result<(), TraceError> {
         let written = self.file.write_all(lines);
-        written.map_err(|why| TraceError::Write(self.path.clone(), why))
+        written.map_err(|error| TraceError::Write(self.path.clone(), error))
     }
 }

@@ -1,5 +1,4 @@
-//! Transactions over HTTP: `POST /txn` with steps on several keys, which take effect together or not
-//! at all.
+//! The HTTP API for atomic multi-key transactions: `POST /txn`.
 //!
 //! ```json
 //! {"steps": [{"expect": {"key": "x", "value": 1}}, {"write": {"key": "x", "value": 2}},
@@ -7,7 +6,7 @@
 //!            {"read": {"key": "log"}}]}
 //! ```
 //!
-//! The answer has what was read, in order: `{"reads": [[1, 2]]}`.
+//! The response lists the values read, in order: `{"reads": [[1, 2]]}`.
 
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -32,10 +31,11 @@ pub(super) async fn transact(
     let Steps { steps } = server::parse(&body?)?;
     let session = server::session(&headers)?;
     let transaction = checked(Transaction { session, steps, view: None })?;
-    server::answer(api.ask(Request::Transaction(transaction)).await?)
+    server::respond(api.submit(Request::Transaction(transaction)).await?)
 }
 
-/// All values together may be as large as one that is written alone: a transaction is one command.
+/// Validates the transaction's limits. A transaction is one command, so its total size has the same
+/// limit as a single value.
 fn checked(transaction: Transaction) -> Result<Transaction, Failure> {
     if !(1..=STEPS_MAX).contains(&transaction.steps.len()) {
         return Err(Failure::bad(format!("a transaction has 1 to {STEPS_MAX} steps")));

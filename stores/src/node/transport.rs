@@ -1,14 +1,13 @@
-//! Messages to peers: one-way, over one kept connection per link.
+//! One-way messaging to peers, over one persistent connection per directed link.
 //!
-//! A message from a to b is part of a frame on the link a→b ([`stream`](super::stream)).
-//! The protocol's answer is a message of its own on the link b→a. So cutting one link cuts exactly
-//! one direction.
+//! A message from a to b travels in a frame on the link a→b ([`stream`](super::stream)). The
+//! protocol's response is a separate message on the link b→a, so cutting one link cuts exactly one
+//! direction.
 //!
-//! Each link has a bounded queue and a task that sends the queued messages, one frame at a time,
-//! so messages stay in order. No message is sent twice, because protocols have to tolerate loss. A
-//! connection that hangs is given up after a short time-out. Messages that have
-//! waited longer than that are dropped, so that peers get recent messages first after the network
-//! heals.
+//! Each link has a bounded queue and a task that sends one frame at a time, so messages stay in
+//! order. Messages are never retransmitted, because protocols must tolerate loss. A hung connection
+//! is closed after a short timeout. Messages queued for longer than that timeout are dropped, so
+//! that peers get recent messages first after the network heals.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -31,83 +30,86 @@ use super::encoding::{DecodeError, Encode, EncodeError, read};
 use super::server::addressee;
 use super::stream::{self, Stream};
 
-/// The greatest number of messages in the queue of a link; further ones are dropped.
+/// Capacity of a link's queue; further messages are dropped.
 const QUEUE_MAX: usize = 1024;
 
-/// A frame with at least this many bytes takes no further messages.
+/// Frame size in bytes at which no further messages are added.
 const FRAME_BYTES: usize = 1 << 20;
 
-/// How long a link waits after a failure, so that a peer that is down costs little.
-const REST: Duration = Duration::from_millis(20);
+/// Delay after a failed send, so that a peer that is down costs little CPU time.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// What stands before a message: its envelope, without the names of fields. A marker has nothing there.
-type Head = Option<(u64, u64, u64, Option<Vector>)>;
+/// The wire header of an item: a message's envelope as a tuple without field names, or `None` for a
+/// marker.
+type Header = Option<(u64, u64, u64, Option<Vector>)>;
 
-/// An item on a link.
+/// An item sent over a link: a protocol message or a snapshot marker.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Parcel<Message> {
+pub(super) enum LinkItem<Message> {
     /// A message of the core, with its envelope.
-    Message(Letter<Message>),
-    /// A marker of the observer.
+    Message(Enveloped<Message>),
+    /// A snapshot marker from the observer.
     Marker(Marker),
 }
 
 /// A message with its envelope.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Letter<Message> {
+pub(super) struct Enveloped<Message> {
     pub(super) envelope: Envelope,
     pub(super) message: Message,
 }
 
-/// An item that is sent: any core's message.
-pub(super) type Outgoing = Parcel<Box<dyn Encode>>;
+/// An outgoing item, with the core's message type erased.
+pub(super) type Outgoing = LinkItem<Box<dyn Encode>>;
 
 impl Outgoing {
-    /// Appends its bytes.
+    /// Appends the encoded item to `frame`.
     fn write(self, frame: &mut Vec<u8>) -> Result<(), EncodeError> {
         match self {
-            Parcel::Message(Letter { envelope, message }) => {
+            LinkItem::Message(Enveloped { envelope, message }) => {
                 let Envelope { incarnation, number, snapshot, clock } = envelope;
-                Head::Some((incarnation, number, snapshot, clock)).write(frame)?;
+                Header::Some((incarnation, number, snapshot, clock)).write(frame)?;
                 message.write(frame)
             }
-            Parcel::Marker(marker) => Head::None.write(frame).and_then(|()| marker.write(frame)),
+            LinkItem::Marker(marker) => {
+                Header::None.write(frame).and_then(|()| marker.write(frame))
+            }
         }
     }
 }
 
-/// Reads the content of a frame.
+/// Decodes the items in a frame.
 fn decode<Message: DeserializeOwned>(
     mut frame: &[u8],
-) -> Result<Vec<Parcel<Message>>, DecodeError> {
-    let mut parcels = Vec::new();
+) -> Result<Vec<LinkItem<Message>>, DecodeError> {
+    let mut items = Vec::new();
     while !frame.is_empty() {
-        parcels.push(match read::<Head>(&mut frame)? {
+        items.push(match read::<Header>(&mut frame)? {
             Some((incarnation, number, snapshot, clock)) => {
                 let envelope = Envelope { incarnation, number, snapshot, clock };
-                Parcel::Message(Letter { envelope, message: read(&mut frame)? })
+                LinkItem::Message(Enveloped { envelope, message: read(&mut frame)? })
             }
-            None => Parcel::Marker(read(&mut frame)?),
+            None => LinkItem::Marker(read(&mut frame)?),
         });
     }
-    Ok(parcels)
+    Ok(items)
 }
 
-/// Items that arrived, as the `Vec<Parcel<Message>>` of the core's own messages: the server does not
-/// know their type.
+/// Received items: a type-erased `Vec<LinkItem<Message>>`, because the server does not know the
+/// core's message type.
 pub(super) type Delivery = Box<dyn Any + Send>;
 
-/// Reads the content of a frame.
+/// A function that decodes a frame into type-erased items.
 pub(super) type Deliver = fn(&[u8]) -> Result<Delivery, DecodeError>;
 
-/// [`decode`] for the server, as a [`Deliver`].
+/// Wraps [`decode`] as a [`Deliver`] function for the server.
 pub(super) fn deliver<Message: DeserializeOwned + Send + 'static>(
     content: &[u8],
 ) -> Result<Delivery, DecodeError> {
     Ok(Box::new(decode::<Message>(content)?))
 }
 
-/// The counters of the links.
+/// Counters of sent and dropped messages across all links.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
     sent: AtomicU64,
@@ -136,7 +138,7 @@ pub(super) struct Links {
 }
 
 impl Links {
-    /// Prepares a link to each peer. Connections are made when there is something to send.
+    /// Creates a link to each peer. Connections are opened on first use.
     pub(super) fn new(
         cluster: &str,
         from: NodeId,
@@ -157,9 +159,9 @@ impl Links {
         Ok(links)
     }
 
-    /// Prepares a link to one more peer.
+    /// Creates a link to an additional peer.
     pub(super) fn connect(&mut self, to: NodeId, base: &str) -> Result<(), reqwest::Error> {
-        let (queue, waiting) = mpsc::channel(QUEUE_MAX);
+        let (queue, pending) = mpsc::channel(QUEUE_MAX);
         let link = Link {
             client: client(self.timeout)?,
             base: base.to_owned(),
@@ -169,19 +171,19 @@ impl Links {
             timeout: self.timeout,
             traffic: self.traffic.clone(),
         };
-        self.tasks.spawn(link.run(waiting));
+        self.tasks.spawn(link.run(pending));
         self.queues.insert(to, queue);
         Ok(())
     }
 
-    /// Whether there is a link to a peer.
+    /// Returns `true` if there is a link to `to`.
     pub(super) fn has(&self, to: NodeId) -> bool {
         self.queues.contains_key(&to)
     }
 
-    /// Queues a message, or drops it if the queue is full.
-    pub(super) fn send(&self, to: NodeId, parcel: Outgoing) {
-        let queued = self.queues.get(&to).map(|queue| queue.try_send((Instant::now(), parcel)));
+    /// Queues an item, or drops it if the queue is full or the peer is unknown.
+    pub(super) fn send(&self, to: NodeId, item: Outgoing) {
+        let queued = self.queues.get(&to).map(|queue| queue.try_send((Instant::now(), item)));
         if !matches!(queued, Some(Ok(()))) {
             self.traffic.dropped.fetch_add(1, Ordering::Relaxed);
         }
@@ -192,7 +194,7 @@ impl Links {
     }
 }
 
-/// A client that keeps a single connection, and never goes through a proxy of the environment.
+/// Builds an HTTP client that keeps a single connection and ignores proxy environment variables.
 fn client(timeout: Duration) -> Result<reqwest::Client, reqwest::Error> {
     reqwest::Client::builder()
         .no_proxy()
@@ -209,17 +211,17 @@ struct Link {
     base: String,
     from: NodeId,
     to: NodeId,
-    /// The peer as the header names it.
+    /// Value of the `rashomon-to` header for this peer.
     addressee: String,
     timeout: Duration,
     traffic: Arc<Traffic>,
 }
 
 impl Link {
-    async fn run(self, mut waiting: mpsc::Receiver<(Instant, Outgoing)>) {
-        let (mut stream, mut works) = (None, true);
-        while let Some(first) = next(&mut waiting, &mut stream).await {
-            let (frame, count) = match self.gather(first, &mut waiting) {
+    async fn run(self, mut pending: mpsc::Receiver<(Instant, Outgoing)>) {
+        let (mut stream, mut healthy) = (None, true);
+        while let Some(first) = next(&mut pending, &mut stream).await {
+            let (frame, count) = match self.build_frame(first, &mut pending) {
                 Ok(gathered) => gathered,
                 Err(error) => {
                     tracing::error!("{}: a message cannot be encoded: {error}", self.from);
@@ -230,41 +232,42 @@ impl Link {
                 continue;
             }
             let result = self.send(stream.take(), frame).await;
-            self.report(result.as_ref().err(), works);
-            works = result.is_ok();
-            let counter = if works { &self.traffic.sent } else { &self.traffic.dropped };
+            self.log_transition(result.as_ref().err(), healthy);
+            healthy = result.is_ok();
+            let counter = if healthy { &self.traffic.sent } else { &self.traffic.dropped };
             counter.fetch_add(count, Ordering::Relaxed);
             stream = result.ok();
-            if !works {
-                tokio::time::sleep(REST).await;
+            if !healthy {
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    /// Puts queued items into one frame, without those that have waited too long; returns their
-    /// number.
-    fn gather(
+    /// Packs queued items into one frame, dropping expired ones. Returns the frame and its item
+    /// count.
+    fn build_frame(
         &self,
         first: (Instant, Outgoing),
-        waiting: &mut mpsc::Receiver<(Instant, Outgoing)>,
+        pending: &mut mpsc::Receiver<(Instant, Outgoing)>,
     ) -> Result<(Vec<u8>, u64), EncodeError> {
         let mut frame = stream::frame();
         let mut count = 0;
         let mut next = Some(first);
-        while let Some((since, parcel)) = next {
-            if since.elapsed() < self.timeout {
-                parcel.write(&mut frame)?;
+        while let Some((queued_at, item)) = next {
+            if queued_at.elapsed() < self.timeout {
+                item.write(&mut frame)?;
                 count += 1;
             } else {
                 self.traffic.dropped.fetch_add(1, Ordering::Relaxed);
             }
-            next = if frame.len() < FRAME_BYTES { waiting.try_recv().ok() } else { None };
+            next = if frame.len() < FRAME_BYTES { pending.try_recv().ok() } else { None };
         }
         Ok((frame, count))
     }
 
-    /// Sends a frame on this connection, or on a new one. Gives the connection back if it works.
-    async fn send(&self, stream: Option<Stream>, frame: Vec<u8>) -> Result<Stream, Failed> {
+    /// Sends a frame on `stream`, or on a new connection if there is none. Returns the connection
+    /// on success.
+    async fn send(&self, stream: Option<Stream>, frame: Vec<u8>) -> Result<Stream, SendError> {
         let sent = async {
             let Some(mut stream) = stream else {
                 let ends = (self.from, &*self.addressee);
@@ -276,39 +279,40 @@ impl Link {
         tokio::time::timeout(self.timeout, sent).await?
     }
 
-    /// Logs when a link begins to fail and when it works again, not each failure.
-    fn report(&self, error: Option<&Failed>, worked: bool) {
+    /// Logs only the transitions between a working and a failing link.
+    fn log_transition(&self, error: Option<&SendError>, was_healthy: bool) {
         let Link { from, to, .. } = self;
         match error {
-            None if !worked => tracing::info!("{from}: the link to {to} works again"),
-            Some(why) if worked => {
-                tracing::info!("{from}: the link to {to} fails: {}", explain(&**why));
+            None if !was_healthy => tracing::info!("{from}: the link to {to} works again"),
+            Some(why) if was_healthy => {
+                tracing::info!("{from}: the link to {to} fails: {}", error_chain(&**why));
             }
             _ => {}
         }
     }
 }
 
-/// Why a frame was not sent.
-type Failed = Box<dyn Error + Send + Sync>;
+/// An error from sending a frame.
+type SendError = Box<dyn Error + Send + Sync>;
 
-/// The next item for a link. Meanwhile, a connection that the peer closes is forgotten.
+/// Waits for the next queued item. Drops the connection if the peer closes it in the meantime.
 async fn next(
-    waiting: &mut mpsc::Receiver<(Instant, Outgoing)>,
+    pending: &mut mpsc::Receiver<(Instant, Outgoing)>,
     stream: &mut Option<Stream>,
 ) -> Option<(Instant, Outgoing)> {
     if let Some(open) = stream {
         tokio::select! {
             biased;
-            next = waiting.recv() => return next,
+            next = pending.recv() => return next,
             () = open.closed() => *stream = None,
         }
     }
-    waiting.recv().await
+    pending.recv().await
 }
 
-/// The error with its causes, because by itself it only says that a request failed.
-fn explain(error: &dyn Error) -> String {
+/// Formats an error with its chain of sources, because the top-level message only reports that a
+/// request failed.
+fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
@@ -327,20 +331,20 @@ mod tests {
     use crate::node::server::{About, Api, router};
 
     const TIMEOUT: Duration = Duration::from_millis(200);
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-    const PLAIN: Envelope = Envelope { incarnation: 1, number: 1, snapshot: 0, clock: None };
+    const ENVELOPE: Envelope = Envelope { incarnation: 1, number: 1, snapshot: 0, clock: None };
 
-    fn bare(message: impl Encode + 'static) -> Outgoing {
-        Parcel::Message(Letter { envelope: PLAIN, message: Box::new(message) })
+    fn outgoing(message: impl Encode + 'static) -> Outgoing {
+        LinkItem::Message(Enveloped { envelope: ENVELOPE, message: Box::new(message) })
     }
 
-    fn messages<Message>(parcels: Vec<Parcel<Message>>) -> Vec<Message> {
-        let message = |parcel| match parcel {
-            Parcel::Message(letter) => Some(letter.message),
-            Parcel::Marker(_) => None,
+    fn messages<Message>(items: Vec<LinkItem<Message>>) -> Vec<Message> {
+        let message = |item| match item {
+            LinkItem::Message(enveloped) => Some(enveloped.message),
+            LinkItem::Marker(_) => None,
         };
-        parcels.into_iter().filter_map(message).collect()
+        items.into_iter().filter_map(message).collect()
     }
 
     fn links(address: std::net::SocketAddr) -> Links {
@@ -348,9 +352,9 @@ mod tests {
         Links::new("test", NodeId(1), &peers, TIMEOUT).expect("a client")
     }
 
-    /// Node 2 without a host.
+    /// Serves the HTTP API of node 2 without a host, and returns the channel of its calls.
     fn serve(listener: TcpListener) -> mpsc::Receiver<Call> {
-        let (calls, hears) = mpsc::channel(10);
+        let (calls, inbox) = mpsc::channel(10);
         let (cluster, store) = ("test".to_owned(), "none".to_owned());
         let api = Api {
             calls,
@@ -364,16 +368,16 @@ mod tests {
         };
         let router = router(Arc::new(api));
         tokio::spawn(async move { axum::serve(listener, router).await });
-        hears
+        inbox
     }
 
-    /// The next messages that node 2 hears of node 1.
-    async fn hear(hears: &mut mpsc::Receiver<Call>) -> Vec<u32> {
-        match tokio::time::timeout(PATIENCE, hears.recv()).await.expect("in time") {
+    /// Returns the next batch of messages that node 2 receives from node 1.
+    async fn receive(inbox: &mut mpsc::Receiver<Call>) -> Vec<u32> {
+        match tokio::time::timeout(TEST_TIMEOUT, inbox.recv()).await.expect("in time") {
             Some(Call::Messages(NodeId(1), delivery)) => {
-                messages(*delivery.downcast::<Vec<Parcel<u32>>>().expect("numbers"))
+                messages(*delivery.downcast::<Vec<LinkItem<u32>>>().expect("numbers"))
             }
-            other => panic!("no messages of node 1: {other:?}"),
+            other => panic!("expected messages from node 1: {other:?}"),
         }
     }
 
@@ -381,55 +385,57 @@ mod tests {
     async fn messages_arrive_in_order_and_once() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let links = links(listener.local_addr().expect("an address"));
-        let mut hears = serve(listener);
-        let mut heard = Vec::new();
+        let mut inbox = serve(listener);
+        let mut received = Vec::new();
         for number in 0..500_u32 {
-            links.send(NodeId(2), bare(number));
+            links.send(NodeId(2), outgoing(number));
         }
-        links.send(NodeId(9), bare(0_u32));
-        while heard.len() < 500 {
-            heard.extend(hear(&mut hears).await);
+        links.send(NodeId(9), outgoing(0_u32));
+        while received.len() < 500 {
+            received.extend(receive(&mut inbox).await);
         }
-        assert_eq!(heard, (0..500).collect::<Vec<_>>());
-        assert_eq!(links.traffic().dropped(), 1, "the one to nobody");
+        assert_eq!(received, (0..500).collect::<Vec<_>>());
+        assert_eq!(links.traffic().dropped(), 1, "the message to the unknown node");
     }
 
     #[tokio::test]
-    async fn a_full_queue_drops_what_comes_on_top() {
+    async fn full_queue_drops_new_messages() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let links = links(listener.local_addr().expect("an address"));
-        // Nothing is taken from the queue before this task waits.
+        // The link's task cannot drain the queue until this task yields.
         for number in 0..QUEUE_MAX as u32 + 7 {
-            links.send(NodeId(2), bare(number));
+            links.send(NodeId(2), outgoing(number));
         }
         assert_eq!(links.traffic().dropped(), 7);
     }
 
-    /// A link that swallows everything, until it is healed.
+    /// The peer first accepts a connection and never responds, then starts working.
     #[tokio::test]
-    async fn a_link_that_hung_works_again() {
+    async fn link_recovers_after_a_hang() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let links = links(listener.local_addr().expect("an address"));
-        links.send(NodeId(2), bare(0_u32));
-        let hole = tokio::time::timeout(PATIENCE, listener.accept()).await.expect("in time");
-        // The hung request is given up meanwhile.
+        links.send(NodeId(2), outgoing(0_u32));
+        let hung_connection =
+            tokio::time::timeout(TEST_TIMEOUT, listener.accept()).await.expect("in time");
+        // The hung request times out during this sleep.
         tokio::time::sleep(2 * TIMEOUT).await;
-        let mut hears = serve(listener);
-        links.send(NodeId(2), bare(1_u32));
-        assert_eq!(hear(&mut hears).await, [1], "nothing is sent twice");
+        let mut inbox = serve(listener);
+        links.send(NodeId(2), outgoing(1_u32));
+        assert_eq!(receive(&mut inbox).await, [1], "nothing is sent twice");
         assert_eq!(links.traffic().dropped(), 1);
-        drop(hole);
+        drop(hung_connection);
     }
 
-    /// Not every frame is acknowledged, but a peer that has stopped to take them is noticed.
+    /// Only some frames are acknowledged, but that is enough to detect a peer that has stopped
+    /// reading.
     #[tokio::test]
-    async fn a_connection_that_begins_to_hang_is_given_up() {
+    async fn connection_that_starts_hanging_is_dropped() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let links = links(listener.local_addr().expect("an address"));
-        let _nobody_hears = serve(listener);
-        // Too few to fill the queue of the link, or the buffers of its connection.
+        let _unread_inbox = serve(listener);
+        // Too few messages to fill the link's queue or the socket buffers.
         for number in 0..QUEUE_MAX as u32 / 2 {
-            links.send(NodeId(2), bare(number));
+            links.send(NodeId(2), outgoing(number));
             tokio::time::sleep(Duration::from_millis(10)).await;
             if links.traffic().dropped() > 0 {
                 return;
@@ -445,44 +451,46 @@ mod tests {
             from: NodeId(1),
             to: NodeId(2),
             addressee: addressee("test", 2),
-            timeout: PATIENCE,
+            timeout: TEST_TIMEOUT,
             traffic: Arc::default(),
         }
     }
 
     #[test]
-    fn what_has_waited_too_long_is_not_sent() {
+    fn expired_messages_are_not_sent() {
         let link = link_to_nowhere();
         let now = Instant::now();
-        let old = now.checked_sub(PATIENCE).expect("the machine has run for a while");
-        let (queue, mut waiting) = mpsc::channel(10);
-        for (since, number) in [(old, 2_u32), (now, 3), (old, 4), (now, 5)] {
-            queue.try_send((since, bare(number))).expect("room");
+        let old = now.checked_sub(TEST_TIMEOUT).expect("the machine has run for a while");
+        let (queue, mut pending) = mpsc::channel(10);
+        for (queued_at, number) in [(old, 2_u32), (now, 3), (old, 4), (now, 5)] {
+            queue.try_send((queued_at, outgoing(number))).expect("the queue has capacity");
         }
-        let (frame, count) = link.gather((old, bare(1_u32)), &mut waiting).expect("a frame");
+        let (frame, count) =
+            link.build_frame((old, outgoing(1_u32)), &mut pending).expect("a frame");
         let content = &frame[stream::frame().len()..];
         assert_eq!(messages(decode::<u32>(content).expect("messages")), [3, 5]);
         assert_eq!((count, link.traffic.dropped()), (2, 3));
     }
 
     #[test]
-    fn a_frame_has_messages_with_their_envelopes_and_markers() {
+    fn frame_round_trips_messages_envelopes_and_markers() {
         let clock = Some("n1:3,n2:5".parse().expect("a clock"));
         let envelope = Envelope { incarnation: 2, number: 7, snapshot: 0, clock };
         let marker = Marker { snapshot: 1, incarnation: 2, sent: 7, wants: true };
         let link = link_to_nowhere();
-        let (queue, mut waiting) = mpsc::channel(10);
+        let (queue, mut pending) = mpsc::channel(10);
         let second =
-            Letter { envelope: envelope.clone(), message: Box::new("@") as Box<dyn Encode> };
-        for parcel in [Parcel::Message(second), Parcel::Marker(marker)] {
-            queue.try_send((Instant::now(), parcel)).expect("room");
+            Enveloped { envelope: envelope.clone(), message: Box::new("@") as Box<dyn Encode> };
+        for item in [LinkItem::Message(second), LinkItem::Marker(marker)] {
+            queue.try_send((Instant::now(), item)).expect("the queue has capacity");
         }
-        let first = (Instant::now(), bare("one"));
-        let (frame, _) = link.gather(first, &mut waiting).expect("a frame");
+        let first = (Instant::now(), outgoing("one"));
+        let (frame, _) = link.build_frame(first, &mut pending).expect("a frame");
         let frame = &frame[stream::frame().len()..];
-        let letter =
-            |envelope, text: &str| Parcel::Message(Letter { envelope, message: text.to_owned() });
-        let sent = [letter(PLAIN, "one"), letter(envelope, "@"), Parcel::Marker(marker)];
+        let enveloped = |envelope, text: &str| {
+            LinkItem::Message(Enveloped { envelope, message: text.to_owned() })
+        };
+        let sent = [enveloped(ENVELOPE, "one"), enveloped(envelope, "@"), LinkItem::Marker(marker)];
         assert_eq!(decode::<String>(frame).expect("messages"), sent);
         assert!(decode::<String>(&frame[..frame.len() - 1]).is_err());
     }

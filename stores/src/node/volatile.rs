@@ -1,15 +1,14 @@
 //! A database file that can lose its unsynced writes.
 //!
-//! A file system keeps writes in memory until they are synced. They survive when the process is
-//! killed, but not when the machine loses its power. To simulate that, the file remembers the old
-//! content of every place that was overwritten since the last sync. After a power failure or a
-//! failed sync it restores the old content, for all writes or for a random selection, because a
-//! disk may store writes in any order. After that the file cannot be used any more, so that no
-//! reply can depend on a lost write. The idea is that of ALICE (Pillai et al., "All File Systems
-//! Are Not Created Equal", OSDI 2014), and for failed syncs that of Rebello et al., "Can
-//! Applications Recover from fsync Failures?" (ATC 2020).
+//! A file system buffers writes in memory until they are synced, so they survive a killed process
+//! but not a power loss. To simulate power loss, this file records the old contents of every range
+//! overwritten since the last fsync. On a power loss or failed fsync, it undoes all of those writes
+//! or a random subset, because a disk may persist writes in any order. The file is unusable
+//! afterwards, so no reply can depend on a lost write. The idea comes from ALICE (Pillai et al.,
+//! "All File Systems Are Not Created Equal", OSDI 2014) and, for failed fsyncs, from Rebello et
+//! al., "Can Applications Recover from fsync Failures?" (ATC 2020).
 //!
-//! The length of the file is not restored, because file systems keep it consistent themselves.
+//! The file's length is not restored, because file systems keep it consistent themselves.
 
 use std::fs;
 use std::io;
@@ -24,33 +23,33 @@ use redb::{BackendError, DatabaseError, StorageBackend};
 
 use super::faults::Disk;
 
-/// How many syncs a two-phase commit makes.
-const SYNCS: u32 = 2;
+/// Number of fsyncs in one two-phase commit.
+const SYNCS_PER_COMMIT: u32 = 2;
 
 /// A file that can lose its unsynced writes.
 #[derive(Debug)]
 pub(super) struct VolatileFile {
     file: FileBackend,
     unsynced: Mutex<Unsynced>,
-    /// Its faults.
+    /// The injected disk faults.
     disk: Arc<Disk>,
 }
 
 /// The unsynced writes.
 #[derive(Debug, Default)]
 struct Unsynced {
-    /// The places that were overwritten since the last sync, with their old content; oldest first.
-    before: Vec<(u64, Vec<u8>)>,
-    /// Whether the power has failed, so that the file cannot be used any more.
-    is_off: bool,
+    /// Offset and old contents of each range overwritten since the last fsync, oldest first.
+    undo_log: Vec<(u64, Vec<u8>)>,
+    /// Whether a power loss or failed fsync has made the file unusable.
+    is_failed: bool,
 }
 
-/// The writes that a file has lost.
+/// Statistics on the writes lost in a power loss or failed fsync.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Loss {
     /// The number of unsynced writes.
     pub(super) unsynced: usize,
-    /// The number of lost ones.
+    /// The number of unsynced writes that were lost.
     pub(super) lost: usize,
 }
 
@@ -63,27 +62,28 @@ impl VolatileFile {
         Ok(Arc::new(VolatileFile { file, unsynced: Mutex::default(), disk }))
     }
 
-    /// Simulates a power failure: unsynced writes are lost, or a part of them that the seed
-    /// decides, and the file cannot be used any more.
+    /// Simulates a power loss: drops some or all unsynced writes, as chosen by `seed`, and makes
+    /// the file unusable.
     ///
     /// # Errors
-    /// When the old content cannot be restored.
+    /// Fails if the file is already unusable or the old contents cannot be restored.
     pub(super) fn lose_power(&self, seed: u64) -> io::Result<Loss> {
         let mut unsynced = self.lock()?;
-        self.lose(&mut unsynced, seed)
+        self.drop_unsynced(&mut unsynced, seed)
     }
 
-    fn lose(&self, unsynced: &mut Unsynced, seed: u64) -> io::Result<Loss> {
-        unsynced.is_off = true;
+    fn drop_unsynced(&self, unsynced: &mut Unsynced, seed: u64) -> io::Result<Loss> {
+        unsynced.is_failed = true;
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        // In a third of all cases nothing had reached the disk.
-        let chance = if rng.random_range(0..3) == 0 { 0.0 } else { rng.random_range(0.0..1.0) };
-        let before = std::mem::take(&mut unsynced.before);
-        let mut loss = Loss { unsynced: before.len(), lost: before.len() };
-        // The last write is undone first, so that each old content fits.
+        // In a third of the cases, no unsynced write survives.
+        let keep_probability =
+            if rng.random_range(0..3) == 0 { 0.0 } else { rng.random_range(0.0..1.0) };
+        let undo_log = std::mem::take(&mut unsynced.undo_log);
+        let mut loss = Loss { unsynced: undo_log.len(), lost: undo_log.len() };
+        // Undo the writes newest first, so that overlapping ranges are restored correctly.
         let mut kept = Vec::new();
-        for (offset, old) in before.into_iter().rev() {
-            if rng.random_bool(chance) {
+        for (offset, old) in undo_log.into_iter().rev() {
+            if rng.random_bool(keep_probability) {
                 let mut new = vec![0; old.len()];
                 self.file.read(offset, &mut new)?;
                 kept.push((offset, new));
@@ -97,26 +97,26 @@ impl VolatileFile {
         Ok(loss)
     }
 
-    /// The file, if it can still be used.
+    /// Locks the undo log, or fails if the file is unusable.
     fn lock(&self) -> io::Result<MutexGuard<'_, Unsynced>> {
-        let unsynced = self.unsynced.lock().map_err(|_| failed())?;
-        if unsynced.is_off { Err(failed()) } else { Ok(unsynced) }
+        let unsynced = self.unsynced.lock().map_err(|_| disk_error())?;
+        if unsynced.is_failed { Err(disk_error()) } else { Ok(unsynced) }
     }
 }
 
-/// The error of a broken disk.
-fn failed() -> io::Error {
+/// Returns the I/O error of a failed disk.
+fn disk_error() -> io::Error {
     io::Error::from_raw_os_error(EIO)
 }
 
-/// The number of the error is the same on all Unix systems.
+/// The errno for an I/O error, which is the same on all Unix systems.
 const EIO: i32 = 5;
 
-/// The same file, as a database holds it.
+/// Adapter that lets redb use a shared [`VolatileFile`] as its storage backend.
 #[derive(Debug)]
-pub(super) struct Held(pub(super) Arc<VolatileFile>);
+pub(super) struct Backend(pub(super) Arc<VolatileFile>);
 
-impl StorageBackend for Held {
+impl StorageBackend for Backend {
     fn len(&self) -> io::Result<u64> {
         self.0.file.len()
     }
@@ -128,7 +128,7 @@ impl StorageBackend for Held {
     fn set_len(&self, len: u64) -> io::Result<()> {
         let mut unsynced = self.0.lock()?;
         // Truncated content is not restored; redb truncates no content that is in use.
-        unsynced.before.retain(|(offset, old)| offset + old.len() as u64 <= len);
+        unsynced.undo_log.retain(|(offset, old)| offset + old.len() as u64 <= len);
         self.0.file.set_len(len)
     }
 
@@ -136,20 +136,20 @@ impl StorageBackend for Held {
         let mut unsynced = self.0.lock()?;
         let mut old = vec![0; data.len()];
         self.0.file.read(offset, &mut old)?;
-        unsynced.before.push((offset, old));
+        unsynced.undo_log.push((offset, old));
         self.0.file.write(offset, data)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        // Not while the file is locked: the power may go meanwhile.
-        self.0.disk.linger(SYNCS);
+        // Sleep before taking the lock, so that a power loss can happen during a slow fsync.
+        self.0.disk.sleep_for_stall(SYNCS_PER_COMMIT);
         let mut unsynced = self.0.lock()?;
-        if let Some(seed) = self.0.disk.balks() {
-            self.0.lose(&mut unsynced, seed)?;
-            return Err(failed());
+        if let Some(seed) = self.0.disk.take_sync_failure() {
+            self.0.drop_unsynced(&mut unsynced, seed)?;
+            return Err(disk_error());
         }
         self.0.file.sync_data()?;
-        unsynced.before.clear();
+        unsynced.undo_log.clear();
         Ok(())
     }
 
@@ -198,76 +198,76 @@ mod tests {
     fn file(directory: &tempfile::TempDir) -> (Arc<VolatileFile>, Arc<Disk>) {
         let disk = Arc::<Disk>::default();
         let file = VolatileFile::open(&directory.path().join("file"), disk.clone());
-        (file.expect("it opens"), disk)
+        (file.expect("the file opens"), disk)
     }
 
     fn contents(directory: &tempfile::TempDir) -> Vec<u8> {
-        std::fs::read(directory.path().join("file")).expect("it is there")
+        std::fs::read(directory.path().join("file")).expect("the file exists")
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
-        /// What is left is what was synced, and on top of it some of the writes since, in their
-        /// order.
+        /// After a power loss, the file contains the synced writes plus a subsequence of the
+        /// unsynced ones.
         #[test]
-        fn what_is_synced_stays_and_any_part_of_the_rest(
+        fn power_loss_keeps_synced_writes_and_a_subset_of_the_rest(
             synced in vec((0u64..200, vec(any::<u8>(), 1..40)), 0..6),
-            since in vec((0u64..200, vec(any::<u8>(), 1..40)), 0..6),
+            pending in vec((0u64..200, vec(any::<u8>(), 1..40)), 0..6),
             seed: u64,
         ) {
             let directory = tempfile::tempdir().expect("a directory");
             let (file, _) = file(&directory);
-            let held = Held(file.clone());
-            held.set_len(256).expect("it grows");
+            let backend = Backend(file.clone());
+            backend.set_len(256).expect("set_len");
             let mut expected = vec![0; 256];
             let put = |expected: &mut [u8], (at, data): &(u64, Vec<u8>)| {
                 expected[*at as usize..][..data.len()].copy_from_slice(data);
             };
             for write in &synced {
-                held.write(write.0, &write.1).expect("it is written");
+                backend.write(write.0, &write.1).expect("write");
                 put(&mut expected, write);
             }
-            held.sync_data().expect("it is synced");
-            for (at, data) in &since {
-                held.write(*at, data).expect("it is written");
+            backend.sync_data().expect("fsync");
+            for (at, data) in &pending {
+                backend.write(*at, data).expect("write");
             }
-            let loss = file.lose_power(seed).expect("it was not off");
-            prop_assert_eq!(loss.unsynced, since.len());
-            let possible = (0..1_u32 << since.len()).any(|kept| {
-                let mut left = expected.clone();
-                let kept_writes = since.iter().enumerate().filter(|(at, _)| kept >> at & 1 == 1);
-                kept_writes.for_each(|(_, write)| put(&mut left, write));
-                kept.count_ones() as usize == since.len() - loss.lost && left == contents(&directory)
+            let loss = file.lose_power(seed).expect("the file is still usable");
+            prop_assert_eq!(loss.unsynced, pending.len());
+            let possible = (0..1_u32 << pending.len()).any(|kept| {
+                let mut content = expected.clone();
+                let kept_writes = pending.iter().enumerate().filter(|(at, _)| kept >> at & 1 == 1);
+                kept_writes.for_each(|(_, write)| put(&mut content, write));
+                kept.count_ones() as usize == pending.len() - loss.lost && content == contents(&directory)
             });
             prop_assert!(possible, "{:?}", loss);
-            prop_assert!(held.write(0, b"x").is_err() && held.sync_data().is_err());
-            prop_assert!(file.lose_power(seed).is_err(), "it is off already");
+            prop_assert!(backend.write(0, b"x").is_err() && backend.sync_data().is_err());
+            prop_assert!(file.lose_power(seed).is_err(), "the file is already unusable");
         }
     }
 
     #[test]
-    fn a_sync_that_fails_loses_what_it_was_for() {
+    fn failed_fsync_can_lose_unsynced_writes() {
         let directory = tempfile::tempdir().expect("a directory");
         let (file, disk) = file(&directory);
-        let held = Held(file);
-        held.set_len(8).expect("it grows");
-        held.write(0, b"synced!!").expect("it is written");
-        held.sync_data().expect("it is synced");
-        disk.balk(Some(1));
-        disk.balk(None);
-        held.sync_data().expect("that was taken back");
-        // Some seed keeps nothing, and some keeps what was written.
+        let backend = Backend(file);
+        backend.set_len(8).expect("set_len");
+        backend.write(0, b"synced!!").expect("write");
+        backend.sync_data().expect("fsync");
+        disk.set_sync_failure(Some(1));
+        disk.set_sync_failure(None);
+        backend.sync_data().expect("the failure was cancelled");
+        // Some seeds lose the write and others keep it.
         let mut seen = BTreeSet::new();
         for seed in 0..20 {
             let (file, disk) = self::file(&directory);
-            let held = Held(file);
-            held.write(0, b"synced!!").expect("it is written");
-            held.sync_data().expect("it is synced");
-            held.write(2, b"new").expect("it is written");
-            disk.balk(Some(seed));
-            assert_eq!(held.sync_data().expect_err("it balks").raw_os_error(), Some(EIO));
-            assert!(held.sync_data().is_err(), "and never works again");
+            let backend = Backend(file);
+            backend.write(0, b"synced!!").expect("write");
+            backend.sync_data().expect("fsync");
+            backend.write(2, b"new").expect("write");
+            disk.set_sync_failure(Some(seed));
+            assert_eq!(backend.sync_data().expect_err("the fsync fails").raw_os_error(), Some(EIO));
+            assert!(backend.sync_data().is_err(), "the file stays unusable");
             seen.insert(contents(&directory));
         }
         assert_eq!(seen, [b"synced!!".to_vec(), b"synewd!!".to_vec()].into());

@@ -1,4 +1,4 @@
-//! A cluster of live nodes inside the test process, on ports that the system chose.
+//! A cluster of live nodes inside the test process, on ports chosen by the operating system.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
@@ -14,15 +14,15 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tracing::Level;
 
-/// How long anything may take before a test gives up; far more than it should ever need.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for every wait in these tests; far longer than any should take.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Nodes that run, and what is needed to start them again.
+/// The running nodes, and the configurations needed to restart them.
 pub(crate) struct Cluster {
     pub(crate) client: Client,
     configs: BTreeMap<NodeId, Config>,
     running: BTreeMap<NodeId, Node>,
-    calls: AtomicU64,
+    next_sequence: AtomicU64,
     _data: TempDir,
 }
 
@@ -32,14 +32,14 @@ impl Cluster {
         Cluster::start_with(size, Snapshots::default()).await
     }
 
-    /// Starts nodes 1 to `size` that keep their logs short like this.
+    /// Starts Raft nodes 1 to `size` with the given compaction settings.
     pub(crate) async fn start_with(size: u16, snapshots: Snapshots) -> Cluster {
         Cluster::start_store("raft", size, snapshots).await
     }
 
-    /// Starts nodes 1 to `size` of a store.
+    /// Starts nodes 1 to `size` of `store`.
     pub(crate) async fn start_store(store: &str, size: u16, snapshots: Snapshots) -> Cluster {
-        // Shown only with the output of a test that failed.
+        // Logs are shown only for failed tests.
         let _ = tracing_subscriber::fmt().with_test_writer().with_max_level(Level::INFO).try_init();
         let data = TempDir::new().expect("a temporary directory");
         let bind = || TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -72,39 +72,40 @@ impl Cluster {
         let configs: BTreeMap<_, _> = addresses.keys().map(|id| (*id, config(*id))).collect();
         let mut running = BTreeMap::new();
         for (id, listener) in listeners {
-            let node = Node::start_on(configs[&id].clone(), listener).await.expect("it starts");
+            let node =
+                Node::start_on(configs[&id].clone(), listener).await.expect("the node starts");
             running.insert(id, node);
         }
-        let client = Client::builder().no_proxy().timeout(PATIENCE).build().expect("a client");
-        Cluster { client, configs, running, calls: AtomicU64::new(0), _data: data }
+        let client = Client::builder().no_proxy().timeout(TIMEOUT).build().expect("a client");
+        Cluster { client, configs, running, next_sequence: AtomicU64::new(0), _data: data }
     }
 
     pub(crate) fn config(&self, id: NodeId) -> &Config {
         &self.configs[&id]
     }
 
-    /// A node that runs.
+    /// Returns the running node `id`.
     pub(crate) fn node(&mut self, id: NodeId) -> &mut Node {
-        self.running.get_mut(&id).expect("it runs")
+        self.running.get_mut(&id).expect("the node is running")
     }
 
     pub(crate) async fn stop(&mut self, id: NodeId) {
-        let node = self.running.remove(&id).expect("it runs");
-        node.stop().await.expect("it ran until it was stopped");
+        let node = self.running.remove(&id).expect("the node is running");
+        node.stop().await.expect("the node stops cleanly");
     }
 
-    /// Drops a node that has ended by itself.
+    /// Drops the handle of a node that has already failed.
     pub(crate) fn forget(&mut self, id: NodeId) {
-        self.running.remove(&id).expect("it ran");
+        self.running.remove(&id).expect("the node was running");
     }
 
-    /// Starts a node that was stopped, on its old port and data.
+    /// Restarts a stopped node with its old port and data.
     pub(crate) async fn restart(&mut self, id: NodeId) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let node = loop {
             match Node::start(self.configs[&id].clone()).await {
                 Ok(node) => break node,
-                // Another test's client may use the port for a connection of its own meanwhile.
+                // Another test's client may be using the port as the source port of a connection.
                 Err(NodeError::Listen { .. }) if Instant::now() < deadline => {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
@@ -120,7 +121,7 @@ impl Cluster {
 
     /// Sends a request and returns the status and the JSON body.
     pub(crate) async fn send(&self, request: RequestBuilder) -> (StatusCode, Value) {
-        let response = request.send().await.expect("an answer");
+        let response = request.send().await.expect("a response");
         let status = response.status();
         let text = response.text().await.expect("a body");
         let json = serde_json::from_str(&text).unwrap_or_else(|error| {
@@ -129,21 +130,25 @@ impl Cluster {
         (status, json)
     }
 
-    /// Sends a request to whoever leads until it is done, and returns the body of the answer. On a
-    /// busy machine leaders change; the session makes a write that is sent again happen once.
-    pub(crate) async fn done(&self, method: Method, path: &str, body: &Value) -> Value {
-        let deadline = Instant::now() + PATIENCE;
-        let sequence = self.calls.fetch_add(1, Ordering::Relaxed);
+    /// Retries a request at the current leader until it succeeds, and returns the response body.
+    /// Leaders change on a busy machine; the session ensures that a retried write takes effect only
+    /// once.
+    pub(crate) async fn send_until_ok(&self, method: Method, path: &str, body: &Value) -> Value {
+        let deadline = Instant::now() + TIMEOUT;
+        let sequence = self.next_sequence.fetch_add(1, Ordering::Relaxed);
         loop {
             let request = self.request(self.leader().await, method.clone(), path);
             let request = request.header(SESSION_HEADER, "test").header(SEQUENCE_HEADER, sequence);
             let request = if body.is_null() { request } else { request.json(body) };
-            let (status, answer) = self.send(request).await;
+            let (status, response_body) = self.send(request).await;
             if status == StatusCode::OK {
-                return answer;
+                return response_body;
             }
-            let passing = [421, 503, 504].contains(&status.as_u16());
-            assert!(passing && Instant::now() < deadline, "{method} {path}: {status} {answer}");
+            let retryable = [421, 503, 504].contains(&status.as_u16());
+            assert!(
+                retryable && Instant::now() < deadline,
+                "{method} {path}: {status} {response_body}"
+            );
         }
     }
 
@@ -153,10 +158,10 @@ impl Cluster {
         serde_json::from_value(body).expect("a status")
     }
 
-    /// Waits until a running node leads and has committed an entry of its term, and every other
-    /// running node follows it.
+    /// Waits until a running node is the leader and has committed an entry, and every other running
+    /// node follows it.
     pub(crate) async fn leader(&self) -> NodeId {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let mut all = Vec::new();
             for id in self.running.keys() {

@@ -1,9 +1,9 @@
-//! Snapshots of live nodes, over HTTP.
+//! Tests of distributed snapshots of live nodes, over HTTP.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, TIMEOUT};
 use rashomon_stores::node::{PartBody, SnapshotBody, Snapshots, Told};
 use rashomon_stores::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Status};
@@ -24,9 +24,9 @@ async fn begin(cluster: &Cluster, node: NodeId, body: &Value) -> u64 {
     serde_json::from_value::<SnapshotBody>(body).expect("a number").snapshot
 }
 
-/// Waits until a snapshot is complete.
+/// Waits until snapshot `number` is complete, and returns its consistent cut.
 async fn cut(cluster: &Cluster, number: u64) -> Cut<Status, Told> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let mut parts: BTreeMap<NodeId, PartBody> = BTreeMap::new();
         for node in ALL {
@@ -44,9 +44,9 @@ async fn cut(cluster: &Cluster, number: u64) -> Cut<Status, Told> {
 }
 
 #[tokio::test]
-async fn any_node_begins_a_snapshot_of_all() {
+async fn any_node_can_start_a_cluster_snapshot() {
     let cluster = Cluster::start(3).await;
-    cluster.done(Method::PUT, "/kv/x", &json!({"value": 1})).await;
+    cluster.send_until_ok(Method::PUT, "/kv/x", &json!({"value": 1})).await;
     assert_eq!(get(&cluster, ALL[0], "/snapshot").await, (StatusCode::OK, json!({"snapshot": 0})));
     assert_eq!(begin(&cluster, ALL[1], &Value::Null).await, 1);
     let first = cut(&cluster, 1).await;
@@ -54,16 +54,20 @@ async fn any_node_begins_a_snapshot_of_all() {
     assert!(first.parts.values().any(|part| part.state.commit_index > 0));
     assert_eq!(begin(&cluster, ALL[2], &json!({"snapshot": 7})).await, 7);
     cut(&cluster, 7).await;
-    assert_eq!(begin(&cluster, ALL[0], &json!({"snapshot": 3})).await, 7, "that is over");
+    assert_eq!(
+        begin(&cluster, ALL[0], &json!({"snapshot": 3})).await,
+        7,
+        "an older number is ignored"
+    );
     let (status, body) = get(&cluster, ALL[0], "/snapshot/1").await;
     assert_eq!((status, &body["error"]), (StatusCode::NOT_FOUND, &json!("no-snapshot")));
     let (status, _) = get(&cluster, ALL[0], "/snapshot/x").await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
 }
 
-/// A node that has started again knows nothing of snapshots, and takes part in the next all the same.
+/// A restarted node has forgotten earlier snapshots but still takes part in the next one.
 #[tokio::test]
-async fn a_node_that_was_away_takes_part_in_the_next_snapshot() {
+async fn restarted_node_takes_part_in_the_next_snapshot() {
     let mut cluster = Cluster::start_store("eventual", 3, Snapshots::default()).await;
     begin(&cluster, ALL[0], &Value::Null).await;
     cut(&cluster, 1).await;
