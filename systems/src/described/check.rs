@@ -1,82 +1,86 @@
-//! Finds the mistakes in a store file that its syntax allows. Each error says what to write instead.
+//! Validates a store file beyond its syntax. Each error explains what to write instead.
 
 use std::path::Path;
 
 use rashomon_harness::run::run_dir::RunDir;
 
-use super::faults::Commands;
-use super::file::{Fault, File, Step, Whom, is_name};
+use super::faults::FaultCommands;
+use super::file::{File, FileError, NodeSelector, Step, is_name};
 use super::roles::NODES_MAX;
 use super::template::Template;
 use crate::monitor::ExpectedExit;
 
-const NAMES: &str = "lower-case letters, digits and hyphens";
+const NAME_CHARACTERS: &str = "lower-case letters, digits and hyphens";
 
 fn can_be_private(path: &Path) -> bool {
     path.file_name().is_some() && !path.starts_with("~") && !path.to_string_lossy().contains('{')
 }
 
-/// Counts the ways in which a step says what to do.
-fn ways(step: &Step) -> usize {
+/// Counts how many of `request`, `run` and `sql` a step sets.
+fn action_count(step: &Step) -> usize {
     usize::from(step.request.is_some())
         + usize::from(step.run.is_some())
         + usize::from(step.sql.is_some())
 }
 
-/// Returns the error `why`, at the line of `text` that has the first key or placeholder that it quotes.
-fn located(why: String, text: &str) -> Fault {
-    let quoted = why.split('`').nth(1).unwrap_or_default();
-    let sets_it = |line: &str| {
+/// Creates an error from the message `message`, located at the first line of `text` that has the first
+/// key or placeholder quoted in the message.
+fn locate_error(message: String, text: &str) -> FileError {
+    let quoted = message.split('`').nth(1).unwrap_or_default();
+    let sets_key = |line: &str| {
         line.trim_start()
             .strip_prefix(quoted)
             .is_some_and(|rest| rest.trim_start().starts_with('='))
     };
-    let uses_it = |line: &str| match quoted.starts_with(['{', '[']) {
+    let uses_placeholder = |line: &str| match quoted.starts_with(['{', '[']) {
         true => line.contains(quoted),
         false => [format!("{{role:{quoted}"), format!("role = \"{quoted}\"")]
             .iter()
             .any(|it| line.contains(it)),
     };
-    match text.lines().position(|line| !quoted.is_empty() && (sets_it(line) || uses_it(line))) {
+    match text
+        .lines()
+        .position(|line| !quoted.is_empty() && (sets_key(line) || uses_placeholder(line)))
+    {
         Some(index) => {
-            Fault::at(text.split_inclusive('\n').take(index).map(str::len).sum(), text, why)
+            FileError::at(text.split_inclusive('\n').take(index).map(str::len).sum(), text, message)
         }
-        None => why.into(),
+        None => message.into(),
     }
 }
 
 impl File {
-    /// Checks the file, which was read from `text`.
-    pub(super) fn check(&self, text: &str) -> Result<(), Fault> {
-        let why = match (self.starts_nodes(), self.nodes.is_empty()) {
+    /// Validates the file, which was parsed from `text`.
+    pub(super) fn check(&self, text: &str) -> Result<(), FileError> {
+        let message = match (self.starts_nodes(), self.nodes.is_empty()) {
             (false, true) => {
-                "say how a node is started, as in `start = \"./store {address} {peers}\"`, or name nodes \
-                 that run already, as in `nodes = [\"127.0.0.1:7001\"]`"
+                "give the command that starts a node, as in `start = \"./store {address} {peers}\"`, \
+                 or list nodes that are already running, as in `nodes = [\"127.0.0.1:7001\"]`"
             }
             (true, false) => "`start` and `nodes` exclude each other: leave one out",
-            (true, true) if self.faults != Commands::default() => {
-                "`[faults]` is for nodes that run already: those that are started need no commands"
+            (true, true) if self.faults != FaultCommands::default() => {
+                "`[faults]` is only for nodes that are already running: remove it when using `start`"
             }
             _ if !self.is_confined() && !self.private_directories.is_empty() => {
                 "`private_directories` needs `confine = true`"
             }
             _ if self.private_directories.iter().any(|path| !can_be_private(path)) => {
                 "`private_directories` takes plain paths such as \"/var/lib/store\" or \"logs\", without `~` or \
-                 names in braces. It cannot hide `/` or the store file's directory, where nodes can already \
+                 placeholders. It cannot hide `/` or the store file's directory, where nodes can already \
                  create files"
             }
             (false, _) if self.confine => {
-                "`confine` is for nodes that are started by `start`: remove it for nodes that run already"
+                "`confine` is for nodes that are started by `start`: remove it when using `nodes`"
             }
-            _ if let Some(why) = self.faults.missing() => why,
-            _ if self.steps().any(|step| ways(step) != 1) => {
-                "a step of `setup`, `[admin]` or `[members]` has either a `request` or a command to `run`, or an `sql` statement"
+            _ if let Some(message) = self.faults.missing_heal_command() => message,
+            _ if self.steps().any(|step| action_count(step) != 1) => {
+                "a step of `setup`, `[admin]` or `[members]` needs exactly one of `request`, `run` and `sql`"
             }
             _ if self.admin.iter().any(|(name, steps)| !is_name(name) || steps.is_empty()) => {
                 "each action of `[admin]` needs a name of lower-case letters, digits and hyphens, and a step, as \
                  in `compact = [{ request = \"POST /compact\" }]`"
             }
-            _ if self.admin.values().flatten().any(|step| step.whom != Whom::First) => {
+            _ if self.admin.values().flatten().any(|step| step.nodes != NodeSelector::First) => {
                 "a step of `[admin]` is for the node that the schedule names: remove `for`"
             }
             (false, _) if self.members.steps().next().is_some() => {
@@ -93,38 +97,38 @@ impl File {
                 "`log_patterns` is for nodes that are started by `start`"
             }
             (false, _) if self.expected_exits.iter().any(ExpectedExit::needs_process) => {
-                "for nodes that run already, `expected_exits` can only have `during`"
+                "for nodes that are already running, `expected_exits` can only have `during`"
             }
             _ if self.lacks_version() => {
-                "`{version}` is what a read returns: say in `[read]` where it stands, as in \
+                "`{version}` comes from a read: give its location in `[read]`, as in \
                  `version = \"/version\"`"
             }
-            _ if self.repeats_blindly() => {
-                "with `retries_safe` a store must know a write again that is sent twice: put `{id}` into \
-                 every request that writes"
+            _ if self.retries_without_id() => {
+                "with `retries_safe` the store must be able to deduplicate writes: put `{id}` into \
+                 every write request"
             }
             _ => {
                 return self
                     .check_topology()
                     .and_then(|()| self.check_clients())
-                    .map_err(|why| located(why, text));
+                    .map_err(|message| locate_error(message, text));
             }
         };
-        Err(why.to_owned().into())
+        Err(message.to_owned().into())
     }
 
     fn lacks_version(&self) -> bool {
-        let reads_it = self.reads().is_some_and(|read| read.version.is_some());
-        !reads_it && self.writes().any(|request| request.has("version"))
+        let read_has_version = self.reads().is_some_and(|read| read.version.is_some());
+        !read_has_version && self.writes().any(|request| request.has("version"))
     }
 
-    fn repeats_blindly(&self) -> bool {
+    fn retries_without_id(&self) -> bool {
         self.retries_safe
             && self.client.is_none()
             && !self.writes().all(|request| request.has("id"))
     }
 
-    /// Whether all nodes are confined. One that runs an image always is.
+    /// Whether all nodes are confined. A node that runs a container image always is.
     fn is_confined(&self) -> bool {
         let has_images =
             !self.roles.is_empty() && self.numbered_roles().all(|(role, _)| role.image.is_some());
@@ -144,10 +148,7 @@ impl File {
             .filter(|_| !self.roles.is_empty());
         if let Some(name) = listed.chain(leader_role).find(|name| !has_role(name)) {
             let known: Vec<&str> = self.numbered_roles().map(|(role, _)| &*role.name).collect();
-            return Err(format!(
-                "there is no role `{name}`; `[[roles]]` has: {}",
-                known.join(", ")
-            ));
+            return Err(format!("unknown role `{name}`; `[[roles]]` has: {}", known.join(", ")));
         }
         let needs_start = self.init.is_some()
             || self.image.is_some()
@@ -159,7 +160,7 @@ impl File {
         let leader_command = self.leader.iter().flat_map(|it| &it.run);
         let members =
             self.numbered_roles().flat_map(|(role, _)| &role.member).chain([&self.member]);
-        let names_hosts = self.commands().any(|it| it.has("hostname"))
+        let uses_hostname = self.commands().any(|it| it.has("hostname"))
             || members.chain(leader_command).chain(&self.sql).any(|it| it.has("hostname"));
         Err(match () {
             () if self.name.as_ref().is_some_and(|it| it.is_empty() || RunDir::file_name(it) != *it) => {
@@ -171,14 +172,14 @@ impl File {
             () if self.start.is_some() && !self.roles.is_empty() => "with `[[roles]]`, each role has its own `start`: remove the one at the top".into(),
             () if !self.roles.is_empty() && self.members.steps().next().is_some() => "`[members]` cannot be used with `[[roles]]`".into(),
             () if self.numbered_roles().map(|(role, _)| u32::from(role.count)).sum::<u32>() > NODES_MAX => {
-                format!("the roles may have {NODES_MAX} nodes together")
+                format!("the roles may have at most {NODES_MAX} nodes in total")
             }
             () if self.host_names && !self.is_confined() => "`host_names` needs `confine = true`".into(),
-            () if names_hosts && !self.host_names => "`{hostname}` needs `host_names = true`".into(),
-            () if after_restart.chain(&self.after_restart).any(|step| step.whom != Whom::First) => {
+            () if uses_hostname && !self.host_names => "`{hostname}` needs `host_names = true`".into(),
+            () if after_restart.chain(&self.after_restart).any(|step| step.nodes != NodeSelector::First) => {
                 "a step of `after_restart` is for the node that was restarted: remove `for`".into()
             }
-            () if !self.custom_faults.keys().all(|name| is_name(name)) => format!("the name of a custom fault has {NAMES}"),
+            () if !self.custom_faults.keys().all(|name| is_name(name)) => format!("the name of a custom fault may only have {NAME_CHARACTERS}"),
             () => return Ok(()),
         })
     }
@@ -192,11 +193,11 @@ impl File {
         let schemes = ["postgres://", "postgresql://", "mysql://"];
         Err(match &url {
             None if uses_sql => "`isolation` and `sql` statements need a URL, as in `sql = \"postgres://postgres@{address}/postgres\"`",
-            Some(url) if !schemes.iter().any(|it| url.starts_with(it)) => "`sql` begins with postgres:// or mysql://",
+            Some(url) if !schemes.iter().any(|it| url.starts_with(it)) => "`sql` must begin with postgres:// or mysql://",
             Some(_) if self.client.is_none() && (self.reads().is_some() || self.writes().next().is_some() || !self.workloads.is_empty()) => {
                 "with `sql`, clients run the built-in workloads in SQL: remove the requests and `[workloads]`, or name a `client` program"
             }
-            _ if leader.is_some_and(|it| !it.has_one_question()) => "`[leader]` needs one of `request`, `run`, `sql` and `operation`",
+            _ if leader.is_some_and(|it| !it.has_one_method()) => "`[leader]` needs one of `request`, `run`, `sql` and `operation`",
             _ if leader.is_some_and(|it| it.operation.is_some()) && self.client.is_none() => "`operation` in `[leader]` needs a `client` program",
             _ if self.operation_timeout_ms.is_some_and(|it| !(100..=600_000).contains(&it)) => "`operation_timeout_ms` must be from 100 to 600000",
             #[cfg(target_os = "linux")]
@@ -207,21 +208,26 @@ impl File {
         .to_owned())
     }
 
-    /// Checks the roles, operations and workloads, whose lines in `text` are known.
-    pub(super) fn check_tables(&self, text: &str) -> Result<(), Fault> {
+    /// Validates the roles, operations and workloads. Errors carry their line in `text`.
+    pub(super) fn check_tables(&self, text: &str) -> Result<(), FileError> {
         for (index, role) in self.roles.iter().enumerate() {
-            let (name, at) =
-                (&role.get_ref().name, |why| Err(Fault::at(role.span().start, text, why)));
+            let (name, at) = (&role.get_ref().name, |message| {
+                Err(FileError::at(role.span().start, text, message))
+            });
             if !is_name(name) || self.roles[..index].iter().any(|it| it.get_ref().name == *name) {
-                return at(format!("each role needs a `name` of its own, with {NAMES}"));
+                return at(format!("each role needs a unique `name` of {NAME_CHARACTERS}"));
             }
             if role.get_ref().count == 0 {
                 return at(format!("the `count` of the role {name} must be at least 1"));
             }
         }
         for (name, operation) in &self.operations {
-            let at = |why| {
-                Err(Fault::at(operation.span().start, text, format!("operation {name}: {why}")))
+            let at = |message| {
+                Err(FileError::at(
+                    operation.span().start,
+                    text,
+                    format!("operation {name}: {message}"),
+                ))
             };
             if name.is_empty()
                 || !name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it))
@@ -229,16 +235,16 @@ impl File {
                 return at("its name may have letters, digits, hyphens and underscores".to_owned());
             }
             if self.table_for(name).is_some() {
-                return at(format!("`[{name}]` describes it already: keep one of the two"));
+                return at(format!("it is also defined by `[{name}]`: keep one of the two"));
             }
         }
         for (name, workload) in &self.workloads {
             let checked = match is_name(name) && name != "all" {
                 true => workload.get_ref().check(self),
-                false => Err(format!("its name may have {NAMES}, and must not be `all`")),
+                false => Err(format!("its name may have {NAME_CHARACTERS}, and must not be `all`")),
             };
-            checked.map_err(|why| {
-                Fault::at(workload.span().start, text, format!("workload {name}: {why}"))
+            checked.map_err(|message| {
+                FileError::at(workload.span().start, text, format!("workload {name}: {message}"))
             })?;
         }
         Ok(())

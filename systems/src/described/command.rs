@@ -1,4 +1,4 @@
-//! Commands of a store's file: written as in a shell, and run in the file's directory.
+//! Runs the shell commands of a store file, in the file's directory.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -7,26 +7,27 @@ use std::time::Duration;
 
 use tokio::process::Command;
 
-use super::template::{Lists, Names, OfNode, Template};
+use super::template::{ListFormat, NodePlaceholders, NodeScope, Template};
 use crate::api::{Place, Places};
 use crate::process_group::ProcessGroup;
 
-/// The shell that reads commands.
+/// The shell that interprets commands.
 pub(super) const SHELL: &str = "/bin/sh";
 
-/// A program that keeps running, ready for any node.
+/// A command template for a long-running process, which can be instantiated for any node.
 #[derive(Clone, Debug)]
 pub(super) struct Shell {
-    pub(super) command: Template<OfNode>,
-    pub(super) lists: Lists,
-    /// Where it is run.
+    pub(super) command: Template<NodeScope>,
+    pub(super) lists: ListFormat,
+    /// The working directory.
     pub(super) directory: Arc<Path>,
 }
 
 impl Shell {
-    /// Returns the command for a node. The shell becomes the program, so that signals reach it.
+    /// Builds the command for a node. The shell uses `exec`, so that signals reach the process
+    /// itself.
     pub(super) fn command(&self, place: Place, places: &Places) -> Command {
-        let names = Names { place, places, lists: &self.lists };
+        let names = NodePlaceholders { place, places, lists: &self.lists };
         let value = |name: &str| if name == "data" { String::new() } else { names.get(name) };
         let mut command = Command::new(SHELL);
         command.arg("-c").arg(format!("cd \"$0\" && exec {}", self.command.fill(value)));
@@ -35,10 +36,12 @@ impl Shell {
     }
 }
 
-/// Runs `script` to its end, and returns its standard output. It gets `pid` as the variable `NODE_PID`.
+/// Runs `script` to completion, and returns its standard output. `pid` is passed in the environment
+/// variable `NODE_PID`.
 ///
 /// # Errors
-/// When it fails, with its standard error, or does not end within `limit`.
+/// When the script does not finish within `limit`, or fails. The message then includes its standard
+/// error.
 pub(super) async fn run(
     script: &str,
     directory: &Path,
@@ -54,7 +57,7 @@ pub(super) async fn run(
     let output = tokio::time::timeout(limit, child.wait_with_output()).await;
     let output = output.map_err(|_| format!("it did not end within {limit:?}"))?;
     let output = output.map_err(|error| error.to_string())?;
-    // It may have started something in the background on purpose.
+    // The script may have started a background process on purpose.
     group.release();
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),

@@ -1,4 +1,4 @@
-//! The faults that a store file defines itself, each as a pair of commands: `[custom_faults.NAME]`.
+//! Custom faults, which a store file defines as pairs of commands in `[custom_faults.NAME]`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,24 +8,24 @@ use rashomon_nemesis::Node;
 use serde::Deserialize;
 
 use super::store::Store;
-use super::template::{OfNode, Template};
+use super::template::{NodeScope, Template};
 use crate::api::Target;
 
-/// How long each command may take.
-const LIMIT: Duration = Duration::from_secs(10);
+/// Timeout of each inject or heal command.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct CustomFault {
-    pub(super) inject: Template<OfNode>,
-    pub(super) heal: Template<OfNode>,
+    pub(super) inject: Template<NodeScope>,
+    pub(super) heal: Template<NodeScope>,
 }
 
 /// The faults that may be active, by name and node. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Active(Arc<Mutex<BTreeMap<(String, Node), Target>>>);
+pub(super) struct ActiveFaults(Arc<Mutex<BTreeMap<(String, Node), Target>>>);
 
-impl Active {
+impl ActiveFaults {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(String, Node), Target>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -39,24 +39,25 @@ impl Store {
         target: Target,
         is_active: bool,
     ) -> Result<(), String> {
-        let fault = self.file.custom_faults.get(name).ok_or("there is no such fault")?;
+        let fault = self.file.custom_faults.get(name).ok_or("unknown custom fault")?;
         let key = (name.to_owned(), target.place.node);
         if is_active {
             self.active.lock().insert(key.clone(), target.clone());
         }
         let command = if is_active { &fault.inject } else { &fault.heal };
-        self.run(&self.fill(command, target.place, &target.places), target.pid, LIMIT).await?;
+        self.run(&self.fill(command, target.place, &target.places), target.pid, COMMAND_TIMEOUT)
+            .await?;
         if !is_active {
             self.active.lock().remove(&key);
         }
         Ok(())
     }
 
-    /// Heals the faults that a run which ended early has left.
+    /// Heals the faults that are still active because the run ended early.
     pub(super) async fn heal_faults(&self) {
         let active = std::mem::take(&mut *self.active.lock());
         for ((name, _), target) in active {
-            // The run is over, and has reported any heal that failed.
+            // The run is over, and has already reported any heal that failed.
             let _ = self.set_fault(&name, target, false).await;
         }
     }

@@ -1,7 +1,8 @@
-//! Faults of nodes that run already, by commands of the file: with `ssh`, `kubectl`, or whatever reaches them.
+//! Injects faults into external nodes by running the store file's commands, which may use `ssh`,
+//! `kubectl` or any other tool.
 //!
-//! What is begun here is ended here: when the run is over, when it fails, and when the cluster is dropped.
-//! After `kill -9` nobody does that.
+//! Every injected fault is healed when the run ends, when it fails, or when the cluster is dropped.
+//! Nothing heals it if this process is killed with `kill -9`.
 
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt;
@@ -19,41 +20,43 @@ use serde::Deserialize;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 
-use super::template::{Lists, Names, OfLink, OfNode, Scope, Template};
+use super::template::{LinkScope, ListFormat, NodePlaceholders, NodeScope, Scope, Template};
 use crate::api::{Place, Places};
 use crate::process_group::ProcessGroup;
 
-/// How long a command may take.
-const LIMIT: Duration = Duration::from_secs(30);
-/// How often one is tried that ends a fault, and how long it is waited before the next time.
-const TRIES: u32 = 5;
-const REST: Duration = Duration::from_secs(1);
-/// How often such a command is tried when the cluster stops, which must be quick.
-const LAST_TRIES: u32 = 2;
-/// How long a drop waits for the commands that end faults. They continue in the background after that.
-const DROP_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout of one command.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Number of attempts for a command that heals a fault, and the delay between attempts.
+const HEAL_ATTEMPTS: u32 = 5;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Number of attempts for a healing command while the cluster stops, which must be quick.
+const SHUTDOWN_HEAL_ATTEMPTS: u32 = 2;
+/// Time that a drop waits for healing commands. They continue in the background after that.
+const DROP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The commands, each for one node.
+/// The `[faults]` table: command templates that each act on one node.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Commands {
-    /// Runs a program on the node's machine. With it all other commands are run there.
-    ssh: Option<Template<OfNode>>,
-    /// Prints the numbers of the node's processes.
-    pid: Option<Template<OfNode>>,
-    kill: Option<Template<OfNode>>,
-    stop: Option<Template<OfNode>>,
-    start: Option<Template<OfNode>>,
-    pause: Option<Template<OfNode>>,
-    resume: Option<Template<OfNode>>,
-    cut: Option<Template<OfLink>>,
-    heal: Option<Template<OfNode>>,
+pub(super) struct FaultCommands {
+    /// A command prefix that runs a command on the node's machine. If set, all other commands run
+    /// through it.
+    ssh: Option<Template<NodeScope>>,
+    /// Prints the node's process ids.
+    pid: Option<Template<NodeScope>>,
+    kill: Option<Template<NodeScope>>,
+    stop: Option<Template<NodeScope>>,
+    start: Option<Template<NodeScope>>,
+    pause: Option<Template<NodeScope>>,
+    resume: Option<Template<NodeScope>>,
+    cut: Option<Template<LinkScope>>,
+    heal: Option<Template<NodeScope>>,
     /// Prints the number of packets that `cut` has dropped at the node.
-    dropped: Option<Template<OfNode>>,
-    logs: Option<Template<OfNode>>,
+    dropped: Option<Template<NodeScope>>,
+    logs: Option<Template<NodeScope>>,
 }
 
-/// Drops what another node sends, in a table of our own. The port of ssh stays open: that node may be this machine.
+/// The default `cut` command, which drops packets from another node in a dedicated nftables table.
+/// The SSH port stays open, because the other node may be this machine.
 const CUT: &str = r#"case {from} in *:*) IP=ip6;; *) IP=ip;; esac; SSH=${SSH_CONNECTION##* }
 PATH=$PATH:/usr/sbin:/sbin nft "add table inet rashomon
 add chain inet rashomon input { type filter hook input priority -10; }
@@ -63,75 +66,86 @@ const HEAL: &str =
     "PATH=$PATH:/usr/sbin:/sbin nft 'add table inet rashomon; delete table inet rashomon'";
 const DROPPED: &str = r"PATH=$PATH:/usr/sbin:/sbin nft list table inet rashomon | sed -n 's/.*counter packets \([0-9]*\).*/\1/p'";
 
-/// Waits until the processes have ended, so that the next ones find their ports and files free.
-const ENDED: &str =
+/// Waits until the processes have exited, so that a restart finds their ports and files released.
+const WAIT_FOR_EXIT: &str =
     "for PID in $PIDS; do while ps -o stat= -p $PID | grep -qv Z; do sleep 0.05; done; done";
 
-impl Commands {
-    /// Adds the commands that follow from `ssh` and `pid`, where the file has none of its own.
-    pub(super) fn complete(&mut self) {
+impl FaultCommands {
+    /// Derives default commands from `ssh` and `pid` for those that the file does not set.
+    pub(super) fn add_defaults(&mut self) {
         if self.ssh.is_some() && self.cut.is_none() && self.heal.is_none() {
             (self.cut, self.heal) = (Template::parse(CUT).ok(), Template::parse(HEAL).ok());
             self.dropped = self.dropped.take().or(Template::parse(DROPPED).ok());
         }
         let Some(pid) = &self.pid else { return };
-        // To `kill` 0 means all of its own group, and it is what systemd says of a service that is down.
-        let of_processes = |command: &str| {
-            pid.between("PIDS=$(", &format!(") && [ \"$PIDS\" != 0 ] && {command}"))
+        // systemd reports pid 0 for a stopped service, and `kill 0` would signal the whole process
+        // group.
+        let with_pids = |command: &str| {
+            pid.wrapped("PIDS=$(", &format!(") && [ \"$PIDS\" != 0 ] && {command}"))
         };
-        self.pause.get_or_insert(of_processes("kill -STOP $PIDS"));
-        self.resume.get_or_insert(of_processes("kill -CONT $PIDS"));
+        self.pause.get_or_insert(with_pids("kill -STOP $PIDS"));
+        self.resume.get_or_insert(with_pids("kill -CONT $PIDS"));
         if self.start.is_some() {
-            self.kill.get_or_insert(of_processes(&format!("kill -KILL $PIDS && {ENDED}")));
-            self.stop
-                .get_or_insert(of_processes(&format!("kill -CONT $PIDS && kill $PIDS && {ENDED}")));
+            self.kill.get_or_insert(with_pids(&format!("kill -KILL $PIDS && {WAIT_FOR_EXIT}")));
+            self.stop.get_or_insert(with_pids(&format!(
+                "kill -CONT $PIDS && kill $PIDS && {WAIT_FOR_EXIT}"
+            )));
         }
     }
 
     /// Returns the text of every command.
     pub(super) fn texts(&self) -> impl Iterator<Item = String> {
-        let Commands { ssh, pid, kill, stop, start, pause, resume, cut, heal, dropped, logs } =
+        let FaultCommands { ssh, pid, kill, stop, start, pause, resume, cut, heal, dropped, logs } =
             self;
-        let of_nodes = [ssh, pid, kill, stop, start, pause, resume, heal, dropped, logs];
-        of_nodes.into_iter().flatten().map(Template::text).chain(cut.iter().map(Template::text))
+        let per_node = [ssh, pid, kill, stop, start, pause, resume, heal, dropped, logs];
+        per_node.into_iter().flatten().map(Template::text).chain(cut.iter().map(Template::text))
     }
 
-    /// For each kind of fault whether there is a command that begins it, and one that ends it.
-    fn pairs(&self) -> [(FaultKind, bool, bool, &'static str); 4] {
-        let Commands { kill, stop, start, pause, resume, cut, heal, .. } = self;
+    /// Returns, for each kind of fault, whether it has an inject command and a heal command, and
+    /// the error for a missing heal command.
+    fn command_pairs(&self) -> [(FaultKind, bool, bool, &'static str); 4] {
+        let FaultCommands { kill, stop, start, pause, resume, cut, heal, .. } = self;
         let (starts, resumes, heals) = (start.is_some(), resume.is_some(), heal.is_some());
         [
-            (FaultKind::Partition, cut.is_some(), heals, "`cut` needs `heal`, which ends it"),
+            (FaultKind::Partition, cut.is_some(), heals, "`cut` needs `heal`"),
             (FaultKind::Kill, kill.is_some(), starts, "`kill` needs `start`"),
             (FaultKind::Restart, stop.is_some(), starts, "`stop` needs `start`"),
             (FaultKind::Pause, pause.is_some(), resumes, "`pause` needs `resume`"),
         ]
     }
 
-    /// The kinds of fault that they are enough for.
+    /// Returns the kinds of fault that can be both injected and healed.
     pub(super) fn kinds(&self) -> FaultKinds {
-        let pairs = self.pairs().into_iter();
-        FaultKinds(pairs.filter(|(_, begins, ends, _)| *begins && *ends).map(|it| it.0).collect())
+        let command_pairs = self.command_pairs().into_iter();
+        FaultKinds(
+            command_pairs
+                .filter(|(_, can_inject, can_heal, _)| *can_inject && *can_heal)
+                .map(|it| it.0)
+                .collect(),
+        )
     }
 
-    /// What is missing to end a fault that can be begun.
-    pub(super) fn missing(&self) -> Option<&'static str> {
-        self.pairs().into_iter().find(|(_, begins, ends, _)| *begins && !*ends).map(|it| it.3)
+    /// Returns an error message if some fault can be injected but not healed.
+    pub(super) fn missing_heal_command(&self) -> Option<&'static str> {
+        self.command_pairs()
+            .into_iter()
+            .find(|(_, can_inject, can_heal, _)| *can_inject && !*can_heal)
+            .map(|it| it.3)
     }
 }
 
-/// The nodes, and what was done to them.
+/// The fault injector for external nodes.
 pub(super) struct Faults {
-    pub(super) commands: Commands,
+    pub(super) commands: FaultCommands,
     pub(super) places: Places,
-    pub(super) lists: Lists,
-    /// Where commands are run.
+    pub(super) lists: ListFormat,
+    /// The working directory of commands.
     pub(super) directory: Arc<Path>,
     pub(super) run: RunDir,
     pub(super) state: State,
 }
 
-/// What was done and not undone yet.
+/// The faults that were injected and not yet healed.
 #[derive(Debug, Default)]
 pub(super) struct State {
     is_cut: bool,
@@ -141,18 +155,18 @@ pub(super) struct State {
     is_stopping: bool,
 }
 
-/// A command, ready to be run.
-struct Order {
-    what: String,
+/// A command with its placeholders filled in.
+struct NodeCommand {
+    description: String,
     script: String,
-    /// What reaches the machine on which it is run, if that is another.
+    /// The command prefix that reaches the remote machine, if the script runs on one.
     ssh: Option<String>,
 }
 
-impl Order {
-    /// What the shell of this machine runs. For another machine the script is the input of a shell there, so it needs
-    /// no quoting.
-    fn here(&self) -> String {
+impl NodeCommand {
+    /// Returns the script for the local shell. A remote script is passed on standard input, so it
+    /// needs no quoting.
+    fn local_script(&self) -> String {
         let script = &self.script;
         match &self.ssh {
             Some(ssh) => format!("{ssh} sh <<'RASHOMON'\n{{ {script}\n}} </dev/null\nRASHOMON"),
@@ -162,18 +176,22 @@ impl Order {
 }
 
 impl Faults {
-    /// Tries `ssh` at every node, so that a wrong name or key is told before anything is broken.
+    /// Tests `ssh` against every node, so that a wrong host name or key is reported before any
+    /// fault is injected.
     pub(super) async fn try_ssh(&self) -> Result<(), SystemError> {
         let Some(ssh) = &self.commands.ssh else { return Ok(()) };
-        let order = |place: &Place| {
-            let what = format!("reach {}", place.node);
-            Order { ssh: None, ..self.order(what, &ssh.between("", " true"), *place, |_| None) }
+        let invocation = |place: &Place| {
+            let description = format!("reach {}", place.node);
+            NodeCommand {
+                ssh: None,
+                ..self.build_command(description, &ssh.wrapped("", " true"), *place, |_| None)
+            }
         };
-        self.carry_out(self.places.iter().map(order).collect(), 1).await
+        self.run_all(self.places.iter().map(invocation).collect(), 1).await
     }
 
-    /// The nodes that cannot answer.
-    pub(super) fn mute(&self) -> BTreeSet<Node> {
+    /// Returns the nodes that cannot respond because they are down or paused.
+    pub(super) fn unresponsive(&self) -> BTreeSet<Node> {
         self.state.down.union(&self.state.paused).copied().collect()
     }
 
@@ -193,7 +211,7 @@ impl Faults {
             Action::Restart(nodes) => self.start(nodes.clone()).await.map(Some),
             Action::Cure(Part::Process) => self.resume(kept).await.map(Some),
             Action::Cure(_) => Ok(Some(String::new())),
-            action => self.strike(action).await,
+            action => self.inject(action).await,
         }
     }
 
@@ -202,7 +220,8 @@ impl Faults {
         let Some(command) = &self.commands.dropped else { return 0 };
         let mut running = JoinSet::new();
         for place in self.places.iter().filter(|place| nodes.contains(&place.node)) {
-            let script = self.order(String::new(), command, *place, |_| None).here();
+            let script =
+                self.build_command(String::new(), command, *place, |_| None).local_script();
             let directory = self.directory.clone();
             running.spawn(async move { output(&script, &directory).await.unwrap_or_default() });
         }
@@ -211,20 +230,20 @@ impl Faults {
         text.split_whitespace().filter_map(|word| word.parse().ok()).fold(0, u64::saturating_add)
     }
 
-    /// How often a command that ends a fault is tried.
-    fn tries(&self) -> u32 {
-        if self.state.is_stopping { LAST_TRIES } else { TRIES }
+    /// Returns the number of attempts for a healing command.
+    fn heal_attempts(&self) -> u32 {
+        if self.state.is_stopping { SHUTDOWN_HEAL_ATTEMPTS } else { HEAL_ATTEMPTS }
     }
 
-    /// Begins a fault, and says what was done; nothing if there is no command for it.
-    async fn strike(&mut self, action: &Action) -> Result<Option<String>, SystemError> {
+    /// Injects a fault and describes the result. Returns `None` if the file has no command for it.
+    async fn inject(&mut self, action: &Action) -> Result<Option<String>, SystemError> {
         match action {
             Action::Link(fault, grudge) if fault.closes() => self.cut(grudge).await,
             Action::Shutdown(Shutdown::Kill, nodes) => {
-                self.put_down(self.commands.kill.clone(), nodes, "killed").await
+                self.shut_down(self.commands.kill.clone(), nodes, "killed").await
             }
             Action::Shutdown(Shutdown::Stop, nodes) => {
-                self.put_down(self.commands.stop.clone(), nodes, "stopped").await
+                self.shut_down(self.commands.stop.clone(), nodes, "stopped").await
             }
             Action::Node(NodeFault::Pause, nodes) => self.pause(nodes).await,
             _ => Ok(None),
@@ -234,37 +253,42 @@ impl Faults {
     async fn cut(&mut self, grudge: &Grudge) -> Result<Option<String>, SystemError> {
         let Some(cut) = &self.commands.cut else { return Ok(None) };
         let place = |node: Node| self.places[usize::from(node.0) - 1];
-        let order = |(from, to): (Node, Node)| {
+        let invocation = |(from, to): (Node, Node)| {
             let source = place(from).address.ip().to_string();
-            let own = |name: &str| (name == "from").then(|| source.clone());
-            self.order(format!("cut {to} off from {from}"), cut, place(to), own)
+            let extra_placeholder = |name: &str| (name == "from").then(|| source.clone());
+            self.build_command(
+                format!("cut {to} off from {from}"),
+                cut,
+                place(to),
+                extra_placeholder,
+            )
         };
-        let orders: Vec<Order> = grudge.links().map(order).collect();
-        let links = orders.len();
+        let invocations: Vec<NodeCommand> = grudge.links().map(invocation).collect();
+        let links = invocations.len();
         self.state.is_cut = true;
-        self.carry_out(orders, 1).await?;
+        self.run_all(invocations, 1).await?;
         Ok(Some(if links > 0 { format!("{links} links cut") } else { String::new() }))
     }
 
-    async fn put_down(
+    async fn shut_down(
         &mut self,
-        command: Option<Template<OfNode>>,
+        command: Option<Template<NodeScope>>,
         nodes: &BTreeSet<Node>,
-        done: &str,
+        verb: &str,
     ) -> Result<Option<String>, SystemError> {
         let Some(command) = command else { return Ok(None) };
         let nodes: BTreeSet<Node> = nodes.difference(&self.state.down).copied().collect();
         self.state.down.extend(&nodes);
-        let done = self.at_each(&command, &nodes, done, 1).await?;
+        let summary = self.run_on_each(&command, &nodes, verb, 1).await?;
         self.state.paused.retain(|node| !nodes.contains(node));
-        Ok(Some(done))
+        Ok(Some(summary))
     }
 
     async fn pause(&mut self, nodes: &BTreeSet<Node>) -> Result<Option<String>, SystemError> {
         let Some(command) = self.commands.pause.clone() else { return Ok(None) };
-        let nodes: BTreeSet<Node> = nodes.difference(&self.mute()).copied().collect();
+        let nodes: BTreeSet<Node> = nodes.difference(&self.unresponsive()).copied().collect();
         self.state.paused.extend(&nodes);
-        self.at_each(&command, &nodes, "paused", 1).await.map(Some)
+        self.run_on_each(&command, &nodes, "paused", 1).await.map(Some)
     }
 
     async fn heal(&mut self) -> Result<String, SystemError> {
@@ -272,7 +296,7 @@ impl Faults {
             return Ok(String::new());
         };
         let all = self.places.iter().map(|place| place.node).collect();
-        self.at_each(&heal, &all, "healed", self.tries()).await?;
+        self.run_on_each(&heal, &all, "healed", self.heal_attempts()).await?;
         self.state.is_cut = false;
         Ok("all links open".into())
     }
@@ -280,117 +304,127 @@ impl Faults {
     async fn start(&mut self, nodes: BTreeSet<Node>) -> Result<String, SystemError> {
         let Some(start) = self.commands.start.clone() else { return Ok(String::new()) };
         let nodes: BTreeSet<Node> = nodes.intersection(&self.state.down).copied().collect();
-        let started = self.at_each(&start, &nodes, "started", self.tries()).await?;
+        let started = self.run_on_each(&start, &nodes, "started", self.heal_attempts()).await?;
         self.state.down.retain(|node| !nodes.contains(node));
         Ok(started)
     }
 
     async fn resume(&mut self, kept: &KeptFaults) -> Result<String, SystemError> {
         let Some(resume) = self.commands.resume.clone() else { return Ok(String::new()) };
-        let (stay, nodes): (BTreeSet<Node>, _) =
+        let (still_paused, nodes): (BTreeSet<Node>, _) =
             self.state.paused.iter().partition(|node| kept.contains(**node, NodeFault::Pause));
-        let resumed = self.at_each(&resume, &nodes, "resumed", self.tries()).await?;
-        self.state.paused = stay;
+        let resumed = self.run_on_each(&resume, &nodes, "resumed", self.heal_attempts()).await?;
+        self.state.paused = still_paused;
         Ok(resumed)
     }
 
-    /// Undoes everything, and fetches the logs. It goes on after errors; the nodes belong to others.
+    /// Heals all faults and fetches the logs. Continues after errors, to leave the user's nodes as
+    /// healthy as possible.
     pub(super) async fn end(&mut self) {
         self.state.is_stopping = true;
         let down = self.state.down.clone();
-        for undone in
+        for result in
             [self.heal().await, self.resume(&KeptFaults::default()).await, self.start(down).await]
         {
-            if let Err(error) = undone {
+            if let Err(error) = result {
                 eprintln!("{error}");
             }
         }
         self.state = State::default();
         let Some(logs) = &self.commands.logs else { return };
         for place in self.places.iter() {
-            let order =
-                self.order(format!("fetch the log of {}", place.node), logs, *place, |_| None);
-            let folder = self.run.node(&place.node.to_string());
-            let written = match self.output(&order).await {
-                Ok(log) => std::fs::create_dir_all(&folder)
-                    .and_then(|()| std::fs::write(folder.join("log"), log))
-                    .map_err(|error| format!("cannot write to {}: {error}", folder.display())),
-                Err(why) => Err(format!("cannot {}: {why}", order.what)),
+            let invocation = self.build_command(
+                format!("fetch the log of {}", place.node),
+                logs,
+                *place,
+                |_| None,
+            );
+            let node_dir = self.run.node(&place.node.to_string());
+            let written = match self.output(&invocation).await {
+                Ok(log) => std::fs::create_dir_all(&node_dir)
+                    .and_then(|()| std::fs::write(node_dir.join("log"), log))
+                    .map_err(|error| format!("cannot write to {}: {error}", node_dir.display())),
+                Err(reason) => Err(format!("cannot {}: {reason}", invocation.description)),
             };
-            if let Err(why) = written {
-                eprintln!("{why}");
+            if let Err(reason) = written {
+                eprintln!("{reason}");
             }
         }
     }
 
-    /// Runs a command for each of these nodes, and says what was done.
-    async fn at_each(
+    /// Runs `command` for each of `nodes`, and returns a description such as "n1, n2 killed".
+    async fn run_on_each(
         &self,
-        command: &Template<OfNode>,
+        command: &Template<NodeScope>,
         nodes: &BTreeSet<Node>,
-        done: &str,
-        tries: u32,
+        verb: &str,
+        attempts: u32,
     ) -> Result<String, SystemError> {
         let places = self.places.iter().filter(|place| nodes.contains(&place.node));
-        let what = |place: &Place| format!("have {} {done}", place.node);
-        let orders = places.map(|place| self.order(what(place), command, *place, |_| None));
-        self.carry_out(orders.collect(), tries).await?;
+        let description = |place: &Place| format!("get {} {verb}", place.node);
+        let invocations =
+            places.map(|place| self.build_command(description(place), command, *place, |_| None));
+        self.run_all(invocations.collect(), attempts).await?;
         let names: Vec<String> = nodes.iter().map(Node::to_string).collect();
-        Ok(if names.is_empty() { String::new() } else { format!("{} {done}", names.join(", ")) })
+        Ok(if names.is_empty() { String::new() } else { format!("{} {verb}", names.join(", ")) })
     }
 
-    fn order<S: Scope>(
+    fn build_command<S: Scope>(
         &self,
-        what: String,
+        description: String,
         command: &Template<S>,
         place: Place,
-        own: impl Fn(&str) -> Option<String>,
-    ) -> Order {
-        let names = Names { place, places: &self.places, lists: &self.lists };
+        extra_placeholder: impl Fn(&str) -> Option<String>,
+    ) -> NodeCommand {
+        let names = NodePlaceholders { place, places: &self.places, lists: &self.lists };
         let ssh = self.commands.ssh.as_ref().map(|ssh| ssh.fill(|name| names.get(name)));
-        Order {
-            what,
+        NodeCommand {
+            description,
             ssh,
-            script: command.fill(|name| own(name).unwrap_or_else(|| names.get(name))),
+            script: command.fill(|name| extra_placeholder(name).unwrap_or_else(|| names.get(name))),
         }
     }
 
-    /// Runs all these commands at once, and those that fail again.
-    async fn carry_out(&self, orders: Vec<Order>, tries: u32) -> Result<(), SystemError> {
+    /// Runs `invocations` concurrently, each up to `attempts` times.
+    async fn run_all(
+        &self,
+        invocations: Vec<NodeCommand>,
+        attempts: u32,
+    ) -> Result<(), SystemError> {
         let mut running = JoinSet::new();
-        for order in orders {
+        for invocation in invocations {
             let directory = self.directory.clone();
             running.spawn(async move {
                 for attempt in 1.. {
-                    match output(&order.here(), &directory).await {
+                    match output(&invocation.local_script(), &directory).await {
                         Ok(_) => break,
-                        Err(why) if attempt == tries => {
+                        Err(reason) if attempt == attempts => {
                             return Err(format!(
-                                "cannot {} with `{}`: {why}",
-                                order.what, order.script
+                                "cannot {} with `{}`: {reason}",
+                                invocation.description, invocation.script
                             ));
                         }
-                        Err(_) => tokio::time::sleep(REST).await,
+                        Err(_) => tokio::time::sleep(RETRY_DELAY).await,
                     }
                 }
                 Ok(())
             });
         }
-        for ended in running.join_all().await {
-            ended.map_err(SystemError::Missing)?;
+        for result in running.join_all().await {
+            result.map_err(SystemError::Missing)?;
         }
         Ok(())
     }
 
-    async fn output(&self, order: &Order) -> Result<Vec<u8>, String> {
-        output(&order.here(), &self.directory).await
+    async fn output(&self, invocation: &NodeCommand) -> Result<Vec<u8>, String> {
+        output(&invocation.local_script(), &self.directory).await
     }
 }
 
-/// Ends the faults that are still active if [`Faults::end`] was not called or was cancelled.
+/// Heals the faults that are still active if [`Faults::end`] was not called or was cancelled.
 impl Drop for Faults {
     fn drop(&mut self) {
-        let (Commands { heal, resume, start, .. }, state) = (&self.commands, &self.state);
+        let (FaultCommands { heal, resume, start, .. }, state) = (&self.commands, &self.state);
         let mut children = Vec::new();
         for place in self.places.iter() {
             let steps = [
@@ -402,7 +436,9 @@ impl Drop for Faults {
                 .into_iter()
                 .filter_map(|(step, is_needed)| step.as_ref().filter(|_| is_needed));
             let scripts: Vec<String> = needed
-                .map(|step| self.order(String::new(), step, *place, |_| None).here())
+                .map(|step| {
+                    self.build_command(String::new(), step, *place, |_| None).local_script()
+                })
                 .collect();
             if scripts.is_empty() {
                 continue;
@@ -412,11 +448,11 @@ impl Drop for Faults {
             command.arg("sh").args(scripts).stdout(Stdio::null()).stderr(Stdio::null());
             match command.spawn() {
                 Ok(child) => children.push(child),
-                Err(error) => eprintln!("cannot end the faults of {}: {error}", place.node),
+                Err(error) => eprintln!("cannot heal the faults of {}: {error}", place.node),
             }
         }
-        let began = Instant::now();
-        while !children.is_empty() && began.elapsed() < DROP_LIMIT {
+        let started = Instant::now();
+        while !children.is_empty() && started.elapsed() < DROP_TIMEOUT {
             std::thread::sleep(Duration::from_millis(10));
             children.retain_mut(|child| matches!(child.try_wait(), Ok(None)));
         }
@@ -430,15 +466,15 @@ fn shell(script: &str, directory: &Path) -> std::process::Command {
     command
 }
 
-/// What a command writes, if it succeeds.
+/// Runs `script`, and returns its standard output if it succeeds.
 async fn output(script: &str, directory: &Path) -> Result<Vec<u8>, String> {
     let mut command = Command::from(shell(script, directory));
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let child = child.map_err(|error| error.to_string())?;
     // A command that times out or is cancelled must not inject its fault later.
     let group = ProcessGroup::of(&child);
-    let output = tokio::time::timeout(LIMIT, child.wait_with_output()).await;
-    let output = output.map_err(|_| format!("it takes longer than {LIMIT:?}"))?;
+    let output = tokio::time::timeout(COMMAND_TIMEOUT, child.wait_with_output()).await;
+    let output = output.map_err(|_| format!("timed out after {COMMAND_TIMEOUT:?}"))?;
     group.release();
     let output = output.map_err(|error| error.to_string())?;
     if output.status.success() {
@@ -455,7 +491,7 @@ mod tests {
     use super::super::template::tests::places;
     use super::*;
 
-    /// The faults of three nodes, whose commands write to a file what they are for.
+    /// Returns an injector for three nodes, whose commands only log their name to a file.
     fn faults(directory: &Path) -> Faults {
         let note = |text: &str| format!("\"echo {text} >> done\"\n");
         let mut text = "nodes = [\"[::1]:1\"]\nclient = \"x\"\n[faults]\n".to_owned();
@@ -473,8 +509,9 @@ mod tests {
         }
     }
 
-    /// What the commands have written since the last time, in order of the alphabet: those of one fault run at once.
-    fn done(directory: &Path) -> Vec<String> {
+    /// Returns the lines that commands have logged since the last call. They are sorted, because
+    /// the commands of one fault run concurrently.
+    fn take_log(directory: &Path) -> Vec<String> {
         let text = std::fs::read_to_string(directory.join("done")).unwrap_or_default();
         let _ = std::fs::remove_file(directory.join("done"));
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
@@ -483,7 +520,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn commands_begin_faults_and_end_them_once() {
+    async fn commands_inject_and_heal_each_fault_once() {
         let directory = tempfile::tempdir().expect("a directory");
         let directory = directory.path();
         let mut faults = faults(directory);
@@ -504,14 +541,14 @@ mod tests {
             let applied =
                 faults.apply(&parsed, &KeptFaults::default()).await.expect("commands that succeed");
             assert_eq!(applied.as_deref().unwrap_or("skipped"), observed, "{action}");
-            assert_eq!(done(directory), commands, "{action}");
+            assert_eq!(take_log(directory), commands, "{action}");
         }
         faults.end().await;
-        assert_eq!(done(directory), ["resume n2", "start n1", "start n3"]);
+        assert_eq!(take_log(directory), ["resume n2", "start n1", "start n3"]);
         let log = std::fs::read_to_string(faults.run.node("n3").join("log")).expect("a log");
         assert_eq!(log, "all is well at 10.77.0.3\n");
         drop(faults);
-        assert_eq!(done(directory), [""; 0], "nothing is undone twice");
+        assert_eq!(take_log(directory), [""; 0], "nothing is undone twice");
     }
 
     #[tokio::test]
@@ -522,13 +559,13 @@ mod tests {
         for action in ["pause n1, n2", "resume"] {
             faults.apply(&action.parse().expect(action), &kept).await.expect(action);
         }
-        assert_eq!(done(directory.path()), ["pause n1", "pause n2", "resume n2"]);
+        assert_eq!(take_log(directory.path()), ["pause n1", "pause n2", "resume n2"]);
         faults.end().await;
-        assert_eq!(done(directory.path()), ["resume n1"]);
+        assert_eq!(take_log(directory.path()), ["resume n1"]);
     }
 
     #[tokio::test]
-    async fn dropping_ends_the_active_faults() {
+    async fn dropping_heals_the_active_faults() {
         let directory = tempfile::tempdir().expect("a directory");
         let mut faults = faults(directory.path());
         for action in ["cut n1 -> n2", "pause n2", "kill n3"] {
@@ -537,24 +574,24 @@ mod tests {
                 .await
                 .expect("commands that succeed");
         }
-        done(directory.path());
+        take_log(directory.path());
         drop(faults);
         assert_eq!(
-            done(directory.path()),
+            take_log(directory.path()),
             ["heal n1", "heal n2", "heal n3", "resume n2", "start n3"]
         );
     }
 
     #[tokio::test]
-    async fn a_command_that_fails_is_told_with_what_it_said() {
+    async fn a_failing_command_is_reported_with_its_stderr() {
         let directory = tempfile::tempdir().expect("a directory");
         let mut faults = faults(directory.path());
         let failing = "nodes = [\"[::1]:1\"]\nclient = \"x\"\n[faults]\nkill = \"echo no key >&2; exit 3\"\nstart = \"true\"";
         faults.commands = file(failing).faults;
         let error =
             faults.apply(&"kill n1".parse().expect("an action"), &KeptFaults::default()).await;
-        let error = error.expect_err("it fails").to_string();
-        assert!(error.starts_with("cannot have n1 killed with `echo no key"), "{error}");
+        let error = error.expect_err("the command fails").to_string();
+        assert!(error.starts_with("cannot get n1 killed with `echo no key"), "{error}");
         assert!(error.ends_with("exit status: 3: no key"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! The file that describes a store, as `docs/your-store.md` explains it.
+//! The schema and parser of a store file. `docs/your-store.md` is the user guide.
 //!
 //! Every error names the file, the line where there is one, and what to write instead.
 
@@ -14,36 +14,37 @@ use reqwest::header::{HeaderMap, HeaderName};
 use serde::{Deserialize, Deserializer, de::Error as _};
 use toml::Spanned;
 
-use super::answer::{Condition, Pointer};
 use super::custom_faults::CustomFault;
-use super::faults::Commands;
+use super::custom_workloads::{CustomOperation, Workload};
+use super::faults::FaultCommands;
 use super::leader::Leader;
-use super::own::{Declared, Workload};
+use super::response::{Condition, Pointer};
 use super::roles::Role;
 use super::settings;
-use super::template::{Lists, OfMember, OfNode, OfOperation, Scope, Template};
+use super::template::{ListFormat, MemberScope, NodeScope, OperationScope, Scope, Template};
 use crate::monitor::{ExpectedExit, Pattern, Rules};
 
-/// The functions that have tables of their own.
+/// The operations that have a dedicated table, such as `[read]`.
 const TABLES: [&str; 8] = ["read", "write", "delete", "cas", "append", "add", "increment", "txn"];
-/// The functions of SQL clients.
+/// The operations that SQL clients support.
 const SQL_FUNCTIONS: [&str; 9] =
     ["read", "get", "write", "cas", "append", "add", "increment", "txn", "transfer"];
 
-/// What a file says of a store.
+/// A parsed store file.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
-    /// Words that were replaced in the text before it was read.
+    /// The `[settings]` table. Its values are substituted into the text before parsing, so it is
+    /// unused here.
     #[serde(default, rename = "settings")]
     _settings: BTreeMap<String, toml::Value>,
-    /// What reports call the store.
+    /// The store's name in reports.
     pub(super) name: Option<String>,
     /// The command that starts a node.
-    pub(super) start: Option<Template<OfNode>>,
+    pub(super) start: Option<Template<NodeScope>>,
     /// The command that prepares a node's data before its first start.
-    pub(super) init: Option<Template<OfNode>>,
-    /// Groups of nodes with commands of their own, in the order of their starts.
+    pub(super) init: Option<Template<NodeScope>>,
+    /// Groups of nodes with their own commands, in start order.
     #[serde(default)]
     pub(super) roles: Vec<Spanned<Role>>,
     /// The container image that nodes run.
@@ -53,16 +54,16 @@ pub(super) struct File {
     /// Whether nodes have host names that resolve.
     #[serde(default)]
     pub(super) host_names: bool,
-    /// What is done after each restart of a node.
+    /// Steps to run after each restart of a node.
     #[serde(default)]
     pub(super) after_restart: Vec<Step>,
     /// The URL of a node, if clients speak SQL.
-    pub(super) sql: Option<Template<OfMember>>,
+    pub(super) sql: Option<Template<MemberScope>>,
     pub(super) isolation: Option<Isolation>,
-    /// How long a client waits for one operation.
+    /// Timeout of one client operation.
     pub(super) operation_timeout_ms: Option<u64>,
     #[serde(default)]
-    pub(super) operations: BTreeMap<String, Spanned<Declared>>,
+    pub(super) operations: BTreeMap<String, Spanned<CustomOperation>>,
     #[serde(default)]
     pub(super) workloads: BTreeMap<String, Spanned<Workload>>,
     #[serde(default)]
@@ -70,62 +71,63 @@ pub(super) struct File {
     /// Whether started nodes are unable to write outside the run.
     #[serde(default)]
     pub(super) confine: bool,
-    /// Directories of which each confined node has its own, empty at first.
+    /// Directories of which each confined node gets a private, initially empty instance.
     #[serde(default)]
     pub(super) private_directories: Vec<PathBuf>,
-    /// Nodes that run already.
+    /// The addresses of external nodes, which are already running.
     #[serde(default)]
     pub(super) nodes: Vec<Address>,
-    /// What can be done to them.
+    /// The commands that inject faults into external nodes.
     #[serde(default)]
-    pub(super) faults: Commands,
-    /// The port at which a node serves clients, if it is started.
-    #[serde(default = "port")]
+    pub(super) faults: FaultCommands,
+    /// The port on which started nodes serve clients.
+    #[serde(default = "default_port")]
     pub(super) port: u16,
-    /// How one node is written in `{nodes}` and `{peers}`.
-    #[serde(default = "member")]
-    pub(super) member: Template<OfMember>,
-    /// What stands between two of them.
-    #[serde(default = "separator")]
+    /// The format of one node in `{nodes}` and `{peers}`.
+    #[serde(default = "default_member")]
+    pub(super) member: Template<MemberScope>,
+    /// The separator between nodes in `{nodes}` and `{peers}`.
+    #[serde(default = "default_separator")]
     separator: String,
     /// The client program, if clients do not use the requests below.
-    pub(super) client: Option<Template<OfNode>>,
-    /// By what the store is judged.
+    pub(super) client: Option<Template<NodeScope>>,
+    /// The guarantees that the store claims, and is checked against.
     #[serde(default = "Guarantees::linearizable")]
     pub(super) guarantees: Guarantees,
-    /// A request that a node answers once it is ready.
-    pub(super) ready: Option<RequestLine<OfMember>>,
-    /// What is done once all nodes are ready.
+    /// A request that succeeds once a node is ready.
+    pub(super) ready: Option<RequestLine<MemberScope>>,
+    /// Steps to run once all nodes are ready.
     #[serde(default)]
     pub(super) setup: Vec<Step>,
-    /// How the members and the leader change.
+    /// Steps that change the membership or the leader.
     #[serde(default)]
-    pub(super) members: Changes,
+    pub(super) members: MemberSteps,
     /// Administrative actions, by name.
     #[serde(default)]
     pub(super) admin: BTreeMap<String, Vec<Step>>,
-    /// How long a leader must be gone until it is certainly replaced.
-    #[serde(default = "election_time_ms")]
+    /// Time after which an unreachable leader has certainly been replaced.
+    #[serde(default = "default_election_time_ms")]
     pub(super) election_time_ms: u32,
     /// Headers of every request.
     #[serde(default)]
     pub(super) headers: BTreeMap<String, String>,
-    /// Whether a write that is sent again with the same `{id}` takes effect once.
+    /// Whether a write that is retried with the same `{id}` takes effect at most once.
     #[serde(default)]
     pub(super) retries_safe: bool,
-    /// Answers to any operation by which it certainly did not happen, and never will.
+    /// Responses, to any operation, which mean that it definitely failed.
     #[serde(default)]
     pub(super) fail: Vec<Condition>,
-    /// Answers by which it did not happen at this node, and another one is to be asked.
+    /// Responses which mean that the operation failed at this node and should be retried at
+    /// another.
     #[serde(default)]
     pub(super) elsewhere: Vec<Condition>,
-    /// Log lines that are findings.
+    /// Patterns of log lines that are reported as findings.
     #[serde(default)]
     pub(super) log_patterns: Vec<Pattern>,
-    /// Exits that are not findings.
+    /// Exits that are not reported as crashes.
     #[serde(default)]
     pub(super) expected_exits: Vec<ExpectedExit>,
-    /// How a node is asked whether it leads.
+    /// The query that determines whether a node is the leader.
     pub(super) leader: Option<Leader>,
     read: Option<Request>,
     write: Option<Request>,
@@ -137,23 +139,23 @@ pub(super) struct File {
     txn: Option<Request>,
 }
 
-/// The request for an operation, and what its answers mean.
+/// The HTTP request for an operation, and the rules that classify its responses.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Request {
-    pub(super) request: RequestLine<OfOperation>,
-    pub(super) body: Option<Template<OfOperation>>,
+    pub(super) request: RequestLine<OperationScope>,
+    pub(super) body: Option<Template<OperationScope>>,
     #[serde(default)]
     pub(super) headers: Headers,
-    /// Where the value stands in the answer.
+    /// The location of the value in the response.
     #[serde(default)]
     pub(super) value: Pointer,
-    /// Where the version stands.
+    /// The location of the version in the response.
     pub(super) version: Option<Pointer>,
-    /// Answers by which there is no value.
+    /// Responses which mean that the key has no value.
     #[serde(default)]
     pub(super) nil: Vec<Condition>,
-    /// Answers by which it happened; if there are none, every status 2xx.
+    /// Responses which mean success. If empty, any 2xx status does.
     #[serde(default)]
     pub(super) ok: Vec<Condition>,
     #[serde(default)]
@@ -163,26 +165,26 @@ pub(super) struct Request {
 }
 
 impl Request {
-    /// Whether a name is in it.
+    /// Whether the URL, body or headers use the placeholder `name`.
     pub(super) fn has(&self, name: &str) -> bool {
-        let is_in = |text: &Template<OfOperation>| text.has(name);
-        is_in(&self.request.target)
-            || self.body.as_ref().is_some_and(is_in)
-            || self.headers.0.iter().any(|(_, it)| is_in(it))
+        let uses_name = |text: &Template<OperationScope>| text.has(name);
+        uses_name(&self.request.target)
+            || self.body.as_ref().is_some_and(uses_name)
+            || self.headers.0.iter().any(|(_, it)| uses_name(it))
     }
 }
 
 /// The headers of one operation's request.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(try_from = "BTreeMap<String, Template<OfOperation>>")]
-pub(super) struct Headers(Vec<(HeaderName, Template<OfOperation>)>);
+#[serde(try_from = "BTreeMap<String, Template<OperationScope>>")]
+pub(super) struct Headers(Vec<(HeaderName, Template<OperationScope>)>);
 
-impl TryFrom<BTreeMap<String, Template<OfOperation>>> for Headers {
+impl TryFrom<BTreeMap<String, Template<OperationScope>>> for Headers {
     type Error = String;
 
-    fn try_from(headers: BTreeMap<String, Template<OfOperation>>) -> Result<Self, String> {
+    fn try_from(headers: BTreeMap<String, Template<OperationScope>>) -> Result<Self, String> {
         let header = |(name, value): (String, _)| {
-            Ok((name.parse().map_err(|_| format!("{name:?} is no name of a header"))?, value))
+            Ok((name.parse().map_err(|_| format!("invalid header name {name:?}"))?, value))
         };
         headers.into_iter().map(header).collect::<Result<_, _>>().map(Headers)
     }
@@ -190,7 +192,7 @@ impl TryFrom<BTreeMap<String, Template<OfOperation>>> for Headers {
 
 impl Headers {
     pub(super) fn fill(&self, value: impl Fn(&str) -> String) -> Result<HeaderMap, String> {
-        let header = |(name, template): &(HeaderName, Template<OfOperation>)| {
+        let header = |(name, template): &(HeaderName, Template<OperationScope>)| {
             let text = template.fill(&value);
             Ok((
                 name.clone(),
@@ -201,7 +203,7 @@ impl Headers {
     }
 }
 
-/// The isolation level that SQL clients ask for.
+/// The isolation level that SQL clients request.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Isolation {
@@ -218,10 +220,10 @@ impl Isolation {
     }
 }
 
-/// How members come and go, and leadership is handed over: requests to the leader, or to a member, and commands.
+/// The `[members]` table: the steps that add a member, remove a member or transfer leadership.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Changes {
+pub(super) struct MemberSteps {
     #[serde(default)]
     pub(super) add: Vec<Step>,
     #[serde(default)]
@@ -230,46 +232,46 @@ pub(super) struct Changes {
     pub(super) lead: Vec<Step>,
 }
 
-impl Changes {
+impl MemberSteps {
     pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
         [&self.add, &self.remove, &self.lead].into_iter().flatten()
     }
 }
 
-/// A step after the start, of a change of members or of an administrative action: a request, a command or an SQL
-/// statement.
+/// One step of the setup, a membership change or an administrative action: an HTTP request, a
+/// command or an SQL statement.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Step {
-    pub(super) request: Option<RequestLine<OfNode>>,
-    pub(super) body: Option<Template<OfNode>>,
-    pub(super) run: Option<Template<OfNode>>,
-    pub(super) sql: Option<Template<OfNode>>,
-    /// Answers by which it is done; if there are none, every status 2xx.
+    pub(super) request: Option<RequestLine<NodeScope>>,
+    pub(super) body: Option<Template<NodeScope>>,
+    pub(super) run: Option<Template<NodeScope>>,
+    pub(super) sql: Option<Template<NodeScope>>,
+    /// Responses which mean success. If empty, any 2xx status does.
     #[serde(default)]
     pub(super) ok: Vec<Condition>,
-    /// For which nodes it is done, each with its names.
+    /// The nodes for which the step runs, each with its own placeholder values.
     #[serde(default, rename = "for")]
-    pub(super) whom: Whom,
-    /// Whether the request is sent to `n1`, and not to the node that it is for.
+    pub(super) nodes: NodeSelector,
+    /// Whether the request is sent to `n1` instead of the node that the step runs for.
     #[serde(default)]
     pub(super) at_first: bool,
 }
 
-/// Some of the nodes.
+/// The nodes that a step runs for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Whom {
-    /// `n1`.
+pub(super) enum NodeSelector {
+    /// Only `n1`.
     #[default]
     First,
-    /// All but `n1`.
+    /// All nodes except `n1`.
     Others,
-    /// All.
+    /// All nodes.
     All,
 }
 
-/// The beginning of a request: `GET /kv/{key}`.
+/// The method and target of an HTTP request, as in `GET /kv/{key}`.
 #[derive(Clone, Debug)]
 pub(super) struct RequestLine<S> {
     pub(super) method: Method,
@@ -279,19 +281,19 @@ pub(super) struct RequestLine<S> {
 impl<'de, S: Scope> Deserialize<'de> for RequestLine<S> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let wrong =
-            || D::Error::custom(format!("{text:?} is no request: write it as in `GET /kv`"));
-        let (method, target) = text.split_once(' ').ok_or_else(wrong)?;
+        let invalid =
+            || D::Error::custom(format!("invalid request {text:?}: write it as in `GET /kv`"));
+        let (method, target) = text.split_once(' ').ok_or_else(invalid)?;
         let is_target = target.starts_with('/') || target.starts_with("http://");
         if !is_target || !method.chars().all(|c| c.is_ascii_uppercase()) {
-            return Err(wrong());
+            return Err(invalid());
         }
-        let method = method.parse().map_err(|_| wrong())?;
+        let method = method.parse().map_err(|_| invalid())?;
         Ok(RequestLine { method, target: Template::parse(target).map_err(D::Error::custom)? })
     }
 }
 
-/// Where a node is that runs already.
+/// The address of an external node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Address(pub(super) SocketAddr);
 
@@ -299,72 +301,74 @@ impl<'de> Deserialize<'de> for Address {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         let found = text.to_socket_addrs().map_err(|error| {
-            D::Error::custom(format!("{text:?} is no address: {error}; write 127.0.0.1:7001"))
+            D::Error::custom(format!("invalid address {text:?}: {error}; write 127.0.0.1:7001"))
         })?;
-        // What listens at `localhost` often does so for IPv4 alone.
+        // Prefer IPv4, because servers on `localhost` often listen only on IPv4.
         let found = found.min_by_key(SocketAddr::is_ipv6);
-        found.map(Address).ok_or_else(|| D::Error::custom(format!("{text:?} has no address")))
+        found
+            .map(Address)
+            .ok_or_else(|| D::Error::custom(format!("{text:?} does not resolve to an address")))
     }
 }
 
-fn port() -> u16 {
+fn default_port() -> u16 {
     8080
 }
 
-fn election_time_ms() -> u32 {
+fn default_election_time_ms() -> u32 {
     3_000
 }
 
-/// Whether `name` can be that of an action, a role, a workload or a fault.
+/// Whether `name` is a valid name for an action, role, workload or fault.
 pub(super) fn is_name(name: &str) -> bool {
     name.starts_with(|it: char| it.is_ascii_lowercase())
         && name.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-')
 }
 
-fn member() -> Template<OfMember> {
-    Template::parse("{address}").expect("the name is known")
+fn default_member() -> Template<MemberScope> {
+    Template::parse("{address}").expect("the placeholder is valid")
 }
 
-fn separator() -> String {
+fn default_separator() -> String {
     ",".into()
 }
 
 impl File {
-    /// Reads a file, with these settings in place of its own.
+    /// Reads a store file. `settings` override the values in its `[settings]` table.
     ///
     /// # Errors
-    /// When it cannot be read, or makes no sense.
+    /// When the file cannot be read or is invalid.
     pub(super) fn read(path: &Path, settings: &[(String, String)]) -> Result<Self, String> {
         let name = path.display();
         let text = rashomon_harness::text_file::read(path).map_err(|error| {
             format!("cannot read {name}: {error}; `rashomon init store.toml` writes one")
         })?;
         let file = Self::parse(&text, settings);
-        file.map_err(|Fault { line, why }| match line {
-            Some(line) => format!("{name}, line {line}: {why}"),
-            None => format!("{name}: {why}"),
+        file.map_err(|FileError { line, message }| match line {
+            Some(line) => format!("{name}, line {line}: {message}"),
+            None => format!("{name}: {message}"),
         })
     }
 
-    pub(super) fn parse(text: &str, settings: &[(String, String)]) -> Result<Self, Fault> {
+    pub(super) fn parse(text: &str, settings: &[(String, String)]) -> Result<Self, FileError> {
         let (text, client) = settings::apply(text, settings)?;
-        let mut file: File = toml::from_str(&text).map_err(|error| Fault::of(&error, &text))?;
+        let mut file: File = toml::from_str(&text).map_err(|error| FileError::of(&error, &text))?;
         if let Some(client) = client {
-            let client = Template::parse(client).map_err(|why| format!("client: {why}"))?;
+            let client = Template::parse(client).map_err(|message| format!("client: {message}"))?;
             file.client = Some(client);
         }
-        file.faults.complete();
+        file.faults.add_defaults();
         file.check(&text)?;
         file.check_tables(&text)?;
         Ok(file)
     }
 
     pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
-        let of_roles = self
+        let from_roles = self
             .numbered_roles()
             .flat_map(|(role, _)| role.setup.iter().chain(role.after_restart.iter().flatten()));
-        let own = self.setup.iter().chain(&self.after_restart).chain(self.members.steps());
-        own.chain(self.admin.values().flatten()).chain(of_roles)
+        let top_level = self.setup.iter().chain(&self.after_restart).chain(self.members.steps());
+        top_level.chain(self.admin.values().flatten()).chain(from_roles)
     }
 
     /// Whether the run starts the nodes.
@@ -372,7 +376,7 @@ impl File {
         self.start.is_some() || !self.roles.is_empty()
     }
 
-    /// Returns the functions that it describes, in `[operations]` or in a table of their own.
+    /// Returns the operations that the file defines, in `[operations]` or in a dedicated table.
     pub(super) fn declared(&self) -> impl Iterator<Item = &str> {
         let tables = TABLES.into_iter().filter(|f| self.table_for(f).is_some());
         self.operations.keys().map(String::as_str).chain(tables.map(|f| f as &str))
@@ -386,29 +390,30 @@ impl File {
             .unwrap_or(matches!(f, "read" | "get"))
     }
 
-    /// Whether writes have a request, and deletions have none.
+    /// Whether the file has `[write]` but no `[delete]`, so that a deletion is sent as a write of
+    /// `null`.
     pub(super) fn deletes_by_writing(&self) -> bool {
         self.write.is_some() && self.delete.is_none()
     }
 
-    /// The requests that change something.
+    /// Returns the requests that modify the store.
     pub(super) fn writes(&self) -> impl Iterator<Item = &Request> {
         let Self { write, delete, cas, append, add, increment, txn, .. } = self;
-        let own = self
+        let custom = self
             .operations
             .iter()
             .filter(|(f, _)| !self.is_read(f))
             .flat_map(|(_, it)| &it.get_ref().request);
-        [write, delete, cas, append, add, increment, txn].into_iter().flatten().chain(own)
+        [write, delete, cas, append, add, increment, txn].into_iter().flatten().chain(custom)
     }
 
     /// Returns the commands that start nodes and clients, and those of steps.
-    pub(super) fn commands(&self) -> impl Iterator<Item = &Template<OfNode>> {
-        let of_roles =
+    pub(super) fn commands(&self) -> impl Iterator<Item = &Template<NodeScope>> {
+        let from_roles =
             self.numbered_roles().flat_map(|(role, _)| role.init.iter().chain([&role.start]));
         let faults = self.custom_faults.values().flat_map(|it| [&it.inject, &it.heal]);
-        let own = self.init.iter().chain(&self.start).chain(of_roles).chain(&self.client);
-        own.chain(self.steps().flat_map(|step| &step.run)).chain(faults)
+        let top_level = self.init.iter().chain(&self.start).chain(from_roles).chain(&self.client);
+        top_level.chain(self.steps().flat_map(|step| &step.run)).chain(faults)
     }
 
     /// Returns the text of every command, with those of workloads, models and `[leader]`.
@@ -427,20 +432,20 @@ impl File {
         }
     }
 
-    pub(super) fn lists(&self) -> Lists {
+    pub(super) fn lists(&self) -> ListFormat {
         let role = |(role, nodes): (&Role, _)| {
             (role.name.clone(), nodes, role.member.as_ref().unwrap_or(&self.member).clone())
         };
         let roles = self.numbered_roles().map(role).collect();
-        Lists { member: self.member.clone(), separator: self.separator.clone(), roles }
+        ListFormat { member: self.member.clone(), separator: self.separator.clone(), roles }
     }
 
-    /// The request that reads.
+    /// Returns the `[read]` request.
     pub(super) fn reads(&self) -> Option<&Request> {
         self.read.as_ref()
     }
 
-    /// The request for an operation, if the file has one.
+    /// Returns the request for `operation`, if the file has one.
     pub(super) fn request(&self, operation: &Operation) -> Option<&Request> {
         match &*operation.f {
             "write" if operation.value.is_nil() && self.delete.is_some() => self.delete.as_ref(),
@@ -471,49 +476,50 @@ impl File {
         request.as_ref()
     }
 
-    /// Returns the functions that clients can perform. A client program is given all, unless `[operations]` lists
-    /// them, and rejects those that it does not know. So does a store without compare-and-set.
+    /// Returns the operations that clients can perform. A client program gets all of them unless
+    /// `[operations]` lists them, and must reject those that it does not support. `cas` is included
+    /// whenever `write` is, and fails if the store lacks it.
     pub(super) fn functions(&self) -> Vec<&str> {
         let known = workload::ALL.iter().flat_map(|workload| workload.functions).copied();
-        let is_open = self.client.is_some() && self.operations.is_empty();
-        let can = |f: &&str| {
-            // An operation does not tell a client program that it is to take a lock, or to keep a watch open.
-            is_open && ![workload::LOCKS, workload::LONG_WATCHES].contains(f)
+        let allows_any = self.client.is_some() && self.operations.is_empty();
+        let is_supported = |f: &&str| {
+            // The client protocol cannot express taking a lock or keeping a watch open.
+            allows_any && ![workload::LOCKS, workload::LONG_WATCHES].contains(f)
                 || self.sql.is_some() && self.client.is_none() && SQL_FUNCTIONS.contains(f)
                 || self.request_for(f).is_some()
                 || *f == "cas" && self.declared().any(|it| it == "write")
         };
         let mut functions: Vec<&str> = self.declared().collect();
-        functions.extend(known.filter(can));
+        functions.extend(known.filter(is_supported));
         functions.sort_unstable();
         functions.dedup();
         functions
     }
 }
 
-/// What is wrong with a file, and where.
+/// An error in a store file, with its line if known.
 #[derive(Debug)]
-pub(super) struct Fault {
+pub(super) struct FileError {
     line: Option<usize>,
-    why: String,
+    message: String,
 }
 
-impl From<String> for Fault {
-    fn from(why: String) -> Self {
-        Fault { line: None, why }
+impl From<String> for FileError {
+    fn from(message: String) -> Self {
+        FileError { line: None, message }
     }
 }
 
-impl Fault {
-    /// Returns the fault `why` at the byte `offset` of `text`.
-    pub(super) fn at(offset: usize, text: &str, why: String) -> Self {
+impl FileError {
+    /// Creates an error with the message `message` at the byte `offset` of `text`.
+    pub(super) fn at(offset: usize, text: &str, message: String) -> Self {
         let line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
-        Fault { line: Some(line), why }
+        FileError { line: Some(line), message }
     }
 
     pub(super) fn of(error: &toml::de::Error, text: &str) -> Self {
-        let mut why = error.message().replace('\n', ", ");
-        let key = why.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next());
+        let mut message = error.message().replace('\n', ", ");
+        let key = message.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next());
         let is_top_level = |key: &str| {
             let error = toml::from_str::<File>(&format!("{key} = 0")).err();
             error.is_none_or(|error| !error.message().starts_with("unknown field"))
@@ -523,14 +529,14 @@ impl Fault {
         let advice = match key {
             Some(key) if is_top_level(key) => "; move it above the first `[table]`".to_owned(),
             Some(key) if is_table(key) => {
-                format!("; an operation of your own is declared as `[operations.{key}]`")
+                format!("; declare a custom operation as `[operations.{key}]`")
             }
             _ => String::new(),
         };
-        why += &advice;
+        message += &advice;
         match error.span() {
-            Some(span) => Fault::at(span.start, text, why),
-            None => why.into(),
+            Some(span) => FileError::at(span.start, text, message),
+            None => message.into(),
         }
     }
 }
@@ -539,9 +545,9 @@ impl Fault {
 pub(super) mod tests {
     use super::*;
 
-    /// A file with this text, as if it had been read.
+    /// Parses `text` as a store file, and panics if it is invalid.
     pub(in super::super) fn file(text: &str) -> File {
-        File::parse(text, &[]).unwrap_or_else(|fault| panic!("{text}: {fault:?}"))
+        File::parse(text, &[]).unwrap_or_else(|error| panic!("{text}: {error:?}"))
     }
 
     const STORE: &str = r#"
@@ -555,7 +561,7 @@ request = "PUT /{key}"
 "#;
 
     #[test]
-    fn a_store_can_what_its_file_says() {
+    fn a_store_supports_the_operations_in_its_file() {
         let store = file(STORE);
         assert_eq!(store.functions(), ["cas", "get", "read", "write"]);
         assert_eq!(store.port, 8080);
@@ -566,15 +572,21 @@ request = "PUT /{key}"
     }
 
     #[test]
-    fn settings_replace_words() {
+    fn settings_replace_their_placeholders() {
         let parse = |name: &str, value: &str| File::parse(STORE, &[(name.into(), value.into())]);
-        let target =
-            |file: &File| file.reads().expect("it reads").request.target.fill(|_| "x".into());
+        let target = |file: &File| {
+            file.reads().expect("the file has [read]").request.target.fill(|_| "x".into())
+        };
         assert_eq!(target(&file(STORE)), "/x?stale=false");
         assert_eq!(target(&parse("stale", "true").expect("a setting")), "/x?stale=true");
-        assert!(parse("client", "./client.py {address}").expect("always").client.is_some());
-        let fault = parse("stael", "true").unwrap_err();
-        assert_eq!(fault.why, "there is no setting \"stael\"; known: stale, client");
+        assert!(
+            parse("client", "./client.py {address}")
+                .expect("`client` is always a setting")
+                .client
+                .is_some()
+        );
+        let error = parse("stael", "true").unwrap_err();
+        assert_eq!(error.message, "unknown setting \"stael\"; known: stale, client");
     }
 
     #[test]
@@ -600,7 +612,7 @@ request = "PUT /{key}"
                 None,
                 "needs `start`",
             ),
-            (&format!("start = \"x\"\n{read}[faults]\nlogs = \"x\""), None, "run already"),
+            (&format!("start = \"x\"\n{read}[faults]\nlogs = \"x\""), None, "already running"),
             (
                 &format!("nodes = [\"[::1]:1\"]\n{read}[faults]\ncut = \"{{to}}\""),
                 Some(5),
@@ -608,10 +620,10 @@ request = "PUT /{key}"
             ),
             ("start = 'x'\n[admin]\n'a b' = [{ run = 'x' }]", None, "lower-case letters"),
             ("start = 'x'\n[admin]\na = [{ run = 'x', for = 'all' }]", None, "remove `for`"),
-            ("start = 'x'\n[admin]\na = [{}]", None, "`request` or a"),
-            (read, None, "say how a node is started"),
+            ("start = 'x'\n[admin]\na = [{}]", None, "exactly one of"),
+            (read, None, "the command that starts a node"),
             (&format!("start = \"./store\"\nnodes = [\"[::1]:1\"]\n{read}"), None, "exclude"),
-            (&format!("start = \"./store\"\nsetup = [{{}}]\n{read}"), None, "`request` or a"),
+            (&format!("start = \"./store\"\nsetup = [{{}}]\n{read}"), None, "exactly one of"),
             (
                 &format!("start = \"x\"\nretries_safe = true\n{read}[add]\nrequest = \"PUT /\""),
                 None,
@@ -623,9 +635,9 @@ request = "PUT /{key}"
                 "version = \"/version\"",
             ),
         ] {
-            let fault = File::parse(text, &[]).expect_err(text);
-            assert_eq!(fault.line, line, "{text}\n{fault:?}");
-            assert!(fault.why.contains(words), "{text}\n{fault:?}");
+            let error = File::parse(text, &[]).expect_err(text);
+            assert_eq!(error.line, line, "{text}\n{error:?}");
+            assert!(error.message.contains(words), "{text}\n{error:?}");
         }
     }
 }

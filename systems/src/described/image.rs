@@ -14,33 +14,36 @@ use sha2::{Digest, Sha256};
 #[derive(Clone, Debug)]
 pub(super) struct Image {
     pub(super) root: PathBuf,
-    /// Its variables, as `NAME=value`.
+    /// The image's environment variables, as `NAME=value`.
     pub(super) environment: Vec<String>,
 }
 
-/// Returns the image `name`, from the cache if it is there. A relative path is one in `directory`.
+/// Returns the unpacked image `name`, from the cache if possible. A relative path is resolved
+/// against `directory`.
 ///
 /// # Errors
-/// When the image or a tool is missing, with the remedy.
+/// When the image or a tool is missing. The message includes the remedy.
 pub(super) fn unpacked(name: &str, directory: &Path) -> Result<Image, String> {
-    let about = |why: String| format!("image {name}: {why}");
-    let (sources, version) = sources(name, directory).map_err(about)?;
+    let with_context = |message: String| format!("image {name}: {message}");
+    let (sources, version) = sources(name, directory).map_err(with_context)?;
     let digest = Sha256::digest(format!("{} {version}", sources[0]));
     let key: String = digest[..12].iter().map(|byte| format!("{byte:02x}")).collect();
-    let bundle = cache().map_err(about)?.join(key);
+    let bundle = cache().map_err(with_context)?.join(key);
     if !bundle.is_dir() {
-        fetch(&sources, &bundle).map_err(about)?;
+        fetch(&sources, &bundle).map_err(with_context)?;
     }
     let file = bundle.join("config.json");
     let config = fs::read(&file).ok().and_then(|json| serde_json::from_slice::<Json>(&json).ok());
-    let config =
-        config.ok_or_else(|| about(format!("its copy is damaged; remove {}", bundle.display())))?;
+    let config = config.ok_or_else(|| {
+        with_context(format!("the cached copy is damaged; remove {}", bundle.display()))
+    })?;
     let variables = config["process"]["env"].as_array().into_iter().flatten();
     let environment = variables.filter_map(Json::as_str).map(str::to_owned).collect();
     Ok(Image { root: bundle.join("rootfs"), environment })
 }
 
-/// Returns the ways in which `skopeo` may read the image, and a text that changes with a local one.
+/// Returns the `skopeo` source references to try, and a version string that changes when a local
+/// image does.
 fn sources(name: &str, directory: &Path) -> Result<(Vec<String>, String), String> {
     let path = directory.join(name);
     let version = |file: &Path| {
@@ -64,7 +67,7 @@ fn cache() -> Result<PathBuf, String> {
     let variable = |name| std::env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
     let cache = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
     let cache = cache
-        .ok_or("set HOME or XDG_CACHE_HOME, below which images are kept")?
+        .ok_or("set HOME or XDG_CACHE_HOME, under which images are cached")?
         .join("rashomon/images");
     fs::create_dir_all(&cache).map_err(|error| {
         format!("cannot create {}: {error}; set XDG_CACHE_HOME", cache.display())
@@ -91,7 +94,7 @@ fn fetch(sources: &[String], bundle: &Path) -> Result<(), String> {
     let unpack = ["unpack", "--rootless", "--image", "layout:image", "bundle"];
     run(Command::new("umoci").args(unpack).current_dir(scratch.path()))?;
     match fs::rename(scratch.path().join("bundle"), bundle) {
-        // Another run may have been faster.
+        // A concurrent run may have unpacked the same image first.
         Err(error) if !bundle.is_dir() => {
             Err(format!("cannot create {}: {error}", bundle.display()))
         }

@@ -1,4 +1,4 @@
-//! Starts the nodes of a store file, each on a host of its own.
+//! Starts the nodes of a store file, each on its own virtual host.
 
 use std::ffi::OsString;
 use std::io;
@@ -69,11 +69,11 @@ impl Database for Store {
         }
         if let Some(init) = settings.init {
             std::fs::create_dir_all(hosted::scratch(&data))?;
-            let mark = hosted::scratch(&data).join("initialized").display().to_string();
+            let marker = hosted::scratch(&data).join("initialized").display().to_string();
             let init = self.fill(init, place, places);
-            script += &format!("{{ [ -e {mark} ] || {{ ( {init}\n) && : > {mark}; }}; }} && ");
+            script += &format!("{{ [ -e {marker} ] || {{ ( {init}\n) && : > {marker}; }}; }} && ");
         }
-        let start = settings.start.expect("only started if the file says how");
+        let start = settings.start.expect("nodes are only started if the file has `start`");
         script += &format!("exec {}", self.fill(start, place, places));
         let shell = [SHELL.into(), "-c".into(), script.into(), self.directory.as_os_str().into()];
         let user = AS_USER.iter().filter(|_| !settings.run_as_root).map(OsString::from);
@@ -83,7 +83,7 @@ impl Database for Store {
     }
 
     fn confinement(&self, place: Place, launch: &Launch) -> Option<Confinement> {
-        // `launch` has reported an image that is missing.
+        // `launch` has already reported a missing image.
         let image = self.image(place.node).ok().flatten();
         (self.file.confine || image.is_some()).then(|| {
             let mut confinement = hosted::confinement(launch, &self.directory);
@@ -100,7 +100,7 @@ impl Database for Store {
 
     fn order(&self, order: Order, _: &RunDir) -> BoxFuture<'static, Ordered> {
         let store = self.clone();
-        Box::pin(async move { Ordered::Reply(steps::carry_out(&store, order).await) })
+        Box::pin(async move { Ordered::Reply(steps::change_members(&store, order).await) })
     }
 
     fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {

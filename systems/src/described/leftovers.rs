@@ -9,10 +9,10 @@ use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
 
-use super::rehearsal::{KEY, MESSAGE};
+use super::smoke_test::{KEY, MESSAGE};
 use crate::api::{Connection, Place};
 
-/// A connection whose answers do not contain what the smoke test wrote.
+/// A connection that filters the smoke test's data out of its results.
 pub(super) struct WithoutLeftovers {
     connection: Box<dyn Connection>,
     /// Whether this is the connection of the smoke test, which must see its own writes.
@@ -55,21 +55,22 @@ fn is_reserved(key: &Value) -> bool {
     key.as_text() == Some(KEY)
 }
 
-fn hide(f: &str, answer: Value) -> Attempt {
-    Attempt::Done(match (f, answer.as_list()) {
-        ("dequeue", _) if answer == MESSAGE => {
+fn hide(f: &str, result: Value) -> Attempt {
+    Attempt::Done(match (f, result.as_list()) {
+        ("dequeue", _) if result == MESSAGE => {
             return Attempt::Refused("the message was left by the smoke test".into());
         }
         ("drain", Some(messages)) => {
             Value::list(messages.iter().filter(|it| **it != MESSAGE).cloned())
         }
-        ("watch", _) => map_events(&answer, |key| (!is_reserved(key)).then(|| key.clone())),
-        _ => answer,
+        ("watch", _) => map_events(&result, |key| (!is_reserved(key)).then(|| key.clone())),
+        _ => result,
     })
 }
 
-/// Renames the keys in the answer to a `watch`, and removes the events for which `rename` returns `None`.
-pub(super) fn map_events(answer: &Value, rename: impl Fn(&Value) -> Option<Value>) -> Value {
+/// Renames the keys in the result of a `watch`, and removes the events for which `rename` returns
+/// `None`.
+pub(super) fn map_events(result: &Value, rename: impl Fn(&Value) -> Option<Value>) -> Value {
     let event = |event: &Value| match event.as_list() {
         Some([revision, key, value]) => {
             Some(Value::list([revision.clone(), rename(key)?, value.clone()]))
@@ -83,7 +84,7 @@ pub(super) fn map_events(answer: &Value, rename: impl Fn(&Value) -> Option<Value
             let events =
                 value.as_list().filter(|it| name.as_text() == Some("events") && !it.is_empty());
             let value = match events.map(|it| it.iter().filter_map(event).collect::<Vec<_>>()) {
-                // Without its events, the message would pass for a progress notification.
+                // A message without events would be mistaken for a progress notification.
                 Some(events) if events.is_empty() => return None,
                 Some(events) => Value::list(events),
                 None => value.clone(),
@@ -92,7 +93,7 @@ pub(super) fn map_events(answer: &Value, rename: impl Fn(&Value) -> Option<Value
         }
         Some(Value::map(kept))
     };
-    answer.as_list().map_or_else(|| answer.clone(), |it| Value::list(it.iter().filter_map(message)))
+    result.as_list().map_or_else(|| result.clone(), |it| Value::list(it.iter().filter_map(message)))
 }
 
 #[cfg(test)]

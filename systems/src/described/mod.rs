@@ -1,21 +1,26 @@
-//! Any store, without code: a file says how its nodes are started, and how clients speak to them, by HTTP
-//! requests or by a program in any language. `docs/your-store.md` is the guide.
+//! Stores that are described by a TOML file instead of Rust code. The file specifies how nodes
+//! start, and how clients talk to them: by HTTP requests, SQL, or a client program in any language.
+//! `docs/your-store.md` is the guide.
 //!
-//! | module | what it is for |
+//! A file can instead list *external* nodes, which are already running and which the run does not
+//! start.
+//!
+//! | module | purpose |
 //! |---|---|
-//! | `file`, `check`, `settings`, `template`, `answer` | what the file says |
-//! | `own`, `generator` | its own operations and workloads |
-//! | `roles`, `launch`, `image` | how nodes are started |
-//! | `store`, `command`, `leader`, `custom_faults` | how a run reaches the nodes, and runs the file's commands |
+//! | `file`, `check`, `settings`, `template`, `response` | parsing and validating the file |
+//! | `custom_workloads`, `generator` | custom operations and workloads |
+//! | `roles`, `launch`, `image` | starting nodes |
+//! | `store`, `command`, `leader`, `custom_faults` | querying nodes and running the file's commands |
 //! | `requests`, `program`, `sql`, `outcome` | the clients |
-//! | `steps`, `rehearsal`, `leftovers` | what happens between the start and the work |
-//! | `running`, `faults` | nodes that others started, and what is done to them |
-//! | `traffic`, `ports` | what is observed of those nodes |
+//! | `steps`, `smoke_test`, `leftovers` | setup and smoke test, before the workload |
+//! | `external`, `faults` | external nodes, and fault injection into them |
+//! | `traffic`, `ports` | observing fault effects and crashes on external nodes |
 
-mod answer;
 mod check;
 mod command;
 mod custom_faults;
+mod custom_workloads;
+mod external;
 mod faults;
 mod file;
 mod generator;
@@ -26,14 +31,13 @@ mod launch;
 mod leader;
 mod leftovers;
 mod outcome;
-mod own;
 mod ports;
 mod program;
-mod rehearsal;
 mod requests;
+mod response;
 mod roles;
-mod running;
 pub(crate) mod settings;
+mod smoke_test;
 #[cfg(target_os = "linux")]
 mod sql;
 mod steps;
@@ -55,27 +59,27 @@ use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
 use crate::api::{Api, Contact, Place, Places};
 use crate::command_line;
+use external::ExternalCluster;
 use faults::Faults;
 use file::File;
-use running::Running;
-use steps::ANSWER_LIMIT;
+use steps::PROBE_TIMEOUT;
 use store::Store;
 
-/// What the name of a file ends with that describes a store.
-const ENDING: &str = ".toml";
+/// The file name extension of a store file.
+const EXTENSION: &str = ".toml";
 
-/// A store that a file describes.
+/// A store that is described by a store file.
 pub(crate) struct Described {
-    /// The file with its settings, as in `store.toml:stale=true`.
+    /// The file's path and settings, as in `store.toml:stale=true`.
     name: String,
     file: Arc<File>,
-    /// Where the file is, and commands are run.
+    /// The file's directory, which is the working directory of its commands.
     directory: Arc<Path>,
     functions: &'static [&'static str],
     workloads: Vec<WorkloadName>,
 }
 
-/// Whether this text names a file, and not a store in the list.
+/// Whether `text` names a store file rather than a registered system.
 pub(crate) fn is_file(text: &str) -> bool {
     rashomon_harness::text_file::is_toml(split(text).0)
 }
@@ -83,20 +87,21 @@ pub(crate) fn is_file(text: &str) -> bool {
 /// Splits a name into the file and its settings. The directories of an absolute path may contain colons.
 fn split(text: &str) -> (&str, &str) {
     let colon = match text.starts_with('/') {
-        true => text.to_ascii_lowercase().find(".toml:").map(|at| at + ENDING.len()),
+        true => text.to_ascii_lowercase().find(".toml:").map(|at| at + EXTENSION.len()),
         false => text.find(':'),
     };
     colon.map_or((text, ""), |at| (&text[..at], &text[at + 1..]))
 }
 
 impl Described {
-    /// Reads a file with its settings.
+    /// Opens the store file that `text` names, and applies the settings that follow the path.
     ///
     /// # Errors
-    /// When it cannot be read, or makes no sense.
+    /// When the file cannot be read or is invalid.
     pub(crate) fn open(text: &str) -> Result<Self, String> {
         let (path, settings) = split(text);
-        // The name is the file's to give. It may follow a client's command whose quotes a shell has removed.
+        // Discard a `name=` setting, because the file defines the name. It is split off first, as
+        // it may follow a client command whose quotes the shell has removed.
         let named =
             settings.rsplit_once(Plan::NAME_SETTING).filter(|(_, name)| !name.contains(','));
         let mut settings =
@@ -104,14 +109,15 @@ impl Described {
         let name_setting = Plan::NAME_SETTING.trim_end_matches('=');
         settings.retain(|(name, _)| name != name_setting);
         let file = File::read(Path::new(path), &settings)?;
-        let place = std::path::absolute(path).map_err(|error| format!("{path}: {error}"))?;
-        // The copy in a run directory runs its commands where the original did.
-        let original = inputs::original_directory(&place);
-        let directory = original.as_deref().or(place.parent()).unwrap_or(&place);
-        // There are few systems, and each lives as long as the program.
+        let absolute_path =
+            std::path::absolute(path).map_err(|error| format!("{path}: {error}"))?;
+        // A copy of the file in a run directory runs its commands in the original's directory.
+        let original = inputs::original_directory(&absolute_path);
+        let directory = original.as_deref().or(absolute_path.parent()).unwrap_or(&absolute_path);
+        // Leaking is fine: there are few systems, and each lives until the process exits.
         let functions = file.functions().into_iter().map(|f| &*f.to_owned().leak());
         let functions = functions.collect::<Vec<_>>().leak();
-        let workloads = own::in_order(&file.workloads).into_iter();
+        let workloads = custom_workloads::in_order(&file.workloads).into_iter();
         let workloads = workloads
             .map(|(name, it)| it.get_ref().definition(name, &file, directory).into())
             .collect();
@@ -127,8 +133,8 @@ impl System for Described {
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
-        let of_roles = self.file.numbered_roles().last().map(|(_, nodes)| *nodes.end());
-        match of_roles.or(u16::try_from(self.file.nodes.len()).ok()) {
+        let role_total = self.file.numbered_roles().last().map(|(_, nodes)| *nodes.end());
+        match role_total.or(u16::try_from(self.file.nodes.len()).ok()) {
             Some(0) | None => (1..=7, 3),
             Some(fixed) => (fixed..=fixed, fixed),
         }
@@ -136,9 +142,9 @@ impl System for Described {
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
         // Checked here and not when the file is read, because `--client` is applied in between.
-        let mut undescribed =
+        let mut without_request =
             self.file.operations.iter().filter(|(_, it)| it.get_ref().request.is_none());
-        if let Some((f, _)) = undescribed.next().filter(|_| self.file.client.is_none()) {
+        if let Some((f, _)) = without_request.next().filter(|_| self.file.client.is_none()) {
             return Err(Unsuitable(format!(
                 "{}: give `[operations.{f}]` a `request`, or name a client program, as in `client = \"./client.py {{address}}\"`",
                 self.name
@@ -149,7 +155,7 @@ impl System for Described {
             || !self.file.operations.is_empty();
         if !has_clients && self.file.reads().is_none() {
             return Err(Unsuitable(format!(
-                "{}: say how clients read, in `[read]`, or name a client program, as in \
+                "{}: define the read request in `[read]`, or name a client program, as in \
                  `client = \"./client.py {{address}}\"` or with --client",
                 self.name
             )));
@@ -201,7 +207,7 @@ impl System for Described {
         self.file.admin.keys().cloned().collect()
     }
 
-    /// Without a request for it, a deletion is a write of `null`, which many stores reject.
+    /// Without a `[delete]` request, a deletion is a write of `null`, which many stores reject.
     fn is_unsuited_to(&self, workload: &str) -> bool {
         workload == "delete" && self.file.deletes_by_writing()
     }
@@ -242,27 +248,29 @@ impl System for Described {
                 model.try_out().map_err(|error| SystemError::Missing(error.to_string()))?;
             }
             let sample =
-                store.generator(plan).map(|it| rehearsal::custom::sample(plan, it)).transpose()?;
+                store.generator(plan).map(|it| smoke_test::custom::sample(plan, it)).transpose()?;
             let cluster = if self.needs_hosts() {
                 start(store, plan, directory).await?
             } else {
-                self.reach(store, plan, directory).await?
+                self.connect_external(store, plan, directory).await?
             };
-            // After a crash in the first start, a store that does not answer has a bug, and not a wrong store file.
+            // Skip the smoke test: after a crash during the first start, an unresponsive store
+            // indicates a bug in the store, not in the store file.
             #[cfg(target_os = "linux")]
             if crate::first_start::FirstStart::of(plan).is_some() {
                 return Ok(cluster);
             }
             let mut client = cluster.client(0, 0)?;
-            // What has just been started may have to choose a leader first.
-            let patience = Duration::from_secs(if self.needs_hosts() { 15 } else { 3 });
-            let deadline =
-                Instant::now() + patience + 2 * Duration::from_millis(plan.operation_timeout_ms);
+            // A newly started cluster may need time to elect a leader.
+            let startup_allowance = Duration::from_secs(if self.needs_hosts() { 15 } else { 3 });
+            let deadline = Instant::now()
+                + startup_allowance
+                + 2 * Duration::from_millis(plan.operation_timeout_ms);
             match sample {
                 Some(sample) => {
-                    rehearsal::custom::rehearse(&mut *client, &sample, deadline).await?;
+                    smoke_test::custom::run(&mut *client, &sample, deadline).await?;
                 }
-                None => rehearsal::rehearse(&mut *client, plan, deadline).await?,
+                None => smoke_test::run(&mut *client, plan, deadline).await?,
             }
             Ok(cluster)
         })
@@ -280,8 +288,9 @@ async fn start(
 
 #[cfg(not(target_os = "linux"))]
 async fn start(_: Store, _: &Plan, _: &RunDir) -> Result<Box<dyn Cluster>, SystemError> {
-    let why = "nodes can be started on Linux only: start them yourself, and name them with `nodes`";
-    Err(SystemError::Missing(why.into()))
+    let message =
+        "nodes can be started on Linux only: start them yourself, and name them with `nodes`";
+    Err(SystemError::Missing(message.into()))
 }
 
 impl Described {
@@ -300,8 +309,8 @@ impl Described {
         faults
     }
 
-    /// The cluster of nodes that run already.
-    async fn reach(
+    /// Connects to external nodes, which are already running.
+    async fn connect_external(
         &self,
         store: Store,
         plan: &Plan,
@@ -310,14 +319,14 @@ impl Described {
         let nodes = self.file.nodes.iter().zip(Node::first(plan.nodes));
         let places: Places = nodes.map(|(at, node)| Place { node, address: at.0 }).collect();
         for place in places.iter() {
-            let mut chances = 5;
+            let mut attempts_left = 5;
             while !store.is_ready(*place).await {
-                chances -= 1;
-                if chances == 0 {
-                    let why = format!("{} does not answer at {}", place.node, place.address);
-                    return Err(SystemError::Missing(why));
+                attempts_left -= 1;
+                if attempts_left == 0 {
+                    let message = format!("{} does not answer at {}", place.node, place.address);
+                    return Err(SystemError::Missing(message));
                 }
-                tokio::time::sleep(ANSWER_LIMIT).await;
+                tokio::time::sleep(PROBE_TIMEOUT).await;
             }
         }
         store.set_up_and_warm_up(&places).await?;
@@ -331,7 +340,7 @@ impl Described {
         };
         faults.try_ssh().await?;
         let traffic = store.traffic.clone();
-        Ok(Box::new(Running::new(
+        Ok(Box::new(ExternalCluster::new(
             Contact::new(store, places, plan),
             faults,
             traffic,

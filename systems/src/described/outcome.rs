@@ -1,17 +1,19 @@
-//! What is known of an operation that happened, for clients of every kind.
+//! Validates the result of a successful operation. Shared by HTTP clients and client programs.
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Step, TRANSACTION, steps};
 use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::workload::WorkloadName;
 
-/// An operation that happened, with the value in its answer. The answer matters for reads, transactions,
-/// operations that take messages, and writes that are given a position. All others did what they were asked to.
-/// In a store's own workload, every answer matters, and a write without one returns its argument.
+/// Returns the outcome of a successful operation whose response contained `value`.
+///
+/// The value is used for reads, transactions, operations that take messages, and writes that return
+/// a position. All other operations return their argument. In a custom workload the value is always
+/// used, and a write without one returns its argument.
 ///
 /// # Errors
-/// When the answer is none to this operation.
-pub(super) fn done(
+/// When `value` is missing or has the wrong shape for the operation.
+pub(super) fn success(
     workload: WorkloadName,
     operation: &Operation,
     value: Option<Value>,
@@ -22,7 +24,7 @@ pub(super) fn done(
     }
     if &*operation.f == TRANSACTION {
         let value = value.ok_or("a transaction without a value")?;
-        return match are_answered(&operation.steps(), &value) {
+        return match matches_steps(&operation.steps(), &value) {
             true => Ok(Attempt::Done(value)),
             false => Err("which has not the steps of the transaction"),
         };
@@ -40,15 +42,17 @@ pub(super) fn done(
     }))
 }
 
-/// Whether an answer has these steps, with nothing filled in but what was read.
-fn are_answered(asked: &[Step], answer: &Value) -> bool {
-    let answered: Vec<Step> = steps(answer).collect();
-    let is_step = |(asked, answered): (&Step, &Step)| {
-        (&asked.f, &asked.key) == (&answered.f, &answered.key)
-            && (asked.is_read() || asked.value == answered.value)
+/// Whether `result` repeats the `requested` steps, with only the read values filled in.
+fn matches_steps(requested: &[Step], result: &Value) -> bool {
+    let returned: Vec<Step> = steps(result).collect();
+    let is_same_step = |(requested, returned): (&Step, &Step)| {
+        (&requested.f, &requested.key) == (&returned.f, &returned.key)
+            && (requested.is_read() || requested.value == returned.value)
     };
-    let is_complete = answer.as_list().is_some_and(|items| items.len() == asked.len());
-    is_complete && answered.len() == asked.len() && asked.iter().zip(&answered).all(is_step)
+    let is_complete = result.as_list().is_some_and(|items| items.len() == requested.len());
+    is_complete
+        && returned.len() == requested.len()
+        && requested.iter().zip(&returned).all(is_same_step)
 }
 
 #[cfg(test)]
@@ -56,12 +60,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn transactions_are_answered_with_their_own_steps() {
+    fn a_transaction_result_must_repeat_its_steps() {
         let value = |text: &str| serde_json::from_str::<Value>(text).expect(text);
         let txn: Operation = "txn r x, w y 1".parse().expect("an operation");
         let read = value(r#"[["r","x",7],["w","y",1]]"#);
         assert_eq!(
-            done(WorkloadName::default(), &txn, Some(read.clone())),
+            success(WorkloadName::default(), &txn, Some(read.clone())),
             Ok(Attempt::Done(read))
         );
         for steps in [
@@ -72,12 +76,12 @@ mod tests {
             r#"[["r","x",7],["w","y",2]]"#,
             r#"[["r","x",7],["w","y",1],5]"#,
         ] {
-            assert!(done(WorkloadName::default(), &txn, Some(value(steps))).is_err(), "{steps}");
+            assert!(success(WorkloadName::default(), &txn, Some(value(steps))).is_err(), "{steps}");
         }
         let reads: Operation = "txn r x".parse().expect("an operation");
         assert!(
-            done(WorkloadName::default(), &reads, Some(Value::Int(7))).is_err(),
-            "it only reads, and has steps all the same"
+            success(WorkloadName::default(), &reads, Some(Value::Int(7))).is_err(),
+            "a read-only transaction must also return its steps"
         );
     }
 }

@@ -1,7 +1,7 @@
-//! Detects crashes of nodes that run already. Their processes cannot be seen, but their ports can.
+//! Detects crashes of external nodes by probing their ports, since their processes are not visible.
 //!
-//! A port is probed only after a request to the node has failed, because some databases block a host that
-//! often connects without logging in.
+//! A port is probed only after a request to the node has failed, because some databases block a
+//! host that often connects without logging in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -14,26 +14,27 @@ use rashomon_nemesis::{Action, Node};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::steps::ANSWER_LIMIT;
+use super::steps::PROBE_TIMEOUT;
 use super::traffic::Traffic;
 use crate::api::{Place, Places};
 use crate::monitor::{Circumstances, Rules};
 
-const INTERVAL: Duration = Duration::from_millis(200);
-/// This many probes in a row must be refused, because a proxy that reloads closes its port for a moment.
-const REFUSALS: u32 = 3;
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+/// Number of consecutive refused probes that count as a crash. One is not enough, because a proxy
+/// that reloads closes its port briefly.
+const REFUSALS_FOR_CRASH: u32 = 3;
 
 /// The state of a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Port {
     Open,
-    /// The host answers, and nothing listens.
+    /// The host is reachable, but refuses the connection.
     Closed,
     Unreachable,
 }
 
 pub(super) async fn probe(address: SocketAddr) -> Port {
-    match timeout(ANSWER_LIMIT, TcpStream::connect(address)).await {
+    match timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
         Ok(Ok(_)) => Port::Open,
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Port::Closed,
         _ => Port::Unreachable,
@@ -89,14 +90,14 @@ impl PortWatch {
             if !self.state().refusals.contains_key(&place.node) {
                 return port == Port::Open;
             }
-            sleep(INTERVAL).await;
+            sleep(PROBE_INTERVAL).await;
         }
     }
 
     /// Probes ports until the future is dropped.
     pub(super) async fn run(self, places: Places, traffic: Traffic) {
         loop {
-            sleep(INTERVAL).await;
+            sleep(PROBE_INTERVAL).await;
             let failing = traffic.take_failing();
             for place in places.iter() {
                 if self.state().needs_probe(place.node, &failing) {
@@ -122,7 +123,7 @@ impl State {
         if port != Port::Closed || self.absent.contains(&node) {
             return;
         }
-        if refusals < REFUSALS {
+        if refusals < REFUSALS_FOR_CRASH {
             self.refusals.insert(node, refusals);
             return;
         }
@@ -154,7 +155,7 @@ mod tests {
         watch.set_faulted([Node(1)].into());
         assert_eq!(crashes(&[Port::Open, Port::Closed, Port::Closed, Port::Closed]), 0);
         watch.set_faulted([].into());
-        assert_eq!(crashes(&[Port::Closed; 9]), 0, "it is starting");
+        assert_eq!(crashes(&[Port::Closed; 9]), 0, "the node is still starting");
         assert_eq!(crashes(&[Port::Open]), 0);
         assert_eq!(crashes(&[Port::Closed; 9]), 1);
     }

@@ -1,11 +1,12 @@
-//! Clients in any language: a program that reads an operation as a line of JSON, performs it, and answers in a
-//! line.
+//! Client programs in any language. A program reads one operation per line of JSON, performs it,
+//! and prints one line in response.
 //!
-//! A line has the operation as it stands in the history (`f`, `key`, `value`), and beside that the fields of
-//! Maelstrom's `lin-kv` (`type`, `from`, `to`, `msg_id`: <https://github.com/jepsen-io/maelstrom>), so that
-//! clients written for either work. Answers are understood in both forms.
+//! A request has the operation's history fields (`f`, `key`, `value`), and also the fields of
+//! Maelstrom's `lin-kv` (`type`, `from`, `to`, `msg_id`: <https://github.com/jepsen-io/maelstrom>),
+//! so that clients written for either format work. Responses are accepted in both formats.
 //!
-//! A program that dies, hangs or answers nonsense leaves an operation of unknown outcome, and is started anew.
+//! If a program exits, hangs or prints an invalid response, it is restarted. Its operation is then
+//! indeterminate, or failed if it is a read.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -31,52 +32,52 @@ use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::task::JoinSet;
 
 use super::command::Shell;
-use super::outcome::done;
-use super::rehearsal::KEY;
-use super::template::of_member;
+use super::outcome::success;
+use super::smoke_test::KEY;
+use super::template::member_placeholder;
 use crate::api::{Connection, Place, Places, TIMEOUT, mismatch};
 use crate::limit;
 use crate::process_group::ProcessGroup;
 
-/// How much longer the first answer of a program may take: it has to start, on a busy machine.
-const START: Duration = Duration::from_secs(10);
+/// Extra time for a program's first response, because starting can be slow on a busy machine.
+const STARTUP_ALLOWANCE: Duration = Duration::from_secs(10);
 
-/// How every sentence begins that says what is wrong with a program.
-pub(super) const COMPLAINT: &str = "the client program ";
+/// The prefix of every error that is caused by the client program itself.
+pub(super) const CLIENT_ERROR_PREFIX: &str = "the client program ";
 
-/// One client's programs: one for each node that it has asked.
-pub(super) struct Programs {
+/// The processes of one client: one for each node that it has contacted.
+pub(super) struct ClientProcesses {
     shell: Shell,
     places: Places,
     workload: WorkloadName,
     running: BTreeMap<Node, Program>,
-    /// The node that the last answer named as the one that gave it.
-    reported: Option<Node>,
+    /// The node that served the last operation, if the response named it.
+    reported_node: Option<Node>,
     /// The time limit of the operation's first attempt. Later attempts get it too: a program that runs out of time is
     /// restarted, which on a busy machine makes others run out of time.
     limit: Option<Duration>,
-    /// Where they say what is wrong.
-    errors: PathBuf,
-    /// Numbers for operations, so that the store can know one again.
-    numbers: Arc<AtomicU64>,
-    number: u64,
+    /// The log file that receives the processes' standard error.
+    stderr_log: PathBuf,
+    /// The shared counter of request ids, by which the store can deduplicate retries.
+    next_id: Arc<AtomicU64>,
+    request_id: u64,
 }
 
-/// Programs that have started, and wait for their clients: starting many at once takes a busy machine seconds,
-/// which are no part of the run.
+/// Client processes that were started ahead of the run. Starting many at once takes seconds on a
+/// busy machine, which must not count towards the run.
 #[derive(Clone, Default)]
-pub(super) struct Pool(Arc<Mutex<Vec<(Node, Programs)>>>);
+pub(super) struct Pool(Arc<Mutex<Vec<(Node, ClientProcesses)>>>);
 
 impl Pool {
-    /// Takes those of a client with this home.
-    pub(super) fn take(&self, home: Node) -> Option<Programs> {
-        let mut waiting = self.0.lock().expect("nobody panics with it");
-        let place = waiting.iter().position(|(node, _)| *node == home)?;
-        Some(waiting.swap_remove(place).1)
+    /// Removes and returns the processes of a client whose home node is `home`.
+    pub(super) fn take(&self, home: Node) -> Option<ClientProcesses> {
+        let mut waiting = self.0.lock().expect("the lock is not poisoned");
+        let index = waiting.iter().position(|(node, _)| *node == home)?;
+        Some(waiting.swap_remove(index).1)
     }
 
-    /// Waits until each has answered, whatever it says.
-    pub(super) async fn fill(&self, started: Vec<(Place, Programs)>) {
+    /// Sends each process a read, waits for any response, and adds the process to the pool.
+    pub(super) async fn fill(&self, started: Vec<(Place, ClientProcesses)>) {
         let mut tasks = JoinSet::new();
         for (home, mut programs) in started {
             tasks.spawn(async move {
@@ -87,50 +88,50 @@ impl Pool {
             });
         }
         while let Some(ready) = tasks.join_next().await {
-            self.0.lock().expect("nobody panics with it").extend(ready);
+            self.0.lock().expect("the lock is not poisoned").extend(ready);
         }
     }
 }
 
 struct Program {
-    /// Killed when it is dropped.
+    /// Kills the process group when dropped.
     _group: ProcessGroup,
     _child: Child,
     input: ChildStdin,
     output: limit::Lines<ChildStdout>,
-    has_answered: bool,
+    has_responded: bool,
 }
 
 impl Program {
-    async fn ask(&mut self, line: &str) -> io::Result<Option<String>> {
+    async fn exchange(&mut self, line: &str) -> io::Result<Option<String>> {
         self.input.write_all(line.as_bytes()).await?;
         self.input.flush().await?;
-        let answer = self.output.next_line().await?;
-        self.has_answered = true;
-        Ok(answer)
+        let response = self.output.next_line().await?;
+        self.has_responded = true;
+        Ok(response)
     }
 }
 
-impl Programs {
-    /// Starts the program for the client's home, so that it is ready when the work begins.
+impl ClientProcesses {
+    /// Starts the process for the client's home node, so that it is ready when the workload begins.
     pub(super) fn new(
         shell: Shell,
         (home, places): (Place, &Places),
         workload: WorkloadName,
-        errors: PathBuf,
-        numbers: Arc<AtomicU64>,
+        stderr_log: PathBuf,
+        next_id: Arc<AtomicU64>,
     ) -> Result<Self, SystemError> {
         let (places, running) = (places.clone(), BTreeMap::new());
-        let mut programs = Programs {
+        let mut programs = ClientProcesses {
             shell,
             places,
             workload,
             running,
-            reported: None,
+            reported_node: None,
             limit: None,
-            errors,
-            numbers,
-            number: 0,
+            stderr_log,
+            next_id,
+            request_id: 0,
         };
         let program = programs.start(home).map_err(|source| SystemError::Io {
             what: "cannot start a client program".into(),
@@ -141,12 +142,13 @@ impl Programs {
     }
 
     fn start(&self, place: Place) -> io::Result<Program> {
-        let errors = OpenOptions::new().create(true).append(true).open(&self.errors)?;
+        let stderr_log = OpenOptions::new().create(true).append(true).open(&self.stderr_log)?;
         let mut command = self.shell.command(place, &self.places);
-        // In a group of its own, Ctrl-C on the terminal does not reach it: the last reads still need it.
+        // A separate process group shields the client from Ctrl-C, because the final reads still
+        // need it.
         #[cfg(unix)]
         command.process_group(0);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors).kill_on_drop(true);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr_log).kill_on_drop(true);
         let mut child = command.spawn()?;
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
@@ -156,37 +158,37 @@ impl Programs {
             _child: child,
             input,
             output,
-            has_answered: false,
+            has_responded: false,
         })
     }
 
-    /// Performs a read that is no part of the workload, and returns its value.
+    /// Performs a read outside the workload, and returns its value.
     pub(super) async fn query(
         &mut self,
         place: Place,
         operation: &Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> Option<Value> {
         let mut custom = Custom::new("query", "");
         custom.reads.push(operation.f.to_string());
         self.workload = custom.into();
         self.begin();
-        let Attempt::Done(value) = self.perform(place, operation, within).await else {
+        let Attempt::Done(value) = self.perform(place, operation, timeout).await else {
             return None;
         };
         Some(value)
     }
 
-    async fn perform(&mut self, place: Place, operation: &Operation, within: Duration) -> Attempt {
-        self.reported = None;
-        match self.ask(place, operation, within).await {
+    async fn perform(&mut self, place: Place, operation: &Operation, timeout: Duration) -> Attempt {
+        self.reported_node = None;
+        match self.exchange(place, operation, timeout).await {
             Ok(attempt) => attempt,
             Err(why) => {
-                // Started at once, it may be ready when it is needed. If it cannot be, the next operation
-                // says why.
-                let anew = self.start(place);
-                self.running.extend(anew.ok().map(|program| (place.node, program)));
-                // A read of which nothing is known tells nothing, wherever it is repeated.
+                // Restart immediately, so that the process is ready for the next operation. If the
+                // restart fails, that operation reports the error.
+                let restarted = self.start(place);
+                self.running.extend(restarted.ok().map(|program| (place.node, program)));
+                // A read has no side effects, so an indeterminate one can be recorded as failed.
                 if self.workload.is_read(operation) {
                     Attempt::Refused(why)
                 } else {
@@ -196,87 +198,90 @@ impl Programs {
         }
     }
 
-    /// What the program for a node answers. After an error it is gone.
-    async fn ask(
+    /// Sends `operation` to the process for a node, and parses its response. On an error, the
+    /// process is killed.
+    async fn exchange(
         &mut self,
         place: Place,
         operation: &Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Attempt, String> {
         let mut program = match self.running.remove(&place.node) {
             Some(program) => program,
             None => self.start(place).map_err(|error| format!("no client program: {error}"))?,
         };
-        // A line that is there before the request would be taken for its answer, and so would shift all later ones.
-        let waiting =
+        // An unsolicited line would be mistaken for the response, and shift all later responses by
+        // one.
+        let unsolicited =
             Pin::new(&mut program.output).poll_next_line(&mut Context::from_waker(Waker::noop()));
-        if let Poll::Ready(Ok(Some(extra))) = waiting {
+        if let Poll::Ready(Ok(Some(extra))) = unsolicited {
             let extra: String = extra.chars().take(120).collect();
             return Err(format!(
-                "{COMPLAINT}printed {extra:?} unasked; it must print one line for each operation"
+                "{CLIENT_ERROR_PREFIX}printed {extra:?} unasked; it must print one line for each operation"
             ));
         }
-        let within = *self.limit.get_or_insert(within);
-        let limit = if program.has_answered { within } else { within + START };
-        let mut line = request(operation, self.number);
+        let timeout = *self.limit.get_or_insert(timeout);
+        let limit = if program.has_responded { timeout } else { timeout + STARTUP_ALLOWANCE };
+        let mut line = request(operation, self.request_id);
         self.workload.value_size().into_iter().for_each(|size| line["value_size"] = size.into());
         let line = format!("{line}\n");
-        let answer = match tokio::time::timeout(limit, program.ask(&line)).await {
-            Ok(Ok(Some(answer))) => answer,
+        let response = match tokio::time::timeout(limit, program.exchange(&line)).await {
+            Ok(Ok(Some(response))) => response,
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
-                return Err(format!("{COMPLAINT}printed what cannot be read: {error}"));
+                return Err(format!("{CLIENT_ERROR_PREFIX}printed what cannot be read: {error}"));
             }
             Ok(Ok(None) | Err(_)) => {
-                let said = crate::api::last_line(&self.errors)
+                let last_line = crate::api::last_line(&self.stderr_log)
                     .map_or(String::new(), |it| format!(": {it}"));
-                return Err(format!("{COMPLAINT}ended{said}"));
+                return Err(format!("{CLIENT_ERROR_PREFIX}ended{last_line}"));
             }
             Err(_) => return Err(TIMEOUT.into()),
         };
-        let node_called = |text: &str| self.node_called(text);
+        let resolve_node = |text: &str| self.resolve_node(text);
         let (attempt, node) =
-            understand(self.workload, (operation, self.number), &answer, node_called)?;
-        self.reported = node;
+            parse_response(self.workload, (operation, self.request_id), &response, resolve_node)?;
+        self.reported_node = node;
         self.running.insert(place.node, program);
         Ok(attempt)
     }
 
     /// Returns the node with this name, address or host.
-    fn node_called(&self, text: &str) -> Option<Node> {
+    fn resolve_node(&self, text: &str) -> Option<Node> {
         let names = ["node", "address", "host", "hostname"];
-        let is_it = |place: &&Place| names.iter().any(|name| of_member(place, name) == text);
-        self.places.iter().find(is_it).map(|place| place.node)
+        let is_match =
+            |place: &&Place| names.iter().any(|name| member_placeholder(place, name) == text);
+        self.places.iter().find(is_match).map(|place| place.node)
     }
 }
 
-impl Connection for Programs {
+impl Connection for ClientProcesses {
     fn answered(&self) -> Option<Node> {
-        self.reported
+        self.reported_node
     }
 
     fn begin(&mut self) {
         self.limit = None;
-        self.number = self.numbers.fetch_add(1, Ordering::Relaxed);
+        self.request_id = self.next_id.fetch_add(1, Ordering::Relaxed);
     }
 
     fn send<'a>(
         &'a mut self,
         place: Place,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        Box::pin(self.perform(place, operation, within))
+        Box::pin(self.perform(place, operation, timeout))
     }
 }
 
-/// The line for an operation.
-fn request(operation: &Operation, number: u64) -> Json {
+/// Builds the JSON request for `operation`.
+fn request(operation: &Operation, request_id: u64) -> Json {
     let mut line = json!({
         "f": &*operation.f,
         "key": operation.key,
         "value": operation.value,
         "type": &*operation.f,
-        "msg_id": number,
+        "msg_id": request_id,
     });
     if let Some((old, new)) = operation.expected_and_new() {
         line["from"] = json!(old);
@@ -285,71 +290,79 @@ fn request(operation: &Operation, number: u64) -> Json {
     line
 }
 
-/// What a program may answer.
+/// A response line from a client program.
 #[derive(Deserialize)]
-struct Answer {
+struct Response {
     #[serde(rename = "type")]
     kind: String,
     #[serde(default, deserialize_with = "present")]
     value: Option<Value>,
-    /// What workloads and models call the value, and so a likely mistake.
+    /// Detects a likely mistake: workload and model programs call the value `result`.
     result: Option<Json>,
     error: Option<Json>,
     text: Option<String>,
     code: Option<i64>,
     leader: Option<String>,
-    /// The node that the client reached. Anything but a text is ignored.
+    /// The node that the client reached. Ignored unless it is a string.
     node: Option<Json>,
     in_reply_to: Option<u64>,
 }
 
-/// A value that is null is one.
+/// Deserializes an explicit `null` as `Some(Value::Nil)`, to distinguish it from a missing field.
 fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(deserializer).map(Some)
 }
 
-/// What a client program is to answer.
-const FORMS: &str = r#"{"type":"ok","value":5}, or "fail", "info" or "elsewhere" with an "error""#;
+/// The valid response formats, for error messages.
+const RESPONSE_FORMATS: &str =
+    r#"{"type":"ok","value":5}, or "fail", "info" or "elsewhere" with an "error""#;
 
-/// Returns what an answer means, and the node that it names.
-fn understand(
+/// Parses a response line into the attempt's outcome and the node that it names.
+fn parse_response(
     workload: WorkloadName,
-    (operation, number): (&Operation, u64),
+    (operation, request_id): (&Operation, u64),
     line: &str,
-    node_called: impl Fn(&str) -> Option<Node>,
+    resolve_node: impl Fn(&str) -> Option<Node>,
 ) -> Result<(Attempt, Option<Node>), String> {
-    let shown: String = line.chars().take(120).collect();
-    let wrong = |why: &str| format!("{COMPLAINT}answered {shown:?}, {why}; it is to be {FORMS}");
-    let answer: Answer = serde_json::from_str(line).map_err(|error| wrong(&error.to_string()))?;
-    if answer.in_reply_to.is_some_and(|id| id != number) {
-        return Err(wrong(&format!("which is no reply to message {number}")));
+    let excerpt: String = line.chars().take(120).collect();
+    let invalid = |why: &str| {
+        format!("{CLIENT_ERROR_PREFIX}answered {excerpt:?}, {why}; it is to be {RESPONSE_FORMATS}")
+    };
+    let response: Response =
+        serde_json::from_str(line).map_err(|error| invalid(&error.to_string()))?;
+    if response.in_reply_to.is_some_and(|id| id != request_id) {
+        return Err(invalid(&format!("which is no reply to message {request_id}")));
     }
-    let said = answer.error.as_ref().map(|it| it.as_str().map_or(it.to_string(), str::to_owned));
-    let said = said.or(answer.text);
-    let why = || said.clone().unwrap_or_else(|| "the client program says no more".into());
-    let is_ok = answer.kind == "ok" || answer.kind.strip_suffix("_ok") == Some(&*operation.f);
-    let node = answer.node.and_then(|node| node_called(node.as_str()?));
+    let message =
+        response.error.as_ref().map(|it| it.as_str().map_or(it.to_string(), str::to_owned));
+    let message = message.or(response.text);
+    let why = || message.clone().unwrap_or_else(|| "the client program says no more".into());
+    let is_ok = response.kind == "ok" || response.kind.strip_suffix("_ok") == Some(&*operation.f);
+    let node = response.node.and_then(|node| resolve_node(node.as_str()?));
     let is_misnamed =
-        workload.custom().is_some() && answer.value.is_none() && answer.result.is_some();
-    let attempt = match (&*answer.kind, answer.code) {
-        _ if is_ok && is_misnamed => Err(wrong(r#"which has "result" in place of "value""#)),
-        _ if is_ok => done(workload, operation, answer.value).map_err(wrong),
-        ("fail", _) if operation.expected_and_new().is_some() && said.is_none() => Ok(mismatch()),
+        workload.custom().is_some() && response.value.is_none() && response.result.is_some();
+    let attempt = match (&*response.kind, response.code) {
+        _ if is_ok && is_misnamed => Err(invalid(r#"which has "result" in place of "value""#)),
+        _ if is_ok => success(workload, operation, response.value).map_err(invalid),
+        ("fail", _) if operation.expected_and_new().is_some() && message.is_none() => {
+            Ok(mismatch())
+        }
         ("fail", _) => Ok(Attempt::Refused(why())),
         ("info", _) => Ok(Attempt::Unsure(why())),
         ("elsewhere", _) | ("error", Some(11)) => {
             let leader =
-                answer.leader.and_then(|node| node.parse().ok().or_else(|| node_called(&node)));
+                response.leader.and_then(|node| node.parse().ok().or_else(|| resolve_node(&node)));
             Ok(Attempt::Elsewhere { leader, why: why() })
         }
-        // The codes of Maelstrom: a key that is not there has no value.
+        // Maelstrom's error codes. Code 20 means that the key does not exist, so a read returns
+        // nil.
         ("error", Some(20)) if workload.is_read(operation) => {
-            done(workload, operation, Some(Value::Nil)).map_err(wrong)
+            success(workload, operation, Some(Value::Nil)).map_err(invalid)
         }
         ("error", Some(22)) => Ok(mismatch()),
         ("error", Some(10 | 12 | 14 | 20 | 21 | 30)) => Ok(Attempt::Refused(why())),
         ("error", _) => Ok(Attempt::Unsure(why())),
-        _ => Err(wrong("which says nothing of the outcome")),
+        _ => Err(invalid("which says nothing of the outcome")),
     };
     Ok((attempt?, node))
 }
@@ -360,21 +373,21 @@ mod tests {
 
     fn answered(operation: &str, line: &str) -> Result<Attempt, String> {
         let operation = operation.parse().expect(operation);
-        understand(WorkloadName::default(), (&operation, 3), line, |_| None).map(|it| it.0)
+        parse_response(WorkloadName::default(), (&operation, 3), line, |_| None).map(|it| it.0)
     }
 
     #[test]
-    fn an_answer_can_name_nodes_by_address() {
+    fn a_response_can_name_nodes_by_address() {
         let line = r#"{"type":"elsewhere","error":"no","leader":"10.0.0.2:1","node":"10.0.0.3:1"}"#;
-        let node_called = |text: &str| Some(Node(text[7..8].parse().ok()?));
+        let resolve_node = |text: &str| Some(Node(text[7..8].parse().ok()?));
         let read = "read x".parse().unwrap();
         let expected = Attempt::Elsewhere { leader: Some(Node(2)), why: "no".into() };
-        let understood = understand(WorkloadName::default(), (&read, 3), line, node_called);
-        assert_eq!(understood, Ok((expected, Some(Node(3)))));
+        let parsed = parse_response(WorkloadName::default(), (&read, 3), line, resolve_node);
+        assert_eq!(parsed, Ok((expected, Some(Node(3)))));
     }
 
     #[test]
-    fn operations_are_written_in_both_forms() {
+    fn requests_have_the_fields_of_both_formats() {
         let cas: Operation = "cas x 5 6".parse().expect("an operation");
         let line = request(&cas, 3).to_string();
         let expected =
@@ -383,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_understood_in_both_forms() {
+    fn responses_are_parsed_in_both_formats() {
         for (operation, line, attempt) in [
             ("read x", r#"{"type":"ok","value":5}"#, Attempt::Done(Value::Int(5))),
             ("read x", r#"{"type":"ok","value":null}"#, Attempt::Done(Value::Nil)),
@@ -415,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_is_never_a_failure() {
+    fn malformed_responses_are_protocol_errors() {
         for line in [
             "",
             "ok",

@@ -1,7 +1,8 @@
-//! Clients that speak HTTP, by the requests in the store's file.
+//! HTTP clients that send the requests defined in a store file.
 //!
-//! What the file does not say is unknown, and never a failure. That nothing can have arrived without a
-//! connection, and that a redirection sends the client elsewhere, is true of every store.
+//! A response that the file does not classify is indeterminate, never failed. Two rules hold for
+//! every store: a request without a connection did not arrive, and a redirect sends the client to
+//! another node.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,24 +19,24 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, LOCATION};
 use reqwest::redirect::Policy;
 use reqwest::{Method, StatusCode, Url};
 
-use super::answer::{Answer, Condition};
 use super::file::{File, Request};
-use super::outcome::done;
-use super::template::of_operation;
+use super::outcome::success;
+use super::response::{Condition, Response};
+use super::template::operation_placeholder;
 use crate::api::{Connection, Place, Places, TIMEOUT};
 use crate::limit::MESSAGE_MAX;
 
-/// How long it may take to connect to a node.
-const CONNECT_LIMIT: Duration = Duration::from_millis(300);
+/// Timeout for connecting to a node.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// An HTTP client with what the file says of every request.
+/// An HTTP client that adds the store file's common headers to every request.
 #[derive(Clone, Debug)]
 pub(super) struct Http {
     client: reqwest::Client,
     file: Arc<File>,
 }
 
-/// Why a request has no usable answer.
+/// The reason why a request has no usable response.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ExchangeError {
     #[error(transparent)]
@@ -46,19 +47,19 @@ pub(super) enum ExchangeError {
 
 impl Http {
     pub(super) fn new(file: Arc<File>) -> reqwest::Result<Self> {
-        // A client that follows a redirection may turn a write into a read.
+        // Following a redirect could turn a write into a `GET`.
         let client = reqwest::Client::builder().no_proxy().redirect(Policy::none());
-        Ok(Http { client: client.connect_timeout(CONNECT_LIMIT).build()?, file })
+        Ok(Http { client: client.connect_timeout(CONNECT_TIMEOUT).build()?, file })
     }
 
-    /// Sends a request, and gives the answer and the place that it points to, if it does.
+    /// Sends a request. Returns the response and, for a redirect, its `Location`.
     pub(super) async fn exchange(
         &self,
         place: Place,
         (method, target): (&Method, String),
         body: Option<String>,
         within: Duration,
-    ) -> Result<(Answer, Option<String>), ExchangeError> {
+    ) -> Result<(Response, Option<String>), ExchangeError> {
         self.exchange_with(place, (method, target), (HeaderMap::new(), body), within).await
     }
 
@@ -69,7 +70,7 @@ impl Http {
         (method, target): (&Method, String),
         (headers, body): (HeaderMap, Option<String>),
         within: Duration,
-    ) -> Result<(Answer, Option<String>), ExchangeError> {
+    ) -> Result<(Response, Option<String>), ExchangeError> {
         let url = match target.starts_with('/') {
             true => format!("http://{}{target}", place.address),
             false => target,
@@ -81,44 +82,45 @@ impl Http {
         for (name, value) in &self.file.headers {
             request = request.header(name, value);
         }
-        let mut answer = request.headers(headers).send().await?;
-        let (status, headers) = (answer.status(), answer.headers().clone());
+        let mut response = request.headers(headers).send().await?;
+        let (status, headers) = (response.status(), response.headers().clone());
         let location = headers.get(LOCATION).and_then(|it| it.to_str().ok()).map(str::to_owned);
         let mut body = Vec::new();
-        while let Some(chunk) = answer.chunk().await? {
+        while let Some(chunk) = response.chunk().await? {
             if body.len() + chunk.len() > MESSAGE_MAX {
                 return Err(ExchangeError::TooLong);
             }
             body.extend_from_slice(&chunk);
         }
-        let mut answer = Answer::new(status.as_u16(), &String::from_utf8_lossy(&body));
+        let mut response = Response::new(status.as_u16(), &String::from_utf8_lossy(&body));
         for (name, value) in &headers {
-            answer
+            response
                 .headers
                 .insert(name.to_string(), String::from_utf8_lossy(value.as_bytes()).into());
         }
-        Ok((answer, location.filter(|_| is_elsewhere(status))))
+        Ok((response, location.filter(|_| is_redirect(status))))
     }
 }
 
-/// Whether a status says that nothing was done, and that another place is to be asked.
-fn is_elsewhere(status: StatusCode) -> bool {
+/// Whether `status` is a redirect, which means that the request was not executed.
+fn is_redirect(status: StatusCode) -> bool {
     matches!(status.as_u16(), 301 | 302 | 307 | 308)
 }
 
-/// One client's requests.
+/// The HTTP connection of one client.
 pub(super) struct Requests {
     http: Http,
     places: Places,
     workload: WorkloadName,
-    /// Numbers for operations, so that the store can know one again.
-    numbers: Arc<AtomicU64>,
-    number: u64,
+    /// The shared counter of request ids, by which the store can deduplicate retries.
+    next_id: Arc<AtomicU64>,
+    request_id: u64,
     /// The version that an indeterminate attempt of the current operation sent. Retries send it again: a new
     /// read could return the operation's own write.
     pending_version: Option<String>,
-    /// The value that the rehearsal has replaced, and its version.
-    rehearsed: Option<(Value, String)>,
+    /// The expected value of the smoke test's last compare-and-set, and the version that was sent
+    /// with it.
+    smoke_test_version: Option<(Value, String)>,
 }
 
 impl Requests {
@@ -126,16 +128,16 @@ impl Requests {
         http: Http,
         places: Places,
         workload: WorkloadName,
-        numbers: Arc<AtomicU64>,
+        next_id: Arc<AtomicU64>,
     ) -> Self {
         Requests {
             http,
             places,
             workload,
-            numbers,
-            number: 0,
+            next_id,
+            request_id: 0,
             pending_version: None,
-            rehearsed: None,
+            smoke_test_version: None,
         }
     }
 
@@ -144,7 +146,7 @@ impl Requests {
         let Some(request) = file.request(operation) else {
             return Attempt::Refused(format!("the store's file has no [{}]", operation.f));
         };
-        let began = Instant::now();
+        let started = Instant::now();
         let mut version = String::new();
         if request.has("version") {
             match self.version_to_send(place, operation, within).await {
@@ -152,18 +154,19 @@ impl Requests {
                 Err(attempt) => return attempt,
             }
         }
-        let left = within.saturating_sub(began.elapsed());
-        let attempt = match self.send_once(place, (operation, request), &version, left).await {
-            Ok((answer, location)) => {
-                let name =
-                    |name: &str| of_operation(&place, operation, (&version, self.number), name);
-                understand((&self.http.file, self.workload), request, operation, (&answer, &name))
+        let remaining = within.saturating_sub(started.elapsed());
+        let attempt = match self.send_once(place, (operation, request), &version, remaining).await {
+            Ok((response, location)) => {
+                let name = |name: &str| {
+                    operation_placeholder(&place, operation, (&version, self.request_id), name)
+                };
+                classify((&self.http.file, self.workload), request, operation, (&response, &name))
                     .unwrap_or_else(|| match location {
                         Some(location) => Attempt::Elsewhere {
                             leader: self.node_at(&location),
-                            why: answer.sketch(),
+                            why: response.summary(),
                         },
-                        None => Attempt::Unsure(answer.sketch()),
+                        None => Attempt::Unsure(response.summary()),
                     })
             }
             Err(attempt) => attempt,
@@ -174,7 +177,8 @@ impl Requests {
         attempt
     }
 
-    /// The rehearsal expects a value twice, and sends the same version twice: only so does it see the store refuse.
+    /// Returns the version for a conditional write. When the smoke test expects the same value
+    /// twice, the old version is sent again, so that the store itself has to reject the write.
     async fn version_to_send(
         &mut self,
         place: Place,
@@ -184,52 +188,53 @@ impl Requests {
         if let Some(version) = &self.pending_version {
             return Ok(version.clone());
         }
-        let is_rehearsed = operation.key_name().ends_with(super::rehearsal::KEY);
-        let old = operation.expected_and_new().filter(|_| is_rehearsed).map(|(old, _)| old);
-        if let Some((_, version)) = self.rehearsed.as_ref().filter(|it| Some(&it.0) == old) {
+        let is_smoke_test = operation.key_name().ends_with(super::smoke_test::KEY);
+        let old = operation.expected_and_new().filter(|_| is_smoke_test).map(|(old, _)| old);
+        if let Some((_, version)) = self.smoke_test_version.as_ref().filter(|it| Some(&it.0) == old)
+        {
             return Ok(version.clone());
         }
         let version = self.version(place, operation, within).await?;
-        self.rehearsed = old.map(|old| (old.clone(), version.clone()));
+        self.smoke_test_version = old.map(|old| (old.clone(), version.clone()));
         Ok(version)
     }
 
-    /// The version of what a key has now, for a write that depends on it. Until then nothing is written, so
-    /// the operation certainly did not happen if this fails.
+    /// Reads the key's current version for a conditional write. Nothing has been written yet, so
+    /// the operation definitely did not happen if this fails.
     async fn version(
         &self,
         place: Place,
         operation: &Operation,
         within: Duration,
     ) -> Result<String, Attempt> {
-        let nothing_happened = |why: String| Attempt::Elsewhere { leader: None, why };
+        let not_executed = |why: String| Attempt::Elsewhere { leader: None, why };
         let key = operation.key.clone().unwrap_or_default();
         let read = Operation::read("read", key);
         let Some(request) = self.http.file.reads() else {
             return Err(Attempt::Refused("the store's file has no [read]".into()));
         };
-        let (answer, _) = match self.send_once(place, (&read, request), "", within).await {
-            Ok(answered) => answered,
-            Err(Attempt::Unsure(why)) => return Err(nothing_happened(why)),
+        let (response, _) = match self.send_once(place, (&read, request), "", within).await {
+            Ok(received) => received,
+            Err(Attempt::Unsure(why)) => return Err(not_executed(why)),
             Err(attempt) => return Err(attempt),
         };
-        let name = |name: &str| of_operation(&place, &read, ("", self.number), name);
-        let found = match understand(
+        let name = |name: &str| operation_placeholder(&place, &read, ("", self.request_id), name);
+        let found = match classify(
             (&self.http.file, WorkloadName::default()),
             request,
             &read,
-            (&answer, &name),
+            (&response, &name),
         ) {
             Some(Attempt::Done(found)) => found,
-            Some(Attempt::Unsure(why)) => return Err(nothing_happened(why)),
+            Some(Attempt::Unsure(why)) => return Err(not_executed(why)),
             Some(attempt) => return Err(attempt),
-            None => return Err(nothing_happened(answer.sketch())),
+            None => return Err(not_executed(response.summary())),
         };
         if operation.expected_and_new().is_some_and(|(old, _)| *old != found) {
             return Err(Attempt::Refused(format!("{MISMATCH}{found}")));
         }
-        let version = request.version.as_ref().and_then(|version| version.text(&answer));
-        // What is not there yet has none.
+        let version = request.version.as_ref().and_then(|version| version.text(&response));
+        // A key that does not exist yet has version 0.
         Ok(version.unwrap_or_else(|| "0".into()))
     }
 
@@ -239,8 +244,9 @@ impl Requests {
         (operation, request): (&Operation, &Request),
         version: &str,
         within: Duration,
-    ) -> Result<(Answer, Option<String>), Attempt> {
-        let name = |name: &str| of_operation(&place, operation, (version, self.number), name);
+    ) -> Result<(Response, Option<String>), Attempt> {
+        let name =
+            |name: &str| operation_placeholder(&place, operation, (version, self.request_id), name);
         let line = (&request.request.method, request.request.target.fill_url(name));
         let padded = |word: &str| match (word, name(word), self.workload.value_size()) {
             // JSON parsers skip the spaces.
@@ -253,7 +259,7 @@ impl Requests {
         let headers = request.headers.fill(name).map_err(Attempt::Refused)?;
         self.http.exchange_with(place, line, (headers, body), within).await.map_err(|error| {
             match error {
-                // Without a connection nothing can have arrived.
+                // Without a connection, the request cannot have reached the node.
                 ExchangeError::Http(error) if error.is_connect() => {
                     Attempt::Elsewhere { leader: None, why: "no connection".into() }
                 }
@@ -263,7 +269,7 @@ impl Requests {
         })
     }
 
-    /// The node that a redirection points to.
+    /// Returns the node that a redirect points to.
     fn node_at(&self, location: &str) -> Option<Node> {
         let url = Url::parse(location).ok()?;
         let address = format!("{}:{}", url.host_str()?, url.port_or_known_default()?);
@@ -271,49 +277,51 @@ impl Requests {
     }
 }
 
-/// What an answer means by the store's file; `None` if that does not say.
-fn understand(
+/// Classifies a response by the store file's rules. Returns `None` if no rule applies.
+fn classify(
     (file, workload): (&File, WorkloadName),
     request: &Request,
     operation: &Operation,
-    (answer, name): (&Answer, &dyn Fn(&str) -> String),
+    (response, name): (&Response, &dyn Fn(&str) -> String),
 ) -> Option<Attempt> {
-    let is = |conditions: &[Condition]| conditions.iter().any(|it| it.holds(answer, name));
+    let matches_any =
+        |conditions: &[Condition]| conditions.iter().any(|it| it.holds(response, name));
     let is_custom = workload.custom().is_some();
     let returns_value =
         operation.is_read() && &*operation.f != TRANSACTION || &*operation.f == "dequeue";
-    if (is_custom || returns_value) && is(&request.nil) {
+    if (is_custom || returns_value) && matches_any(&request.nil) {
         return Some(Attempt::Done(Value::Nil));
     }
-    if is(&request.elsewhere) || is(&file.elsewhere) {
-        return Some(Attempt::Elsewhere { leader: None, why: answer.sketch() });
+    if matches_any(&request.elsewhere) || matches_any(&file.elsewhere) {
+        return Some(Attempt::Elsewhere { leader: None, why: response.summary() });
     }
-    if is(&request.fail) || is(&file.fail) {
-        let is_mismatch = operation.expected_and_new().is_some() && is(&request.fail);
-        let why = if is_mismatch { format!("{MISMATCH}another one") } else { answer.sketch() };
+    if matches_any(&request.fail) || matches_any(&file.fail) {
+        let is_mismatch = operation.expected_and_new().is_some() && matches_any(&request.fail);
+        let why = if is_mismatch { format!("{MISMATCH}another one") } else { response.summary() };
         return Some(Attempt::Refused(why));
     }
-    let is_done = match request.ok.as_slice() {
-        [] => (200..300).contains(&answer.status),
-        conditions => is(conditions),
+    let is_ok = match request.ok.as_slice() {
+        [] => (200..300).contains(&response.status),
+        conditions => matches_any(conditions),
     };
-    if !is_done {
+    if !is_ok {
         return None;
     }
-    let unclear = |why| Attempt::Unsure(format!("an answer to {why}: {}", answer.sketch()));
-    let mut value = request.value.value(answer);
+    let indeterminate =
+        |why| Attempt::Unsure(format!("an answer to {why}: {}", response.summary()));
+    let mut value = request.value.value(response);
     if is_custom && !workload.is_read(operation) {
         if value.is_none() {
-            return Some(unclear("an operation without its `value`"));
+            return Some(indeterminate("an operation without its `value`"));
         }
         value.take_if(|it| request.value.is_whole() && it.as_text() == Some(""));
     }
-    Some(done(workload, operation, value).unwrap_or_else(unclear))
+    Some(success(workload, operation, value).unwrap_or_else(indeterminate))
 }
 
 impl Connection for Requests {
     fn begin(&mut self) {
-        self.number = self.numbers.fetch_add(1, Ordering::Relaxed);
+        self.request_id = self.next_id.fetch_add(1, Ordering::Relaxed);
         self.pending_version = None;
     }
 
@@ -353,7 +361,7 @@ value = "/steps"
 "#;
 
     #[tokio::test]
-    async fn an_endless_answer_is_cut_off() {
+    async fn an_endless_response_is_cut_off() {
         use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -365,22 +373,22 @@ value = "/steps"
             tokio::io::copy(&mut tokio::io::repeat(b'x'), &mut socket).await
         });
         let http = Http::new(Arc::new(file(STORE))).unwrap();
-        let answer =
+        let response =
             http.exchange(places()[0], (&Method::GET, url), None, Duration::from_secs(120));
-        assert_eq!(answer.await.unwrap_err().to_string(), "the answer is longer than 64 MiB");
+        assert_eq!(response.await.unwrap_err().to_string(), "the answer is longer than 64 MiB");
     }
 
-    fn understood(operation: &str, status: u16, body: &str) -> Option<Attempt> {
+    fn classified(operation: &str, status: u16, body: &str) -> Option<Attempt> {
         let file = file(STORE);
         let operation: Operation = operation.parse().expect(operation);
-        let request = file.request(&operation).expect("the file has it");
-        let (answer, place) = (Answer::new(status, body), places()[0]);
-        let name = |name: &str| of_operation(&place, &operation, ("", 0), name);
-        understand((&file, WorkloadName::default()), request, &operation, (&answer, &name))
+        let request = file.request(&operation).expect("the file defines the request");
+        let (response, place) = (Response::new(status, body), places()[0]);
+        let name = |name: &str| operation_placeholder(&place, &operation, ("", 0), name);
+        classify((&file, WorkloadName::default()), request, &operation, (&response, &name))
     }
 
     #[test]
-    fn what_a_file_does_not_say_is_unknown() {
+    fn unclassified_responses_are_indeterminate() {
         for (operation, status, body) in [
             ("write x 5", 500, "oops"),
             ("write x 5", 404, ""),
@@ -389,30 +397,30 @@ value = "/steps"
             ("cas x 5 6", 200, "not JSON"),
             ("read x", 500, r#"{"value":5}"#),
         ] {
-            assert_eq!(understood(operation, status, body), None, "{operation} {status} {body}");
+            assert_eq!(classified(operation, status, body), None, "{operation} {status} {body}");
         }
         for (operation, body) in [("read x", r#"{"val":5}"#), ("txn r x", r#"{"steps":[5]}"#)] {
-            let unclear = understood(operation, 200, body);
-            assert!(matches!(unclear, Some(Attempt::Unsure(_))), "{unclear:?}");
+            let indeterminate = classified(operation, 200, body);
+            assert!(matches!(indeterminate, Some(Attempt::Unsure(_))), "{indeterminate:?}");
         }
     }
 
     #[test]
-    fn answers_mean_what_the_file_says() {
+    fn responses_are_classified_by_the_store_file() {
         let done = |value| Some(Attempt::Done(value));
-        assert_eq!(understood("read x", 200, r#"{"value":5}"#), done(Value::Int(5)));
-        assert_eq!(understood("read x", 200, r#"{"value":null}"#), done(Value::Nil));
-        assert_eq!(understood("read x", 404, "no such key"), done(Value::Nil));
-        assert_eq!(understood("write x 5", 204, ""), done(Value::Int(5)));
+        assert_eq!(classified("read x", 200, r#"{"value":5}"#), done(Value::Int(5)));
+        assert_eq!(classified("read x", 200, r#"{"value":null}"#), done(Value::Nil));
+        assert_eq!(classified("read x", 404, "no such key"), done(Value::Nil));
+        assert_eq!(classified("write x 5", 204, ""), done(Value::Int(5)));
         let pair = Value::list([Value::Int(5), Value::Int(6)]);
-        assert_eq!(understood("cas x 5 6", 200, r#"{"done":true}"#), done(pair));
+        assert_eq!(classified("cas x 5 6", 200, r#"{"done":true}"#), done(pair));
         let steps: Value = serde_json::from_str(r#"[["r","x",5]]"#).expect("a value");
-        assert_eq!(understood("txn r x", 200, r#"{"steps":[["r","x",5]]}"#), done(steps));
-        let refused = understood("cas x 5 6", 200, r#"{"done":false}"#);
+        assert_eq!(classified("txn r x", 200, r#"{"steps":[["r","x",5]]}"#), done(steps));
+        let refused = classified("cas x 5 6", 200, r#"{"done":false}"#);
         assert!(matches!(refused, Some(Attempt::Refused(why)) if why.starts_with(MISMATCH)));
-        let full = understood("write x 5", 200, r#"{"error":"full"}"#);
+        let full = classified("write x 5", 200, r#"{"error":"full"}"#);
         assert!(matches!(full, Some(Attempt::Refused(why)) if why.contains("full")));
-        let elsewhere = understood("write x 5", 503, r#"{"error":"not leader"}"#);
+        let elsewhere = classified("write x 5", 503, r#"{"error":"not leader"}"#);
         assert!(matches!(elsewhere, Some(Attempt::Elsewhere { .. })));
     }
 }

@@ -1,4 +1,5 @@
-//! The roles of a store file: groups of nodes with their own command, port and place in the order of starts.
+//! The roles of a store file: groups of nodes with their own command and port, which start in
+//! order.
 
 use std::ops::RangeInclusive;
 
@@ -6,55 +7,55 @@ use rashomon_nemesis::Node;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
 use super::file::{File, RequestLine, Step};
-use super::template::{OfMember, OfNode, Template};
+use super::template::{MemberScope, NodeScope, Template};
 
-/// The most nodes of all roles together.
+/// Maximum total number of nodes in all roles.
 pub(super) const NODES_MAX: u32 = 32;
 
-/// An entry of `[[roles]]`. What it leaves out is taken from the top of the file.
+/// An entry of `[[roles]]`. Omitted keys default to the file's top-level values.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Role {
     pub(super) name: String,
-    #[serde(default = "one", deserialize_with = "count")]
+    #[serde(default = "default_count", deserialize_with = "count")]
     pub(super) count: u16,
-    pub(super) start: Template<OfNode>,
-    pub(super) init: Option<Template<OfNode>>,
+    pub(super) start: Template<NodeScope>,
+    pub(super) init: Option<Template<NodeScope>>,
     pub(super) port: Option<u16>,
-    pub(super) ready: Option<RequestLine<OfMember>>,
-    pub(super) member: Option<Template<OfMember>>,
+    pub(super) ready: Option<RequestLine<MemberScope>>,
+    pub(super) member: Option<Template<MemberScope>>,
     pub(super) image: Option<String>,
     pub(super) run_as_root: Option<bool>,
-    /// Whether clients talk to its nodes. If no role says so, they talk to the last.
+    /// Whether clients talk to this role's nodes. If no role sets this, they talk to the last role.
     #[serde(default)]
     pub(super) clients: bool,
     /// Whether each node starts only when the one before it is ready.
     #[serde(default)]
     pub(super) one_at_a_time: bool,
-    /// The steps between its start and that of the next role.
+    /// Steps to run after this role has started and before the next one starts.
     #[serde(default)]
     pub(super) setup: Vec<Step>,
     pub(super) after_restart: Option<Vec<Step>>,
 }
 
-fn one() -> u16 {
+fn default_count() -> u16 {
     1
 }
 
-/// Reads a number, or a text with one, which a setting can fill in.
+/// Deserializes a node count from a number or from a string, which allows a setting's placeholder.
 fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
     let value = toml::Value::deserialize(deserializer)?;
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    text.parse().map_err(|_| D::Error::custom(format!("{value} is no number of nodes")))
+    text.parse().map_err(|_| D::Error::custom(format!("invalid number of nodes: {value}")))
 }
 
-/// How one node is started and asked, by its role or by the top of the file.
+/// The effective settings of one node, from its role or else from the top level of the file.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NodeSettings<'a> {
-    pub(super) start: Option<&'a Template<OfNode>>,
-    pub(super) init: Option<&'a Template<OfNode>>,
+    pub(super) start: Option<&'a Template<NodeScope>>,
+    pub(super) init: Option<&'a Template<NodeScope>>,
     pub(super) port: u16,
-    pub(super) ready: Option<&'a RequestLine<OfMember>>,
+    pub(super) ready: Option<&'a RequestLine<MemberScope>>,
     pub(super) image: Option<&'a str>,
     pub(super) run_as_root: bool,
     pub(super) after_restart: &'a [Step],
@@ -110,9 +111,9 @@ impl File {
         self.numbered_roles().flat_map(stages).collect()
     }
 
-    /// Returns the images that its nodes run.
+    /// Returns the container images that the nodes run.
     pub(super) fn images(&self) -> impl Iterator<Item = &str> {
-        let of_roles = self.roles.iter().filter_map(|role| role.get_ref().image.as_deref());
-        self.image.as_deref().into_iter().chain(of_roles)
+        let from_roles = self.roles.iter().filter_map(|role| role.get_ref().image.as_deref());
+        self.image.as_deref().into_iter().chain(from_roles)
     }
 }

@@ -1,21 +1,21 @@
-//! Settings of a store's file: words in braces that stand in its text, each with a value that the command line
-//! may change, as in `store.toml:stale=true`.
+//! The settings of a store file: placeholders in its text, whose values the command line can
+//! override, as in `store.toml:stale=true`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use super::file::Fault;
-use super::template::{OfNode, OfOperation, Scope};
+use super::file::FileError;
+use super::template::{NodeScope, OperationScope, Scope};
 
 /// The setting that replaces the client program of any file.
 const CLIENT: &str = "client";
 
-/// Reads settings, as in `reads=local,client='./client.py {address}'`.
+/// Parses settings such as `reads=local,client='./client.py {address}'`.
 pub(crate) fn read(text: &str) -> Result<Vec<(String, String)>, String> {
     let (mut settings, mut rest) = (Vec::new(), text);
     while !rest.is_empty() {
         let (name, after) = rest.split_once('=').ok_or_else(|| {
-            format!("{rest:?} is no setting: write it as in `store.toml:reads=local`")
+            format!("invalid setting {rest:?}: write it as in `store.toml:reads=local`")
         })?;
         let (value, others) = match after.strip_prefix('\'') {
             Some(quoted) => {
@@ -24,12 +24,14 @@ pub(crate) fn read(text: &str) -> Result<Vec<(String, String)>, String> {
                     .ok_or_else(|| format!("a quote is missing in {after}"))?;
                 (end.0, end.1.strip_prefix(',').unwrap_or(end.1))
             }
-            // A shell has taken the quotes from a command.
+            // The shell has removed the quotes, so the command extends to the end.
             None if name == CLIENT => (after, ""),
             None => after.split_once(',').unwrap_or((after, "")),
         };
         if value.contains(['"', '\\', '\'']) || value.contains(char::is_control) {
-            return Err(format!("a setting has no quotes and no backslashes: {value:?}"));
+            return Err(format!(
+                "a setting cannot contain quotes, backslashes or control characters: {value:?}"
+            ));
         }
         settings.push((name.to_owned(), value.to_owned()));
         rest = others;
@@ -37,32 +39,38 @@ pub(crate) fn read(text: &str) -> Result<Vec<(String, String)>, String> {
     Ok(settings)
 }
 
-/// Writes settings so that they are read again, also by a shell.
+/// Formats settings so that [`read`] parses them back, even after a shell has removed the quotes.
 pub(crate) fn written(settings: &[(String, String)]) -> String {
     let mut text = String::new();
-    for (place, (name, value)) in settings.iter().enumerate() {
+    for (index, (name, value)) in settings.iter().enumerate() {
         let is_plain = value.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:/".contains(c));
         let quote = if is_plain { "" } else { "'" };
-        let mark = if place == 0 { ':' } else { ',' };
-        write!(text, "{mark}{name}={quote}{value}{quote}").expect("a text takes everything");
+        let separator = if index == 0 { ':' } else { ',' };
+        write!(text, "{separator}{name}={quote}{value}{quote}")
+            .expect("writing to a string cannot fail");
     }
     text
 }
 
-/// Replaces the names of the file's settings by their values, and gives the client program if one is set.
+/// Substitutes the settings into `text`, with `given` overriding the file's defaults. Also returns
+/// the `client` setting, if given.
 pub(super) fn apply<'a>(
     text: &str,
     given: &'a [(String, String)],
-) -> Result<(String, Option<&'a str>), Fault> {
-    let table: toml::Table = toml::from_str(text).map_err(|error| Fault::of(&error, text))?;
+) -> Result<(String, Option<&'a str>), FileError> {
+    let table: toml::Table = toml::from_str(text).map_err(|error| FileError::of(&error, text))?;
     let mut values = BTreeMap::new();
     if let Some(settings) = table.get("settings").and_then(toml::Value::as_table) {
         for (name, value) in settings {
-            // Files that are older than `{hostname}` may have such a setting.
-            let mut reserved =
-                OfNode::NAMES.iter().chain(OfOperation::NAMES).filter(|it| **it != "hostname");
+            // Files that predate the `{hostname}` placeholder may define a setting of that name.
+            let mut reserved = NodeScope::NAMES
+                .iter()
+                .chain(OperationScope::NAMES)
+                .filter(|it| **it != "hostname");
             if reserved.any(|known| known == name) {
-                return Err(format!("{{{name}}} has a meaning already: rename the setting").into());
+                return Err(
+                    format!("{{{name}}} is a built-in placeholder: rename the setting").into()
+                );
             }
             let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             values.insert(name.clone(), value);
@@ -76,7 +84,7 @@ pub(super) fn apply<'a>(
             None => {
                 let known: Vec<&str> = values.keys().map(String::as_str).chain([CLIENT]).collect();
                 let known = known.join(", ");
-                return Err(format!("there is no setting {name:?}; known: {known}").into());
+                return Err(format!("unknown setting {name:?}; known: {known}").into());
             }
         }
     }
@@ -95,9 +103,9 @@ mod tests {
         for text in ["", ":stale=true", ":stale=true,client='./client.py {address}, {nodes}'"] {
             let settings = read(text.trim_start_matches(':')).expect(text);
             assert_eq!(written(&settings), text);
-            let by_a_shell = text.replace('\'', "");
-            let again = read(by_a_shell.trim_start_matches(':'));
-            assert_eq!(again.as_ref(), Ok(&settings), "{by_a_shell}");
+            let unquoted = text.replace('\'', "");
+            let again = read(unquoted.trim_start_matches(':'));
+            assert_eq!(again.as_ref(), Ok(&settings), "{unquoted}");
         }
         assert!(read("stale").unwrap_err().contains("store.toml:reads=local"));
         assert!(read("client='./client.py").is_err());

@@ -1,4 +1,5 @@
-//! Clients of any database that speaks the protocol of PostgreSQL or MySQL, by the URL in a store file.
+//! SQL clients for any database that speaks the PostgreSQL or MySQL protocol, configured by the URL
+//! in a store file.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
 
 use super::file::File;
-use super::template::{OfMember, Template, of_member};
+use super::template::{MemberScope, Template, member_placeholder};
 use crate::api::{Connection, Place};
 use crate::program::Choice;
 use crate::sql::{Link, Session, url_settings};
@@ -18,11 +19,11 @@ use crate::sql::{Link, Session, url_settings};
 struct Protocol {
     query: for<'a> fn(&'a str, &'a str) -> BoxFuture<'a, Result<String, String>>,
     schema: fn() -> String,
-    connect: fn(Template<OfMember>, &'static str) -> Box<dyn Connection>,
+    connect: fn(Template<MemberScope>, &'static str) -> Box<dyn Connection>,
 }
 
 /// Returns the protocol of `url`, or an error if this build has no client for it.
-fn protocol(url: &Template<OfMember>) -> Result<Protocol, String> {
+fn protocol(url: &Template<MemberScope>) -> Result<Protocol, String> {
     match url.text().starts_with("mysql:") {
         #[cfg(feature = "galera")]
         true => Ok(Protocol {
@@ -44,44 +45,44 @@ fn protocol(url: &Template<OfMember>) -> Result<Protocol, String> {
 }
 
 /// Checks that this build has a client for `url`.
-pub(super) fn check(url: &Template<OfMember>) -> Result<(), String> {
+pub(super) fn check(url: &Template<MemberScope>) -> Result<(), String> {
     protocol(url).map(drop)
 }
 
-fn url_of(url: &Template<OfMember>, place: Place) -> String {
-    url.fill(|name| of_member(&place, name))
+fn url_of(url: &Template<MemberScope>, place: Place) -> String {
+    url.fill(|name| member_placeholder(&place, name))
 }
 
-/// Runs `statement` at a node, and returns the first value that it finds.
+/// Runs `statement` at a node, and returns the first value of the result.
 pub(super) async fn query(
-    url: &Template<OfMember>,
+    url: &Template<MemberScope>,
     place: Place,
     statement: &str,
 ) -> Result<String, String> {
     (protocol(url)?.query)(&url_of(url, place), statement).await
 }
 
-/// Returns the statements that create the table of the workloads. They can be repeated.
-pub(super) fn schema(url: &Template<OfMember>) -> Result<String, String> {
+/// Returns the idempotent statements that create the workloads' table.
+pub(super) fn schema(url: &Template<MemberScope>) -> Result<String, String> {
     Ok((protocol(url)?.schema)())
 }
 
 /// Returns the connection of one client.
 pub(super) fn connect(
     file: &File,
-    url: &Template<OfMember>,
+    url: &Template<MemberScope>,
 ) -> Result<Box<dyn Connection>, String> {
     Ok((protocol(url)?.connect)(url.clone(), file.isolation.unwrap_or_default().sql()))
 }
 
 struct Client<S> {
-    url: Template<OfMember>,
+    url: Template<MemberScope>,
     level: &'static str,
     links: BTreeMap<Node, Link<S>>,
 }
 
 impl<S: Session> Client<S> {
-    fn boxed(url: Template<OfMember>, level: &'static str) -> Box<dyn Connection> {
+    fn boxed(url: Template<MemberScope>, level: &'static str) -> Box<dyn Connection> {
         Box::new(Self { url, level, links: BTreeMap::new() })
     }
 }

@@ -1,4 +1,5 @@
-//! What is done after the start: every node is waited for, and the steps of the file are taken in order.
+//! Waits for nodes to become ready, and runs the store file's steps: setup, after-restart,
+//! membership changes and admin actions.
 
 use std::time::{Duration, Instant};
 
@@ -9,24 +10,25 @@ use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 use tokio::net::TcpStream;
 
-use super::file::{Step, Whom};
+use super::file::{NodeSelector, Step};
 use super::store::Store;
-use super::template::of_member;
+use super::template::member_placeholder;
 use crate::api::{Place, Places, unknown_action};
 
-/// How long a node may take to be ready, and a step to succeed. Generous: a loaded machine is no fault of the
-/// store.
-const LIMIT: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_millis(50);
-/// How long a node may take to answer once.
-pub(super) const ANSWER_LIMIT: Duration = Duration::from_millis(500);
+/// Timeout for a node to become ready, or for a step to succeed. It is generous, so that a loaded
+/// machine does not fail the store.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Timeout of one readiness or status probe.
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Waits for all nodes, takes the steps of `setup` for those that serve clients, and creates the SQL table.
+/// Waits for all nodes, runs the `setup` steps for those that serve clients, and creates the SQL
+/// table.
 pub(super) async fn set_up(store: &Store, places: &Places) -> Result<(), SystemError> {
     wait_for(store, places).await?;
     let serving: Vec<Place> =
         places.iter().filter(|it| store.file.serves_clients(it.node)).copied().collect();
-    take_all(store, &store.file.setup, &serving, places).await?;
+    run_steps(store, &store.file.setup, &serving, places).await?;
     #[cfg(target_os = "linux")]
     if let Some(url) = &store.file.sql {
         let create = || async {
@@ -39,7 +41,7 @@ pub(super) async fn set_up(store: &Store, places: &Places) -> Result<(), SystemE
             }
             Err(errors.join("; "))
         };
-        until_done("the table rashomon.store cannot be created through `sql`", || {
+        retry_until_ok("the table rashomon.store cannot be created through `sql`", || {
             Box::pin(create())
         })
         .await?;
@@ -47,29 +49,31 @@ pub(super) async fn set_up(store: &Store, places: &Places) -> Result<(), SystemE
     Ok(())
 }
 
-/// Waits for `nodes`, which were just started. If they complete their role, takes the steps of its `setup`.
+/// Waits for `nodes`, which were just started. If they are the last of their role, runs the role's
+/// `setup` steps.
 #[cfg(target_os = "linux")]
 pub(super) async fn finish_stage(
     store: &Store,
     nodes: &[Node],
     places: &Places,
 ) -> Result<(), SystemError> {
-    let among = |is_in: &dyn Fn(Node) -> bool| -> Vec<Place> {
+    let select_places = |is_in: &dyn Fn(Node) -> bool| -> Vec<Place> {
         places.iter().filter(|it| is_in(it.node)).copied().collect()
     };
-    let started = among(&|node| nodes.contains(&node));
+    let started = select_places(&|node| nodes.contains(&node));
     let mut roles = store.file.numbered_roles();
     let completed = roles.find(|(_, numbers)| nodes.contains(&Node(*numbers.end())));
     let completed =
-        completed.map(|(role, numbers)| (role, among(&|node| numbers.contains(&node.0))));
+        completed.map(|(role, numbers)| (role, select_places(&|node| numbers.contains(&node.0))));
     wait_for(store, &started).await?;
     match completed {
-        Some((role, members)) => take_all(store, &role.setup, &members, places).await,
+        Some((role, members)) => run_steps(store, &role.setup, &members, places).await,
         None => Ok(()),
     }
 }
 
-/// Takes each step of `after_restart` until it succeeds, however long that takes: a fault may be in its way.
+/// Retries each `after_restart` step until it succeeds. There is no timeout, because an active
+/// fault may block it.
 #[cfg(target_os = "linux")]
 pub(super) async fn after_restart(
     store: &Store,
@@ -77,9 +81,9 @@ pub(super) async fn after_restart(
     places: &Places,
     progress: &crate::restarts::Progress,
 ) {
-    while let Err(why) = ready(store, place).await {
-        progress.set(why);
-        tokio::time::sleep(POLL).await;
+    while let Err(reason) = ready(store, place).await {
+        progress.set(reason);
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let first = places.iter().find(|it| {
         store.file.role_of(it.node).map(|it| &it.name)
@@ -88,38 +92,39 @@ pub(super) async fn after_restart(
     for step in store.file.settings_of(place.node).after_restart {
         let at = first.copied().filter(|_| step.at_first).unwrap_or(place);
         progress.set("a step is still running".into());
-        while let Err(why) = take(store, step, (at, place), places).await {
-            progress.set(why);
-            tokio::time::sleep(ANSWER_LIMIT).await;
+        while let Err(reason) = run_step(store, step, (at, place), places).await {
+            progress.set(reason);
+            tokio::time::sleep(PROBE_TIMEOUT).await;
         }
     }
 }
 
 async fn wait_for(store: &Store, group: &[Place]) -> Result<(), SystemError> {
     for place in group {
-        let what = format!("{} is not ready", place.node);
-        until_done(&what, || Box::pin(ready(store, *place))).await?;
+        let context = format!("{} is not ready", place.node);
+        retry_until_ok(&context, || Box::pin(ready(store, *place))).await?;
     }
     Ok(())
 }
 
-/// Takes each of `steps` for its nodes of `group`, until it succeeds.
-async fn take_all(
+/// Runs each of `steps` for the nodes of `group` that it selects, retrying until it succeeds.
+async fn run_steps(
     store: &Store,
     steps: &[Step],
     group: &[Place],
     places: &Places,
 ) -> Result<(), SystemError> {
     for step in steps {
-        let chosen = match step.whom {
-            Whom::First => &group[..1],
-            Whom::Others => &group[1..],
-            Whom::All => group,
+        let chosen = match step.nodes {
+            NodeSelector::First => &group[..1],
+            NodeSelector::Others => &group[1..],
+            NodeSelector::All => group,
         };
         for place in chosen {
-            let what = format!("a step of `setup` fails for {}", place.node);
+            let context = format!("a step of `setup` fails for {}", place.node);
             let at = if step.at_first { group[0] } else { *place };
-            until_done(&what, || Box::pin(take(store, step, (at, *place), places))).await?;
+            retry_until_ok(&context, || Box::pin(run_step(store, step, (at, *place), places)))
+                .await?;
         }
     }
     Ok(())
@@ -133,26 +138,28 @@ async fn ready(store: &Store, place: Place) -> Result<(), String> {
     }
 }
 
-/// Tries something until it succeeds, or says why it never did.
-async fn until_done<'a>(
-    what: &str,
+/// Retries `attempt` until it succeeds. After [`STEP_TIMEOUT`], fails with `context` and the last error.
+async fn retry_until_ok<'a>(
+    context: &str,
     attempt: impl Fn() -> BoxFuture<'a, Result<(), String>> + Send + Sync,
 ) -> Result<(), SystemError> {
-    let began = Instant::now();
+    let started = Instant::now();
     loop {
         match attempt().await {
             Ok(()) => return Ok(()),
-            Err(why) if began.elapsed() > LIMIT => {
-                return Err(SystemError::Missing(format!("{what} after {LIMIT:?}: {why}")));
+            Err(reason) if started.elapsed() > STEP_TIMEOUT => {
+                return Err(SystemError::Missing(format!(
+                    "{context} after {STEP_TIMEOUT:?}: {reason}"
+                )));
             }
-            Err(_) => tokio::time::sleep(POLL).await,
+            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }
 
-/// Changes the members or the leader, as the file says.
+/// Runs the `[members]` steps that change the membership or the leader.
 #[cfg(target_os = "linux")]
-pub(super) async fn carry_out(store: &Store, order: crate::hosted::Order) -> Reply {
+pub(super) async fn change_members(store: &Store, order: crate::hosted::Order) -> Reply {
     let crate::hosted::Order { at, task, whom, mut members } = order;
     let steps = match task {
         Task::Add(_) => &store.file.members.add,
@@ -163,15 +170,15 @@ pub(super) async fn carry_out(store: &Store, order: crate::hosted::Order) -> Rep
         Task::Transfer(_) => &store.file.members.lead,
     };
     for step in steps {
-        if take(store, step, (at, whom), &members).await.is_err() {
+        if run_step(store, step, (at, whom), &members).await.is_err() {
             return Reply::Unknown;
         }
     }
     Reply::Done
 }
 
-/// Takes the steps of an action of `[admin]` once, up to the first that fails.
-pub(super) async fn administer(
+/// Runs the steps of an `[admin]` action once, and stops at the first failure.
+pub(super) async fn run_admin_action(
     store: &Store,
     action: &str,
     place: Place,
@@ -179,13 +186,13 @@ pub(super) async fn administer(
 ) -> Result<String, String> {
     for step in store.file.admin.get(action).ok_or_else(|| unknown_action(action))? {
         let at = if step.at_first { places[0] } else { place };
-        take(store, step, (at, place), places).await?;
+        run_step(store, step, (at, place), places).await?;
     }
     Ok("done".into())
 }
 
-/// Takes a step for a node, with a request to another one or to the same.
-async fn take(
+/// Runs one step for the node `place`. Its request or SQL statement is sent to the node `at`.
+async fn run_step(
     store: &Store,
     step: &Step,
     (at, place): (Place, Place),
@@ -193,34 +200,36 @@ async fn take(
 ) -> Result<(), String> {
     let fill = |template| store.fill(template, place, places);
     if let Some(command) = &step.run {
-        return store.run(&fill(command), None, LIMIT).await.map(drop);
+        return store.run(&fill(command), None, STEP_TIMEOUT).await.map(drop);
     }
     if let Some(statement) = &step.sql {
         let statement = fill(statement);
-        let done = tokio::time::timeout(LIMIT, store.query(at, &statement)).await;
-        return done.map_err(|_| format!("it did not end within {LIMIT:?}"))?.map(drop);
+        let result = tokio::time::timeout(STEP_TIMEOUT, store.query(at, &statement)).await;
+        return result.map_err(|_| format!("it did not end within {STEP_TIMEOUT:?}"))?.map(drop);
     }
-    let name = |name: &str| of_member(&place, name);
+    let name = |name: &str| member_placeholder(&place, name);
     let Some(request) = &step.request else { return Ok(()) };
     let (line, body) = ((&request.method, fill(&request.target)), step.body.as_ref().map(fill));
-    let answered = store.http.exchange(at, line, body, LIMIT).await;
-    let (answer, _) = answered.map_err(|error| error.to_string())?;
-    let is_done = match step.ok.as_slice() {
-        [] => (200..300).contains(&answer.status),
-        conditions => conditions.iter().any(|it| it.holds(&answer, &name)),
+    let received = store.http.exchange(at, line, body, STEP_TIMEOUT).await;
+    let (response, _) = received.map_err(|error| error.to_string())?;
+    let is_ok = match step.ok.as_slice() {
+        [] => (200..300).contains(&response.status),
+        conditions => conditions.iter().any(|it| it.holds(&response, &name)),
     };
-    if is_done { Ok(()) } else { Err(format!("{} answers {}", at.node, answer.sketch())) }
+    if is_ok { Ok(()) } else { Err(format!("{} answers {}", at.node, response.summary())) }
 }
 
 impl Store {
-    /// Whether a node answers the file's question for that, or at least accepts connections.
+    /// Whether a node responds to the `ready` request with a 2xx status or, if there is no such
+    /// request, accepts connections.
     pub(super) async fn is_ready(&self, place: Place) -> bool {
         let Some(ready) = self.file.settings_of(place.node).ready else {
-            let connected = tokio::time::timeout(ANSWER_LIMIT, TcpStream::connect(place.address));
+            let connected = tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(place.address));
             return matches!(connected.await, Ok(Ok(_)));
         };
-        let target = ready.target.fill(|name| of_member(&place, name));
-        let answered = self.http.exchange(place, (&ready.method, target), None, ANSWER_LIMIT).await;
-        answered.is_ok_and(|(answer, _)| (200..300).contains(&answer.status))
+        let target = ready.target.fill(|name| member_placeholder(&place, name));
+        let received =
+            self.http.exchange(place, (&ready.method, target), None, PROBE_TIMEOUT).await;
+        received.is_ok_and(|(response, _)| (200..300).contains(&response.status))
     }
 }

@@ -1,4 +1,5 @@
-//! The nodes of a store file during one run, as clients and commands reach them.
+//! The state of a store file's cluster during one run: its connections, commands and status
+//! queries.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
@@ -12,40 +13,40 @@ use rashomon_harness::workload::{Generator, WorkloadName};
 use rashomon_nemesis::Node;
 
 use super::command::{self, Shell};
+use super::external::{self, Prefixed};
 use super::file::File;
-use super::leader::Asker;
+use super::leader::LeaderCache;
 use super::leftovers::WithoutLeftovers;
-use super::program::{Pool, Programs};
+use super::program::{ClientProcesses, Pool};
 use super::requests::{Http, Requests};
-use super::running::{self, Prefixed};
-use super::template::{Names, OfMember, OfNode, Scope, Template};
+use super::template::{MemberScope, NodePlaceholders, NodeScope, Scope, Template};
 use super::traffic::Traffic;
 use super::{custom_faults, generator, steps};
 use crate::api::{Api, Connection, Place, Places, Said, Target};
 
-/// Clones share their state.
+/// The [`Api`] implementation for a store file. Clones share their state.
 #[derive(Clone)]
 pub(super) struct Store {
     pub(super) file: Arc<File>,
     pub(super) http: Http,
-    /// Where commands are run.
+    /// The working directory of commands.
     pub(super) directory: Arc<Path>,
     run: RunDir,
     workload: WorkloadName,
-    /// The nodes at the start.
+    /// The initial nodes of the cluster.
     pub(super) places: Arc<OnceLock<Places>>,
-    /// Numbers for operations.
-    numbers: Arc<AtomicU64>,
-    /// How many clients will work.
+    /// The shared counter of request ids.
+    next_id: Arc<AtomicU64>,
+    /// Number of concurrent workload clients.
     clients: u16,
-    /// Client programs that have started already.
-    waiting: Pool,
-    /// What precedes every key, where nodes have those of earlier runs.
+    /// Client processes that were started ahead of the run.
+    pool: Pool,
+    /// The prefix of every key on external nodes, which still hold the keys of earlier runs.
     prefix: Option<Arc<str>>,
-    /// The requests to nodes that run already.
+    /// Request statistics, collected only for external nodes.
     pub(super) traffic: Traffic,
-    pub(super) asker: Asker,
-    pub(super) active: custom_faults::Active,
+    pub(super) leader_cache: LeaderCache,
+    pub(super) active: custom_faults::ActiveFaults,
 }
 
 impl Store {
@@ -59,7 +60,7 @@ impl Store {
             what: "cannot build an HTTP client".into(),
             source: Box::new(error),
         })?;
-        let first_id = if file.starts_nodes() { 0 } else { running::first_request_id() };
+        let first_id = if file.starts_nodes() { 0 } else { external::first_request_id() };
         Ok(Store {
             file: file.clone(),
             http,
@@ -67,31 +68,31 @@ impl Store {
             run: run.clone(),
             workload: plan.workload,
             places: Arc::default(),
-            numbers: Arc::new(AtomicU64::new(first_id)),
+            next_id: Arc::new(AtomicU64::new(first_id)),
             clients: plan.concurrency,
-            waiting: Pool::default(),
-            prefix: (!file.starts_nodes()).then(running::prefix),
+            pool: Pool::default(),
+            prefix: (!file.starts_nodes()).then(external::prefix),
             traffic: Traffic::default(),
-            asker: Asker::default(),
-            active: custom_faults::Active::default(),
+            leader_cache: LeaderCache::default(),
+            active: custom_faults::ActiveFaults::default(),
         })
     }
 
-    /// Returns a command or a request with the names of a node filled in.
+    /// Fills in the placeholders of a command or request for a node.
     pub(super) fn fill(
         &self,
-        template: &Template<OfNode>,
+        template: &Template<NodeScope>,
         place: Place,
         places: &Places,
     ) -> String {
         let lists = self.file.lists();
         template.fill(|name| match name {
             "data" => self.data(place.node).display().to_string(),
-            name => Names { place, places, lists: &lists }.get(name),
+            name => NodePlaceholders { place, places, lists: &lists }.get(name),
         })
     }
 
-    /// Returns the data directory of a node; empty for one that runs already.
+    /// Returns the data directory of `node`; empty for an external node.
     fn data(&self, node: Node) -> PathBuf {
         #[cfg(target_os = "linux")]
         if self.file.starts_nodes() {
@@ -100,7 +101,8 @@ impl Store {
         PathBuf::new()
     }
 
-    /// Runs a command to its end, and returns what it printed. It gets `pid` as `NODE_PID`.
+    /// Runs `command` to completion, and returns its standard output. `pid` is passed as
+    /// `NODE_PID`.
     pub(super) async fn run(
         &self,
         command: &str,
@@ -110,7 +112,7 @@ impl Store {
         command::run(command, &self.directory, pid, limit).await
     }
 
-    /// Runs an SQL statement at a node, and returns the first value that it finds.
+    /// Runs an SQL statement at a node, and returns the first value of the result.
     pub(super) async fn query(&self, place: Place, statement: &str) -> Result<String, String> {
         #[cfg(target_os = "linux")]
         if let Some(url) = &self.file.sql {
@@ -121,18 +123,18 @@ impl Store {
 
     pub(super) fn start_programs(
         &self,
-        command: &Template<OfNode>,
+        command: &Template<NodeScope>,
         home: Place,
         places: &Places,
-    ) -> Result<Programs, SystemError> {
+    ) -> Result<ClientProcesses, SystemError> {
         let (lists, directory) = (self.file.lists(), self.directory.clone());
         let shell = Shell { command: command.clone(), lists, directory };
         let errors = self.run.path().join("clients.log");
-        Programs::new(shell, (home, places), self.workload, errors, self.numbers.clone())
+        ClientProcesses::new(shell, (home, places), self.workload, errors, self.next_id.clone())
     }
 
-    /// Takes the steps of `setup`, and starts the programs of all clients: those that work, one for the final reads
-    /// at each node, and the one of the smoke test.
+    /// Runs the `setup` steps, and starts all client processes: those of the workload, one per node
+    /// for the final reads, and one for the smoke test.
     pub(super) async fn set_up_and_warm_up(&self, places: &Places) -> Result<(), SystemError> {
         self.places.get_or_init(|| places.clone());
         steps::set_up(self, places).await?;
@@ -142,7 +144,7 @@ impl Store {
         let homes = workers.chain(serving()).chain(serving().take(1));
         let start = |home: &Place| Ok((*home, self.start_programs(command, *home, places)?));
         let started = homes.map(start).collect::<Result<_, SystemError>>()?;
-        self.waiting.fill(started).await;
+        self.pool.fill(started).await;
         Ok(())
     }
 
@@ -150,7 +152,7 @@ impl Store {
         if let Some(command) = &self.file.client {
             // `{role:NAME}` needs the nodes that serve no clients, too.
             let all = self.places.get().filter(|_| !self.file.roles.is_empty()).unwrap_or(places);
-            return Ok(Box::new(match self.waiting.take(home.node) {
+            return Ok(Box::new(match self.pool.take(home.node) {
                 Some(programs) => programs,
                 None => self.start_programs(command, home, all)?,
             }));
@@ -163,7 +165,7 @@ impl Store {
             self.http.clone(),
             places.clone(),
             self.workload,
-            self.numbers.clone(),
+            self.next_id.clone(),
         )))
     }
 }
@@ -172,10 +174,10 @@ impl Api for Store {
     fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
         Box::pin(async move {
             match self.file.leader.as_ref().filter(|_| self.is_replica(place.node)) {
-                Some(leader) => self.ask_for_leader(place, leader).await,
+                Some(leader) => self.query_leader(place, leader).await,
                 None => {
-                    let said = Said { leads: false, term: 0, index: 0 };
-                    self.is_ready(place).await.then_some(said)
+                    let status = Said { leads: false, term: 0, index: 0 };
+                    self.is_ready(place).await.then_some(status)
                 }
             }
         })
@@ -187,7 +189,7 @@ impl Api for Store {
         at: Place,
         places: &'a Places,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(steps::administer(self, action, at, places))
+        Box::pin(steps::run_admin_action(self, action, at, places))
     }
 
     fn custom_fault<'a>(
@@ -230,14 +232,13 @@ impl Api for Store {
     }
 
     fn chooses_nodes(&self) -> bool {
-        let is_alone = self
+        let is_single_node = self
             .places
             .get()
             .is_some_and(|it| it.iter().filter(|it| self.serves_clients(it.node)).count() == 1);
-        self.file
-            .client
-            .as_ref()
-            .is_none_or(|command| is_alone || OfMember::NAMES.iter().any(|name| command.has(name)))
+        self.file.client.as_ref().is_none_or(|command| {
+            is_single_node || MemberScope::NAMES.iter().any(|name| command.has(name))
+        })
     }
 
     fn has_leader(&self) -> bool {

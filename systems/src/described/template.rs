@@ -1,7 +1,7 @@
-//! Texts with names in braces, as in `GET http://{address}/kv/{key}`.
+//! Templates with placeholders in braces, as in `GET http://{address}/kv/{key}`.
 //!
-//! Only a single known word in braces is a name, so JSON can be written as it is: `{"value":{value}}`.
-//! Which names there are depends on what the text is for ([`Scope`]).
+//! Only a single word in braces is a placeholder, so JSON needs no escaping: `{"value":{value}}`.
+//! The valid placeholders depend on the template's [`Scope`].
 
 use std::marker::PhantomData;
 use std::net::IpAddr;
@@ -14,50 +14,50 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 
 use crate::api::{Place, Places};
 
-/// What a template is for, and so which names it may have.
+/// The context of a template, which determines its valid placeholders.
 pub(super) trait Scope {
     const NAMES: &'static [&'static str];
 }
 
-/// Texts about a node: commands, and requests that are no operation.
+/// The scope of per-node commands, and of requests other than client operations.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum OfNode {}
+pub(super) enum NodeScope {}
 
-/// Commands about a link to a node.
+/// The scope of commands that act on a link to a node.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum OfLink {}
+pub(super) enum LinkScope {}
 
-/// How one node is written in a list of nodes.
+/// The scope of templates that identify one node, such as an entry in a node list.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum OfMember {}
+pub(super) enum MemberScope {}
 
-/// Requests for an operation.
+/// The scope of requests for client operations.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum OfOperation {}
+pub(super) enum OperationScope {}
 
-impl Scope for OfNode {
+impl Scope for NodeScope {
     const NAMES: &'static [&'static str] = &[
         "node", "number", "address", "host", "hostname", "port", "peers", "nodes", "count", "data",
     ];
 }
 
-impl Scope for OfLink {
+impl Scope for LinkScope {
     const NAMES: &'static [&'static str] =
         &["from", "node", "number", "address", "host", "port", "peers", "nodes", "count"];
 }
 
-impl Scope for OfMember {
+impl Scope for MemberScope {
     const NAMES: &'static [&'static str] =
         &["node", "number", "address", "host", "hostname", "port"];
 }
 
-impl Scope for OfOperation {
+impl Scope for OperationScope {
     const NAMES: &'static [&'static str] = &[
         "key", "value", "old", "new", "version", "id", "node", "number", "address", "host", "port",
     ];
 }
 
-/// A text with names in braces.
+/// A string with placeholders in braces.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Template<S> {
     parts: Vec<Part>,
@@ -75,31 +75,34 @@ enum Part {
     Role(String),
 }
 
-/// What precedes the name of a role whose nodes are listed.
+/// The prefix of a placeholder that lists the nodes of a role.
 const ROLE: &str = "role:";
 
-/// What is written behind a name or a pointer whose value is in base 64.
+/// The suffix of a placeholder or pointer whose value is Base64-encoded.
 pub(super) const BASE64: &str = "|base64";
 
 impl<S: Scope> Template<S> {
-    /// Reads a text.
+    /// Parses a template.
     ///
     /// # Errors
-    /// When it has a name that there is not.
+    /// When it contains a placeholder that is unknown in the scope `S`.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let (mut parts, mut rest, mut plain) = (Vec::new(), text, String::new());
+        let (mut parts, mut rest, mut literal) = (Vec::new(), text, String::new());
         while let Some((before, after)) = rest.split_once('{') {
-            plain += before;
+            literal += before;
             if let Some((role, after)) = after.split_once('}').filter(|(it, _)| is_role(it))
                 && S::NAMES.contains(&"nodes")
             {
-                parts.extend([Part::Text(std::mem::take(&mut plain)), Part::Role(role.to_owned())]);
+                parts.extend([
+                    Part::Text(std::mem::take(&mut literal)),
+                    Part::Role(role.to_owned()),
+                ]);
                 rest = after;
                 continue;
             }
-            let inside = after.split_once('}').filter(|(inside, _)| is_name(inside));
+            let inside = after.split_once('}').filter(|(inside, _)| is_placeholder(inside));
             let Some((inside, after)) = inside else {
-                plain.push('{');
+                literal.push('{');
                 rest = after;
                 continue;
             };
@@ -107,19 +110,19 @@ impl<S: Scope> Template<S> {
             let name = S::NAMES.iter().find(|name| **name == word).ok_or_else(|| {
                 let known: Vec<String> =
                     S::NAMES.iter().map(|name| format!("{{{name}}}")).collect();
-                format!("there is no {{{word}}} here; there are {}", known.join(", "))
+                format!("unknown placeholder {{{word}}}; known: {}", known.join(", "))
             })?;
-            parts.push(Part::Text(std::mem::take(&mut plain)));
+            parts.push(Part::Text(std::mem::take(&mut literal)));
             parts.push(Part::Name { name, base64: word != inside });
             rest = after;
         }
-        parts.push(Part::Text(plain + rest));
+        parts.push(Part::Text(literal + rest));
         parts.retain(|part| !matches!(part, Part::Text(text) if text.is_empty()));
         Ok(Template { parts, scope: PhantomData })
     }
 
-    /// The same between two plain texts.
-    pub(super) fn between(&self, before: &str, after: &str) -> Self {
+    /// Returns the template wrapped in the literal strings `before` and `after`.
+    pub(super) fn wrapped(&self, before: &str, after: &str) -> Self {
         let text = |text: &str| [Part::Text(text.to_owned())];
         Template {
             parts: [&text(before), &self.parts[..], &text(after)].concat(),
@@ -127,12 +130,12 @@ impl<S: Scope> Template<S> {
         }
     }
 
-    /// Whether a name is in it.
+    /// Whether the template contains the placeholder `wanted`.
     pub(super) fn has(&self, wanted: &str) -> bool {
         self.parts.iter().any(|part| matches!(part, Part::Name { name, .. } if *name == wanted))
     }
 
-    /// Returns the names of the roles that it lists.
+    /// Returns the roles that the template's `{role:NAME}` placeholders refer to.
     pub(super) fn roles(&self) -> impl Iterator<Item = &str> {
         self.parts.iter().filter_map(|part| match part {
             Part::Role(role) => split_role(role).map(|(name, _)| name),
@@ -140,7 +143,7 @@ impl<S: Scope> Template<S> {
         })
     }
 
-    /// The text with a value for each name.
+    /// Renders the template, calling `value` for each placeholder.
     pub(super) fn fill(&self, value: impl Fn(&str) -> String) -> String {
         self.fill_escaped(value, |_, text| text)
     }
@@ -155,21 +158,21 @@ impl<S: Scope> Template<S> {
         value: impl Fn(&str) -> String,
         escape: impl Fn(&str, String) -> String,
     ) -> String {
-        let written = |part: &Part| match part {
+        let render = |part: &Part| match part {
             Part::Text(text) => text.clone(),
             Part::Role(role) => value(role),
             Part::Name { name, base64: false } => escape(name, value(name)),
             Part::Name { name, base64: true } => escape(name, STANDARD.encode(value(name))),
         };
-        self.parts.iter().map(written).collect()
+        self.parts.iter().map(render).collect()
     }
 }
 
-impl Template<OfOperation> {
+impl Template<OperationScope> {
     /// Fills in a URL. Values are percent-encoded, except those that name a node, which may be the URL's host.
     pub(super) fn fill_url(&self, value: impl Fn(&str) -> String) -> String {
         self.fill_escaped(value, |name, text| {
-            if OfMember::NAMES.contains(&name) { text } else { percent_encode(&text) }
+            if MemberScope::NAMES.contains(&name) { text } else { percent_encode(&text) }
         })
     }
 }
@@ -183,7 +186,8 @@ fn percent_encode(text: &str) -> String {
     text.bytes().map(encode).collect()
 }
 
-/// Splits `role:NAME|host` into the role's name and what is listed of each node, if that is not its `member`.
+/// Splits `role:NAME|host` into the role's name and the optional placeholder that overrides the
+/// role's `member` format.
 fn split_role(inside: &str) -> Option<(&str, Option<&str>)> {
     let rest = inside.strip_prefix(ROLE)?;
     Some(rest.split_once('|').map_or((rest, None), |(role, part)| (role, Some(part))))
@@ -191,12 +195,12 @@ fn split_role(inside: &str) -> Option<(&str, Option<&str>)> {
 
 fn is_role(inside: &str) -> bool {
     split_role(inside).is_some_and(|(role, part)| {
-        super::file::is_name(role) && part.is_none_or(|it| OfMember::NAMES.contains(&it))
+        super::file::is_name(role) && part.is_none_or(|it| MemberScope::NAMES.contains(&it))
     })
 }
 
-/// Whether this may be a name: JSON, code and patterns have other things in braces.
-fn is_name(inside: &str) -> bool {
+/// Whether the text inside braces looks like a placeholder, rather than JSON, code or a pattern.
+fn is_placeholder(inside: &str) -> bool {
     let word = inside.strip_suffix(BASE64).unwrap_or(inside);
     word.starts_with(|c: char| c.is_ascii_lowercase())
         && word.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
@@ -208,27 +212,28 @@ impl<'de, S: Scope> Deserialize<'de> for Template<S> {
     }
 }
 
-/// How lists of nodes are written.
+/// The format of node lists such as `{nodes}` and `{peers}`.
 #[derive(Clone, Debug)]
-pub(super) struct Lists {
-    pub(super) member: Template<OfMember>,
+pub(super) struct ListFormat {
+    pub(super) member: Template<MemberScope>,
     pub(super) separator: String,
-    /// The name of each role, the numbers of its nodes, and how one of them is written.
-    pub(super) roles: Vec<(String, RangeInclusive<u16>, Template<OfMember>)>,
+    /// The name, node numbers and `member` format of each role.
+    pub(super) roles: Vec<(String, RangeInclusive<u16>, Template<MemberScope>)>,
 }
 
-/// The names of a node.
+/// The placeholder values of one node.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Names<'a> {
+pub(super) struct NodePlaceholders<'a> {
     pub(super) place: Place,
     pub(super) places: &'a Places,
-    pub(super) lists: &'a Lists,
+    pub(super) lists: &'a ListFormat,
 }
 
-impl Names<'_> {
-    /// Returns the value of a name that every node has. With roles, its lists have the nodes of its own role.
+impl NodePlaceholders<'_> {
+    /// Returns the value of the placeholder `name`. In a file with roles, node lists contain only
+    /// the nodes of this node's role.
     pub(super) fn get(&self, name: &str) -> String {
-        let Lists { member, separator, roles } = self.lists;
+        let ListFormat { member, separator, roles } = self.lists;
         let role = match split_role(name) {
             Some((wanted, _)) => match roles.iter().find(|(role, ..)| role == wanted) {
                 // In a file without roles, this is ordinary text.
@@ -238,7 +243,7 @@ impl Names<'_> {
             None if ["count", "nodes", "peers"].contains(&name) => {
                 roles.iter().find(|(_, nodes, _)| nodes.contains(&self.place.node.0))
             }
-            None => return of_member(&self.place, name),
+            None => return member_placeholder(&self.place, name),
         };
         let is_listed = |it: &&Place| {
             role.is_none_or(|(_, nodes, _)| nodes.contains(&it.node.0))
@@ -247,8 +252,8 @@ impl Names<'_> {
         let member = role.map_or(member, |(.., member)| member);
         let part = split_role(name).and_then(|(_, part)| part);
         let members = self.places.iter().filter(is_listed).map(|it| match part {
-            Some(part) => of_member(it, part),
-            None => member.fill(|name| of_member(it, name)),
+            Some(part) => member_placeholder(it, part),
+            None => member.fill(|name| member_placeholder(it, name)),
         });
         if name == "count" {
             members.count().to_string()
@@ -258,8 +263,8 @@ impl Names<'_> {
     }
 }
 
-/// The value of a name in a request for an operation.
-pub(super) fn of_operation(
+/// Returns the value of the placeholder `name` in the request for `operation`.
+pub(super) fn operation_placeholder(
     place: &Place,
     operation: &Operation,
     (version, id): (&str, u64),
@@ -273,11 +278,12 @@ pub(super) fn of_operation(
         ("value" | "old" | "new", _) => json(&operation.value),
         ("version", _) => version.to_owned(),
         ("id", _) => id.to_string(),
-        _ => of_member(place, name),
+        _ => member_placeholder(place, name),
     }
 }
 
-/// Returns the host name of a node. Runs that share a sandbox have different networks, which all but the first name.
+/// Returns the host name of a node. Runs that share a sandbox have different subnets, and all but
+/// the first add the subnet's number to the name.
 pub(super) fn host_name(place: &Place) -> String {
     match place.address.ip() {
         IpAddr::V4(address) if address.octets()[2] > 0 => {
@@ -287,8 +293,8 @@ pub(super) fn host_name(place: &Place) -> String {
     }
 }
 
-/// The value of a name that says which node it is.
-pub(super) fn of_member(place: &Place, name: &str) -> String {
+/// Returns the value of a placeholder that identifies a node, such as `{host}` or `{number}`.
+pub(super) fn member_placeholder(place: &Place, name: &str) -> String {
     match name {
         "node" => place.node.to_string(),
         "number" => place.node.0.to_string(),
@@ -305,16 +311,16 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Three nodes on hosts of their own.
+    /// Returns three nodes on separate hosts.
     pub(in super::super) fn places() -> Places {
         Node::first(3)
             .map(|node| Place { node, address: ([10, 77, 0, node.0 as u8], 80).into() })
             .collect()
     }
 
-    fn lists(member: &str, separator: &str) -> Lists {
-        let member = Template::parse(member).expect("its names are known");
-        Lists { member, separator: separator.to_owned(), roles: Vec::new() }
+    fn lists(member: &str, separator: &str) -> ListFormat {
+        let member = Template::parse(member).expect("the placeholders are valid");
+        ListFormat { member, separator: separator.to_owned(), roles: Vec::new() }
     }
 
     #[test]
@@ -323,34 +329,34 @@ pub(super) mod tests {
         let member = |text| Template::parse(text).unwrap();
         lists.roles =
             vec![("a".into(), 1..=1, member("{host}")), ("b".into(), 2..=3, member("<{node}>"))];
-        let names = Names { place: places[1], places: &places, lists: &lists };
+        let names = NodePlaceholders { place: places[1], places: &places, lists: &lists };
         let text = "{role:a} {role:b} {role:b|number} {nodes} {peers} {count}";
-        let filled = Template::<OfNode>::parse(text).unwrap().fill(|name| names.get(name));
+        let filled = Template::<NodeScope>::parse(text).unwrap().fill(|name| names.get(name));
         assert_eq!(filled, "10.77.0.1 <n2>,<n3> 2,3 <n2>,<n3> <n3> 2");
     }
 
     #[test]
-    fn names_are_replaced_and_json_is_left_alone() {
+    fn placeholders_are_replaced_and_json_is_unchanged() {
         let (places, lists) = (places(), lists("{node}=http://{host}:2380", ","));
-        let names = Names { place: places[1], places: &places, lists: &lists };
+        let names = NodePlaceholders { place: places[1], places: &places, lists: &lists };
         for (text, filled) in [
             ("run --id {number} --at {address}", "run --id 2 --at 10.77.0.2:80"),
             ("{peers}", "n1=http://10.77.0.1:2380,n3=http://10.77.0.3:2380"),
             ("{count} of {\"a\":{}} { node }", "3 of {\"a\":{}} { node }"),
             ("{node|base64}{", "bjI={"),
         ] {
-            let template = Template::<OfNode>::parse(text).expect(text);
+            let template = Template::<NodeScope>::parse(text).expect(text);
             assert_eq!(template.fill(|name| names.get(name)), filled);
         }
     }
 
     #[test]
-    fn operations_have_names_for_their_parts() {
+    fn operation_placeholders_are_filled_in() {
         let place = places()[0];
         let fill = |text: &str, operation: &str| {
             let operation: Operation = operation.parse().expect(operation);
-            let template = Template::<OfOperation>::parse(text).expect(text);
-            template.fill(|name| of_operation(&place, &operation, ("17", 4), name))
+            let template = Template::<OperationScope>::parse(text).expect(text);
+            template.fill(|name| operation_placeholder(&place, &operation, ("17", 4), name))
         };
         assert_eq!(fill(r#"{"{key}":{value}}"#, "write x 5"), r#"{"x":5}"#);
         assert_eq!(fill("/{key}?cas={version}&id={id}", "cas x 5 6"), "/x?cas=17&id=4");
@@ -362,16 +368,16 @@ pub(super) mod tests {
     fn values_in_a_url_are_percent_encoded() {
         let operation: Operation = "write x 5".parse().unwrap();
         let text = "http://{address}/{key}?if={version}&v={value|base64}";
-        let url = Template::<OfOperation>::parse(text)
-            .unwrap()
-            .fill_url(|name| of_operation(&places()[0], &operation, ("v+7&a=#é", 4), name));
+        let url = Template::<OperationScope>::parse(text).unwrap().fill_url(|name| {
+            operation_placeholder(&places()[0], &operation, ("v+7&a=#é", 4), name)
+        });
         assert_eq!(url, "http://10.77.0.1:80/x?if=v%2B7%26a%3D%23%C3%A9&v=NQ%3D%3D");
     }
 
     #[test]
-    fn a_name_that_there_is_not_is_an_error_with_those_that_there_are() {
-        let error = Template::<OfNode>::parse("run {adress}").unwrap_err();
-        assert!(error.starts_with("there is no {adress} here; there are {node}, "), "{error}");
-        assert!(Template::<OfNode>::parse("{key}").is_err(), "a command has no key");
+    fn an_unknown_placeholder_is_an_error_that_lists_the_known_ones() {
+        let error = Template::<NodeScope>::parse("run {adress}").unwrap_err();
+        assert!(error.starts_with("unknown placeholder {adress}; known: {node}, "), "{error}");
+        assert!(Template::<NodeScope>::parse("{key}").is_err(), "a command has no key");
     }
 }

@@ -1,7 +1,7 @@
-//! Observes requests to nodes that run already, to tell whether a fault had an effect on them.
+//! Observes requests to external nodes, to determine whether a fault took effect.
 //!
-//! A fault command that succeeds proves nothing. A fault counts as effective if the requests to some node
-//! failed or stalled clearly more often while it was active than while no fault was.
+//! A fault command that succeeds proves nothing. A fault counts as effective if the requests to
+//! some node failed or stalled clearly more often while it was active than while no fault was.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,9 +16,9 @@ use rashomon_nemesis::Node;
 use crate::api::{Connection, Place};
 
 /// A request that waits this long has stalled. It is half of the default operation timeout.
-const STALL: Duration = Duration::from_millis(500);
+const STALL_THRESHOLD: Duration = Duration::from_millis(500);
 
-/// The requests of all clients. Clones share their state.
+/// Statistics on the requests of all clients. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Traffic(Arc<Mutex<State>>);
 
@@ -26,11 +26,11 @@ pub(super) struct Traffic(Arc<Mutex<State>>);
 struct State {
     pending: BTreeMap<u64, (Node, Instant)>,
     next_request: u64,
-    /// The requests that ran while no fault was active.
+    /// Counts of the requests that ran while no fault was active.
     baseline: BTreeMap<Node, Counts>,
-    /// When the last fault was healed. Earlier requests are not part of the baseline.
+    /// The time at which the last fault was healed. Earlier requests are not part of the baseline.
     healed_at: Option<Instant>,
-    /// The active faults, by their numbers.
+    /// The request counts of each active fault, by fault id.
     windows: BTreeMap<u64, Window>,
     /// The nodes that failed a request since [`Traffic::take_failing`].
     failing: BTreeSet<Node>,
@@ -45,7 +45,7 @@ struct Window {
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     requests: u64,
-    /// The requests that failed or stalled.
+    /// Number of requests that failed or stalled.
     disturbed: u64,
 }
 
@@ -94,7 +94,7 @@ impl Traffic {
         let window = state.windows.get(&fault)?;
         let mut counts = window.counts.clone();
         for (node, sent) in state.pending.values() {
-            if window.began.max(*sent).elapsed() >= STALL {
+            if window.began.max(*sent).elapsed() >= STALL_THRESHOLD {
                 counts.entry(*node).or_default().add(true);
             }
         }
@@ -121,12 +121,16 @@ impl Traffic {
         let state = &mut *self.state();
         let Some((node, sent)) = state.pending.remove(&request) else { return };
         for Window { began, counts } in state.windows.values_mut() {
-            let has_stalled = sent.max(*began).elapsed() >= STALL;
+            let has_stalled = sent.max(*began).elapsed() >= STALL_THRESHOLD;
             // An earlier request may have failed because of an earlier fault.
             counts.entry(node).or_default().add(has_stalled || has_failed && sent >= *began);
         }
         if state.windows.is_empty() && state.healed_at.is_none_or(|healed| sent >= healed) {
-            state.baseline.entry(node).or_default().add(has_failed || sent.elapsed() >= STALL);
+            state
+                .baseline
+                .entry(node)
+                .or_default()
+                .add(has_failed || sent.elapsed() >= STALL_THRESHOLD);
         }
         if has_failed {
             state.failing.insert(node);
@@ -159,7 +163,8 @@ impl Connection for Observed {
             let attempt = self.connection.send(place, operation, within).await;
             let has_failed = match &attempt {
                 Attempt::Done(_) | Attempt::Elsewhere { leader: Some(_), .. } => false,
-                // A healthy store rejects some of these, because clients compete. It may reject its own operations too.
+                // A healthy store rejects some of the listed operations because of contention, and
+                // may reject custom operations too.
                 Attempt::Refused(_) => {
                     workload::ALL.iter().any(|it| it.functions.contains(&&*operation.f))
                         && !matches!(&*operation.f, "cas" | "txn" | "transfer" | "renew" | "revoke")
@@ -176,7 +181,8 @@ impl Connection for Observed {
 mod tests {
     use super::*;
 
-    /// Returns the effect of a fault, given the failed requests of 100 before it and of 100 during it.
+    /// Returns the effect of a fault, given how many of 100 requests failed `before` it and how
+    /// many `during` it.
     fn effect(before: u32, during: u32) -> Option<String> {
         let traffic = Traffic::default();
         let send = |failed: u32| {
@@ -202,7 +208,7 @@ mod tests {
         let traffic = Traffic::default();
         traffic.sent(Node(2));
         traffic.begin(1);
-        std::thread::sleep(STALL);
+        std::thread::sleep(STALL_THRESHOLD);
         assert_eq!(traffic.effect(1).as_deref(), Some("1 of 1 requests to n2 failed or stalled"));
     }
 }

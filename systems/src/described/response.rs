@@ -1,7 +1,8 @@
-//! Answers of a store to HTTP requests, and what a file says of them: conditions such as `409`,
-//! `/error = not leader` or `no /kvs`, and where the value stands.
+//! HTTP responses of a store, and the store file's syntax for inspecting them: conditions such as
+//! `409`, `/error = not leader` or `no /kvs`, and pointers to values.
 //!
-//! A place in an answer is a JSON Pointer (RFC 6901); the empty one is the whole answer. `header ETag` is a header.
+//! A location in a response is a JSON Pointer (RFC 6901); the empty pointer is the whole body.
+//! `header ETag` selects a header.
 
 use std::ops::RangeInclusive;
 
@@ -11,26 +12,26 @@ use rashomon_checker::history::Value;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::{Map, Value as Json};
 
-use super::template::{BASE64, OfMember, Template};
+use super::template::{BASE64, MemberScope, Template};
 
-/// What a store answered.
+/// An HTTP response from a store.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) status: u16,
-    /// What was not JSON is a text.
+    /// The parsed body. A body that is not JSON is kept as a string.
     pub(super) body: Json,
-    /// By their names in lower case.
+    /// The headers, by lower-case name.
     pub(super) headers: Map<String, Json>,
 }
 
-impl Answer {
+impl Response {
     pub(super) fn new(status: u16, body: &str) -> Self {
         let body = serde_json::from_str(body).unwrap_or_else(|_| body.trim_end().into());
-        Answer { status, body, headers: Map::new() }
+        Response { status, body, headers: Map::new() }
     }
 
-    /// In a few words, for the history.
-    pub(super) fn sketch(&self) -> String {
+    /// Returns the status and the first 120 characters of the body, for the history.
+    pub(super) fn summary(&self) -> String {
         let body: String = match &self.body {
             Json::String(text) => text.chars().take(120).collect(),
             body => body.to_string().chars().take(120).collect(),
@@ -39,7 +40,7 @@ impl Answer {
     }
 }
 
-/// Where something stands in an answer.
+/// A location in a response: part of the body, or a header.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Pointer {
     /// A JSON Pointer, or the name of a header in lower case.
@@ -48,7 +49,7 @@ pub(super) struct Pointer {
     base64: bool,
 }
 
-/// What precedes the name of a header.
+/// The prefix of a pointer that selects a header.
 const HEADER: &str = "header ";
 
 impl Pointer {
@@ -59,39 +60,41 @@ impl Pointer {
             return Ok(Pointer { path: name.trim().to_ascii_lowercase(), is_header: true, base64 });
         }
         if !path.is_empty() && !path.starts_with('/') {
-            let why = "begins with a slash, as in /data/value, names a header, as in `header ETag`, or is empty for the whole answer";
-            return Err(format!("{text:?} is no place in an answer: one {why}"));
+            let hint = "write a JSON Pointer such as /data/value, a header such as `header ETag`, \
+                        or an empty string for the whole body";
+            return Err(format!("invalid response location {text:?}: {hint}"));
         }
         Ok(Pointer { path: path.to_owned(), is_header: false, base64 })
     }
 
-    /// Whether it stands for the whole body.
+    /// Whether the pointer selects the whole body.
     pub(super) fn is_whole(&self) -> bool {
         self.path.is_empty()
     }
 
-    fn get<'a>(&self, answer: &'a Answer) -> Option<&'a Json> {
+    fn get<'a>(&self, response: &'a Response) -> Option<&'a Json> {
         if self.is_header {
-            answer.headers.get(&self.path)
+            response.headers.get(&self.path)
         } else {
-            answer.body.pointer(&self.path)
+            response.body.pointer(&self.path)
         }
     }
 
-    /// What stands there; null is nothing.
-    pub(super) fn find<'a>(&self, answer: &'a Answer) -> Option<&'a Json> {
-        self.get(answer).filter(|found| !found.is_null())
+    /// Returns the selected JSON value, or `None` if it is missing or null.
+    pub(super) fn find<'a>(&self, response: &'a Response) -> Option<&'a Json> {
+        self.get(response).filter(|found| !found.is_null())
     }
 
-    /// The text or the number that stands there.
-    pub(super) fn text(&self, answer: &Answer) -> Option<String> {
-        self.find(answer).map(plain)
+    /// Returns the selected value as a string.
+    pub(super) fn text(&self, response: &Response) -> Option<String> {
+        self.find(response).map(to_text)
     }
 
-    /// The value that stands there. Stores that keep texts return one for a number, too. `None` if there is
-    /// nothing of which it can be said what it is.
-    pub(super) fn value(&self, answer: &Answer) -> Option<Value> {
-        let found = self.get(answer)?;
+    /// Returns the selected value as a history value. Strings are parsed as JSON where possible,
+    /// because some stores return numbers as strings. Returns `None` if the value is missing or
+    /// cannot be decoded.
+    pub(super) fn value(&self, response: &Response) -> Option<Value> {
+        let found = self.get(response)?;
         let Some(text) = found.as_str() else { return Value::deserialize(found).ok() };
         if !self.base64 {
             return Some(serde_json::from_str(text).unwrap_or_else(|_| Value::text(text)));
@@ -102,31 +105,31 @@ impl Pointer {
     }
 }
 
-fn plain(json: &Json) -> String {
+fn to_text(json: &Json) -> String {
     json.as_str().map_or_else(|| json.to_string(), str::to_owned)
 }
 
-/// What an answer must be like: `[STATUS] [POINTER [= TEXT]]`, or `[STATUS] no POINTER`.
+/// A condition on a response: `[STATUS] [POINTER [= TEXT]]`, or `[STATUS] no POINTER`.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Condition {
     status: RangeInclusive<u16>,
-    body: Test,
+    body: BodyTest,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Test {
+enum BodyTest {
     Anything,
     Has(Pointer),
     Lacks(Pointer),
-    Equals(Pointer, Template<OfMember>),
-    /// Two places have the same.
+    Equals(Pointer, Template<MemberScope>),
+    /// Two locations hold the same value.
     Same(Pointer, Pointer),
 }
 
-/// What a condition looks like.
-const EXAMPLES: &str = "write a status as in `409` or `5xx`, something that the answer has as in `/error`, \
-                        does not have as in `no /error`, or says as in `/error = not leader`; \
-                        `= false` is about the whole answer";
+/// The syntax hint in the error for an invalid condition.
+const SYNTAX_HINT: &str = "write a status as in `409` or `5xx`, a field that is present as in `/error`, \
+                        absent as in `no /error`, or equal to a text as in `/error = not leader`; \
+                        `= false` compares the whole body";
 
 impl Condition {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
@@ -136,41 +139,44 @@ impl Condition {
             Some(status) => (status, others.trim()),
             None => (0..=u16::MAX, text),
         };
-        let wrong = || format!("{text:?} is no condition: {EXAMPLES}");
+        let invalid = || format!("invalid condition {text:?}: {SYNTAX_HINT}");
         let body = if rest.is_empty() && !text.is_empty() {
-            Test::Anything
+            BodyTest::Anything
         } else if let Some(lacks) = rest.strip_prefix("no ") {
-            Test::Lacks(Pointer::parse(lacks.trim()).map_err(|_| wrong())?)
-        } else if let Some((place, said)) = rest.split_once('=') {
-            let (place, said) = (Pointer::parse(place.trim()).map_err(|_| wrong())?, said.trim());
-            match said.strip_prefix('/') {
-                Some(_) => Test::Same(place, Pointer::parse(said)?),
-                None => Test::Equals(place, Template::parse(said)?),
+            BodyTest::Lacks(Pointer::parse(lacks.trim()).map_err(|_| invalid())?)
+        } else if let Some((pointer, expected)) = rest.split_once('=') {
+            let (pointer, expected) =
+                (Pointer::parse(pointer.trim()).map_err(|_| invalid())?, expected.trim());
+            match expected.strip_prefix('/') {
+                Some(_) => BodyTest::Same(pointer, Pointer::parse(expected)?),
+                None => BodyTest::Equals(pointer, Template::parse(expected)?),
             }
         } else if rest.starts_with('/') || rest.starts_with(HEADER) {
-            Test::Has(Pointer::parse(rest)?)
+            BodyTest::Has(Pointer::parse(rest)?)
         } else {
-            return Err(wrong());
+            return Err(invalid());
         };
         Ok(Condition { status, body })
     }
 
-    /// Whether an answer is like that; `name` has the values of names in braces.
-    pub(super) fn holds(&self, answer: &Answer, name: &dyn Fn(&str) -> String) -> bool {
-        let is_so = match &self.body {
-            Test::Anything => true,
-            Test::Has(place) => place.find(answer).is_some(),
-            Test::Lacks(place) => place.find(answer).is_none(),
-            Test::Equals(place, said) => place.text(answer) == Some(said.fill(name)),
-            Test::Same(one, other) => {
-                one.find(answer).is_some() && one.text(answer) == other.text(answer)
+    /// Whether `response` satisfies the condition. `resolve` fills in placeholders.
+    pub(super) fn holds(&self, response: &Response, resolve: &dyn Fn(&str) -> String) -> bool {
+        let body_matches = match &self.body {
+            BodyTest::Anything => true,
+            BodyTest::Has(pointer) => pointer.find(response).is_some(),
+            BodyTest::Lacks(pointer) => pointer.find(response).is_none(),
+            BodyTest::Equals(pointer, expected) => {
+                pointer.text(response) == Some(expected.fill(resolve))
+            }
+            BodyTest::Same(one, other) => {
+                one.find(response).is_some() && one.text(response) == other.text(response)
             }
         };
-        self.status.contains(&answer.status) && is_so
+        self.status.contains(&response.status) && body_matches
     }
 }
 
-/// Reads `409` or `4xx`.
+/// Parses a status code or class, such as `409` or `4xx`.
 fn status(word: &str) -> Option<RangeInclusive<u16>> {
     let is_status = |number: &u16| (100..600).contains(number);
     if let Some(class) = word.strip_suffix("xx") {
@@ -198,7 +204,7 @@ mod tests {
 
     #[test]
     fn conditions_look_at_status_and_body() {
-        let answer = Answer::new(409, r#"{"error":"exists","leader":2,"own":"2","none":null}"#);
+        let response = Response::new(409, r#"{"error":"exists","leader":2,"own":"2","none":null}"#);
         let name = |name: &str| if name == "number" { "2" } else { "n2" }.to_owned();
         for (text, holds) in [
             ("409", true),
@@ -216,10 +222,10 @@ mod tests {
             ("/none = /missing", false),
         ] {
             let condition = Condition::parse(text).expect(text);
-            assert_eq!(condition.holds(&answer, &name), holds, "{text}");
+            assert_eq!(condition.holds(&response, &name), holds, "{text}");
         }
-        let whole = Condition::parse("= false").expect("the whole answer");
-        assert!(whole.holds(&Answer::new(200, "false\n"), &name));
+        let whole = Condition::parse("= false").expect("a condition on the whole body");
+        assert!(whole.holds(&Response::new(200, "false\n"), &name));
         for text in ["", "error", "99", "= {adress}", "no error", "7xx"] {
             assert!(Condition::parse(text).is_err(), "{text}");
         }
@@ -228,7 +234,7 @@ mod tests {
     #[test]
     fn values_are_read_as_they_were_written() {
         let value = |pointer: &str, body: &str| {
-            Pointer::parse(pointer).expect(pointer).value(&Answer::new(200, body))
+            Pointer::parse(pointer).expect(pointer).value(&Response::new(200, body))
         };
         assert_eq!(value("", "5\n"), Some(Value::Int(5)));
         assert_eq!(value("", "so be it"), Some(Value::text("so be it")));
@@ -236,7 +242,7 @@ mod tests {
         assert_eq!(value("/v", r#"{"v":null}"#), Some(Value::Nil));
         assert_eq!(value("/0/v|base64", r#"[{"v":"NQ=="}]"#), Some(Value::Int(5)));
         assert_eq!(value("/0/v|base64", r#"[{"v":"?"}]"#), None);
-        assert_eq!(value("/w", r#"{"v":5}"#), None, "it is not known what that means");
+        assert_eq!(value("/w", r#"{"v":5}"#), None, "a missing field is not nil");
         assert!(Pointer::parse("v").is_err());
     }
 }

@@ -1,8 +1,8 @@
-//! The smoke test: before the run, one client tries each operation of the workload. A mistake in the store file
-//! or in a client program is then a setup error, and not a violation.
+//! The smoke test: before the run, one client tries each operation of the workload. A mistake in
+//! the store file or in a client program is then a setup error, and not a violation.
 //!
-//! Only what cannot be the store's own doing is an error: if a compare-and-set with a wrong old value is said to
-//! have succeeded, and has, the run will show it.
+//! Behaviour that could be a bug in the store is not an error here. If a compare-and-set with a
+//! wrong expected value reports success and really takes effect, the run will report it.
 
 mod collections;
 pub(super) mod custom;
@@ -15,65 +15,66 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{Client, SystemError};
 use rashomon_harness::workload::WorkloadName;
 
-use super::program::COMPLAINT;
+use super::program::CLIENT_ERROR_PREFIX;
 use crate::api::TIMEOUT;
 
-const POLL: Duration = Duration::from_millis(50);
-/// How long a store may hide what it was told, before it is taken not to have it.
-const STALE_LIMIT: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Time that a write may take to become visible before the smoke test treats it as missing.
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(3);
 /// A key that no workload uses.
 pub(super) const KEY: &str = "rehearsal";
 /// A queue message that no workload uses.
 pub(super) const MESSAGE: Value = Value::Int(2_000_000_007);
 
-/// Tries out what the workload asks for. The store may take until the deadline to serve.
-pub(super) async fn rehearse(
+/// Tries each operation of the plan's workload. The store has until `deadline` to start serving.
+pub(super) async fn run(
     client: &mut dyn Client,
     plan: &Plan,
     deadline: Instant,
 ) -> Result<(), SystemError> {
-    rehearse_workload(client, plan.workload, deadline).await
+    run_workload(client, plan.workload, deadline).await
 }
 
-async fn rehearse_workload(
+async fn run_workload(
     client: &mut dyn Client,
     workload: WorkloadName,
     deadline: Instant,
 ) -> Result<(), SystemError> {
     let Some(probe) = Probe::of(workload) else {
         let read = workload.reads.of(&[KEY.into()]).remove(0);
-        return Rehearsal { client, deadline, read }.try_collection(workload).await;
+        return SmokeTest { client, deadline, read }.try_collection(workload).await;
     };
-    let mut rehearsal = Rehearsal { client, deadline, read: probe.read.clone() };
-    rehearsal.write_and_read(probe, &(workload.initial)()).await?;
+    let mut test = SmokeTest { client, deadline, read: probe.read.clone() };
+    test.write_and_read(probe, &(workload.initial)()).await?;
     if workload.functions.contains(&"cas") {
-        rehearsal.compare_and_set().await?;
+        test.compare_and_set().await?;
     }
     if workload.name == "delete" {
-        rehearsal.succeed(&Operation::new("write", KEY.into(), Value::Nil)).await?;
+        test.succeed(&Operation::new("write", KEY.into(), Value::Nil)).await?;
     }
     Ok(())
 }
 
-/// A write, a read of the same key, and what that shows.
+/// A write, a read of the same key, and the value that the read should return.
 struct Probe {
     write: Operation,
     read: Operation,
-    seen: Value,
+    expected_value: Value,
 }
 
 impl Probe {
-    /// What suits a workload. `None` unless it reads a value back by its key.
+    /// Returns the probe for `workload`, or `None` if the workload does not read values back by
+    /// key.
     fn of(workload: WorkloadName) -> Option<Self> {
         let (one, list) = (Value::Int(7), Value::list([Value::Int(7)]));
         let has = |f: &str| workload.functions.contains(&f);
-        let on_key = |f: &str, read: &str, seen: Value| {
+        let on_key = |f: &str, read: &str, expected_value: Value| {
             let read = Operation::read(read, KEY.into());
-            Some(Probe { write: Operation::new(f, KEY.into(), 7), read, seen })
+            Some(Probe { write: Operation::new(f, KEY.into(), 7), read, expected_value })
         };
-        let transaction = |step: Step, seen: Value| {
+        let transaction = |step: Step, expected_value: Value| {
             let read = Operation::transaction([Step::read(KEY.into())]);
-            Some(Probe { write: Operation::transaction([step]), read, seen })
+            Some(Probe { write: Operation::transaction([step]), read, expected_value })
         };
         match () {
             () if has("write") => on_key("write", "read", one),
@@ -87,99 +88,108 @@ impl Probe {
     }
 }
 
-struct Rehearsal<'a> {
+struct SmokeTest<'a> {
     client: &'a mut dyn Client,
     deadline: Instant,
     read: Operation,
 }
 
-impl Rehearsal<'_> {
-    /// Whether there is time for another attempt; waits a little.
-    async fn again(&mut self) -> bool {
-        tokio::time::sleep(POLL).await;
+impl SmokeTest<'_> {
+    /// Sleeps briefly, and returns whether there is time for another attempt.
+    async fn wait_for_retry(&mut self) -> bool {
+        tokio::time::sleep(RETRY_DELAY).await;
         Instant::now() < self.deadline
     }
 
-    /// Reads until a value is seen, or time is up; gives the last value.
+    /// Reads until `wanted` accepts the value or the deadline passes. Returns the last value read.
     async fn read_until(&mut self, wanted: impl Fn(&Value) -> bool) -> Result<Value, SystemError> {
         let read = self.read.clone();
-        // What is wrong with a client program does not pass.
-        let (mut chances, mut told) = (3, String::new());
+        // Errors of the client program are not transient, so give up after three.
+        let (mut attempts_left, mut last_error) = (3, String::new());
         loop {
             let why = match self.client.perform(&read).await.outcome {
                 Outcome::Ok(value) => {
-                    let value = seen_by(&read, value);
-                    if wanted(&value) || !self.again().await {
+                    let value = read_value(&read, value);
+                    if wanted(&value) || !self.wait_for_retry().await {
                         return Ok(value);
                     }
                     continue;
                 }
                 Outcome::Fail(why) | Outcome::Info(why) => why,
             };
-            // What a node said before tells more than that it was slow at last.
-            if why != TIMEOUT || told.is_empty() {
-                told = why;
+            // An earlier error from the node is more informative than a final timeout.
+            if why != TIMEOUT || last_error.is_empty() {
+                last_error = why;
             }
-            chances -= i32::from(told.starts_with(COMPLAINT));
-            if chances == 0 || !self.again().await {
-                return Err(wrong(&format!("no read succeeds: {told}")));
+            attempts_left -= i32::from(last_error.starts_with(CLIENT_ERROR_PREFIX));
+            if attempts_left == 0 || !self.wait_for_retry().await {
+                return Err(setup_error(&format!("no read succeeds: {last_error}")));
             }
         }
     }
 
-    async fn write_and_read(&mut self, probe: Probe, nothing: &Value) -> Result<(), SystemError> {
+    async fn write_and_read(&mut self, probe: Probe, initial: &Value) -> Result<(), SystemError> {
         let before = self.read_until(|_| true).await?;
-        if !before.is_nil() && before != *nothing {
-            let why =
-                "say by which answers there is no value, with `nil` in `[read]`, or answer null";
-            return Err(wrong(&format!("a key that nobody has written reads as {before}: {why}")));
+        if !before.is_nil() && before != *initial {
+            let why = "list the responses for a missing key in `nil` in `[read]`, or return null from the client";
+            return Err(setup_error(&format!(
+                "a key that was never written reads as {before}: {why}"
+            )));
         }
-        let mut is_repeated = false;
+        let mut was_retried = false;
         loop {
             match self.client.perform(&probe.write).await.outcome {
                 Outcome::Ok(_) => break,
-                Outcome::Fail(why) | Outcome::Info(why) if !self.again().await => {
-                    return Err(wrong(&format!("no write succeeds: {why}")));
+                Outcome::Fail(why) | Outcome::Info(why) if !self.wait_for_retry().await => {
+                    return Err(setup_error(&format!("no write succeeds: {why}")));
                 }
-                _ => is_repeated = true,
+                _ => was_retried = true,
             }
         }
-        let (write, seen) = (&probe.write, &probe.seen);
-        // What was sent again may have been added twice.
-        let shows = |value: &Value| value == seen || is_repeated && *value != before;
-        let found = self.read_until(shows).await?;
-        if shows(&found) {
+        let (write, expected_value) = (&probe.write, &probe.expected_value);
+        // A retried write may have been applied twice.
+        let shows_write =
+            |value: &Value| value == expected_value || was_retried && *value != before;
+        let found = self.read_until(shows_write).await?;
+        if shows_write(&found) {
             return Ok(());
         }
-        Err(wrong(&format!("after `{write}`, reads are to return {seen}, and return {found}")))
+        Err(setup_error(&format!(
+            "after `{write}`, reads should return {expected_value}, but return {found}"
+        )))
     }
 
-    /// A store without compare-and-set refuses all.
+    /// Tests compare-and-set. A store that does not support it may fail every attempt.
     async fn compare_and_set(&mut self) -> Result<(), SystemError> {
-        if self.decide(&cas(7, 8)).await?.is_err() {
+        if self.retry_until_definite(&cas(7, 8)).await?.is_err() {
             return Ok(());
         }
         if self.read_until(|value| *value == Value::Int(8)).await? != Value::Int(8) {
-            return Err(wrong("a compare-and-set from 7 to 8 succeeds, and 8 is not there"));
+            return Err(setup_error(
+                "a compare-and-set from 7 to 8 succeeds, but reads do not return 8",
+            ));
         }
         if !matches!(self.client.perform(&cas(7, 9)).await.outcome, Outcome::Ok(_)) {
             return Ok(());
         }
-        self.deadline = Instant::now() + STALE_LIMIT;
+        self.deadline = Instant::now() + VISIBILITY_TIMEOUT;
         if self.read_until(|value| *value == Value::Int(9)).await? != Value::Int(8) {
             return Ok(());
         }
-        let why = "say by which answers it fails, with `fail` in `[cas]`, or answer so";
-        Err(wrong(&format!("a compare-and-set from 7 is said to succeed where 8 is: {why}")))
+        let hint = "list the responses for a mismatch in `fail` in `[cas]`, or return `fail` from the client";
+        Err(setup_error(&format!(
+            "a compare-and-set from 7 reports success although the value is 8: {hint}"
+        )))
     }
 
-    /// Gives the next step some time of its own, however long the store took to start.
+    /// Gives the next step at least [`VISIBILITY_TIMEOUT`], however long the store took to start.
     fn extend_deadline(&mut self) {
-        self.deadline = self.deadline.max(Instant::now() + STALE_LIMIT);
+        self.deadline = self.deadline.max(Instant::now() + VISIBILITY_TIMEOUT);
     }
 
-    /// Repeats an operation until it has a definite outcome: its answer, or the reason why it failed.
-    async fn decide(
+    /// Retries an operation until it has a definite outcome. Returns its result, or the reason why
+    /// it failed.
+    async fn retry_until_definite(
         &mut self,
         operation: &Operation,
     ) -> Result<Result<Value, String>, SystemError> {
@@ -188,18 +198,21 @@ impl Rehearsal<'_> {
             match self.client.perform(operation).await.outcome {
                 Outcome::Ok(value) => return Ok(Ok(value)),
                 Outcome::Fail(why) => return Ok(Err(why)),
-                Outcome::Info(why) if !self.again().await => return Err(never(operation, &why)),
+                Outcome::Info(why) if !self.wait_for_retry().await => {
+                    return Err(never_succeeds(operation, &why));
+                }
                 Outcome::Info(_) => {}
             }
         }
     }
 
-    /// Repeats an operation until it succeeds, and returns its answer.
+    /// Retries an operation until it succeeds, and returns its result.
     async fn succeed(&mut self, operation: &Operation) -> Result<Value, SystemError> {
         self.expect(operation, "", |_| true).await
     }
 
-    /// Repeats an operation until its answer is as `expected` describes.
+    /// Retries an operation until `is_expected` accepts its result. `expected` describes that
+    /// result in the error.
     async fn expect(
         &mut self,
         operation: &Operation,
@@ -210,12 +223,12 @@ impl Rehearsal<'_> {
         loop {
             let error = match self.client.perform(operation).await.outcome {
                 Outcome::Ok(value) if is_expected(&value) => return Ok(value),
-                Outcome::Ok(value) => {
-                    wrong(&format!("`{operation}` must return {expected}, but returns {value}"))
-                }
-                Outcome::Fail(why) | Outcome::Info(why) => never(operation, &why),
+                Outcome::Ok(value) => setup_error(&format!(
+                    "`{operation}` must return {expected}, but returns {value}"
+                )),
+                Outcome::Fail(why) | Outcome::Info(why) => never_succeeds(operation, &why),
             };
-            if !self.again().await {
+            if !self.wait_for_retry().await {
                 return Err(error);
             }
         }
@@ -226,18 +239,18 @@ fn cas(old: i64, new: i64) -> Operation {
     Operation::new("cas", KEY.into(), Value::list([old.into(), new.into()]))
 }
 
-fn never(operation: &Operation, why: &str) -> SystemError {
-    wrong(&format!("the workload needs `{}`, which never succeeds: {why}", operation.f))
+fn never_succeeds(operation: &Operation, why: &str) -> SystemError {
+    setup_error(&format!("the workload needs `{}`, which never succeeds: {why}", operation.f))
 }
 
-/// The value that a read found, also in a transaction.
-fn seen_by(read: &Operation, value: Value) -> Value {
+/// Returns the value that a read returned, unwrapping it if the read is a transaction.
+fn read_value(read: &Operation, value: Value) -> Value {
     let step = steps(&value).next().filter(|_| &*read.f == TRANSACTION);
     step.map_or(value, |step| step.value)
 }
 
-fn wrong(why: &str) -> SystemError {
-    SystemError::Missing(format!("before the run, one client tried out the store: {why}"))
+fn setup_error(why: &str) -> SystemError {
+    SystemError::Missing(format!("the smoke test before the run failed: {why}"))
 }
 
 #[cfg(test)]
@@ -250,28 +263,30 @@ mod tests {
 
     use super::*;
 
-    /// A store of one register or list, whose client may be wrong.
+    /// An in-memory store and client, with switches for typical mistakes.
     #[derive(Default)]
-    struct Mirror {
+    struct MockClient {
         data: BTreeMap<String, Value>,
-        /// Whether it says that every compare-and-set succeeds.
-        lies: bool,
-        /// Whether every compare-and-set does.
-        careless: bool,
-        /// Whether it finds nothing in answers to reads.
-        blind: bool,
+        /// Whether a failed compare-and-set is reported as successful.
+        hides_cas_failures: bool,
+        /// Whether compare-and-set writes without comparing.
+        skips_comparison: bool,
+        /// Whether every read returns nil.
+        reads_nil: bool,
     }
 
-    impl Mirror {
+    impl MockClient {
         fn answer(&mut self, operation: &Operation) -> Outcome {
             let found = self.data.get(&operation.key_name()).cloned().unwrap_or_default();
             match (&*operation.f, operation.expected_and_new()) {
-                ("read" | "get", _) if self.blind => return Outcome::Ok(Value::Nil),
+                ("read" | "get", _) if self.reads_nil => return Outcome::Ok(Value::Nil),
                 ("read" | "get", _) => return Outcome::Ok(found),
-                ("cas", Some((old, new))) if *old == found || self.careless => {
+                ("cas", Some((old, new))) if *old == found || self.skips_comparison => {
                     self.data.insert(operation.key_name(), new.clone());
                 }
-                ("cas", _) if !self.lies => return Outcome::Fail("another value".into()),
+                ("cas", _) if !self.hides_cas_failures => {
+                    return Outcome::Fail("another value".into());
+                }
                 ("cas", _) => {}
                 ("append" | "add", _) => {
                     let items = found.as_list().unwrap_or_default().iter().cloned();
@@ -284,7 +299,7 @@ mod tests {
         }
     }
 
-    impl Client for Mirror {
+    impl Client for MockClient {
         fn home(&self) -> Node {
             Node(1)
         }
@@ -315,32 +330,44 @@ mod tests {
         }
     }
 
-    async fn rehearsed(workload: &str, mut client: Mirror) -> Result<(), String> {
+    async fn smoke_test_result(workload: &str, mut client: MockClient) -> Result<(), String> {
         let workload: WorkloadName = workload.parse().expect(workload);
         let deadline = Instant::now() + Duration::from_millis(100);
-        let outcome = rehearse_workload(&mut client, workload, deadline).await;
+        let outcome = run_workload(&mut client, workload, deadline).await;
         outcome.map_err(|error| error.to_string())
     }
 
     #[tokio::test]
-    async fn mistakes_of_clients_are_told_from_faults_of_stores() {
+    async fn client_mistakes_are_distinguished_from_store_bugs() {
         for workload in WorkloadName::all().filter(|it| Probe::of(*it).is_some()).map(|it| it.name)
         {
-            let sound = rehearsed(workload, Mirror::default()).await;
-            assert_eq!(sound, Ok(()), "{workload}");
-            let blind = rehearsed(workload, Mirror { blind: true, ..Mirror::default() }).await;
-            assert!(blind.unwrap_err().contains("reads are to return"), "{workload}");
+            let correct = smoke_test_result(workload, MockClient::default()).await;
+            assert_eq!(correct, Ok(()), "{workload}");
+            let reads_nil = smoke_test_result(
+                workload,
+                MockClient { reads_nil: true, ..MockClient::default() },
+            )
+            .await;
+            assert!(reads_nil.unwrap_err().contains("reads should return"), "{workload}");
         }
-        let lying = rehearsed("register", Mirror { lies: true, ..Mirror::default() }).await;
+        let lying = smoke_test_result(
+            "register",
+            MockClient { hides_cas_failures: true, ..MockClient::default() },
+        )
+        .await;
         assert!(lying.unwrap_err().contains("`fail` in `[cas]`"));
-        let careless = rehearsed("register", Mirror { careless: true, ..Mirror::default() }).await;
-        assert_eq!(careless, Ok(()), "the run will show it");
+        let skips_comparison = smoke_test_result(
+            "register",
+            MockClient { skips_comparison: true, ..MockClient::default() },
+        )
+        .await;
+        assert_eq!(skips_comparison, Ok(()), "a bug in the store is left for the run to find");
     }
 
-    /// A client that does not know one function, and gives a plausible answer to all others.
-    struct Lacking(&'static str);
+    /// A client that rejects one operation, and returns a plausible result for all others.
+    struct ClientWithout(&'static str);
 
-    impl Client for Lacking {
+    impl Client for ClientWithout {
         fn home(&self) -> Node {
             Node(1)
         }
@@ -370,11 +397,11 @@ mod tests {
         // A store file cannot have `long-watch`.
         let is_other = |it: &WorkloadName| Probe::of(*it).is_none() && it.name != "long-watch";
         for workload in WorkloadName::all().filter(is_other) {
-            let complete = rehearse_workload(&mut Lacking(""), workload, Instant::now()).await;
+            let complete = run_workload(&mut ClientWithout(""), workload, Instant::now()).await;
             assert!(complete.is_ok(), "{workload}: {complete:?}");
             for &f in workload.functions {
                 cases.spawn(async move {
-                    (f, rehearse_workload(&mut Lacking(f), workload, Instant::now()).await)
+                    (f, run_workload(&mut ClientWithout(f), workload, Instant::now()).await)
                 });
             }
         }

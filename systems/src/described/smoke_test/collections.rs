@@ -6,12 +6,12 @@ use rashomon_harness::system::SystemError;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_harness::workload::bank::ACCOUNTS;
 
-use super::{KEY, MESSAGE, Rehearsal, never, wrong};
+use super::{KEY, MESSAGE, SmokeTest, never_succeeds, setup_error};
 
 /// The time to live of the lease, in milliseconds: it must outlast the smoke test on a slow machine.
 const TTL: i64 = 60_000;
 
-impl Rehearsal<'_> {
+impl SmokeTest<'_> {
     pub(super) async fn try_collection(
         &mut self,
         workload: WorkloadName,
@@ -22,17 +22,18 @@ impl Rehearsal<'_> {
             "log" => self.log().await,
             "lease" => self.lease().await,
             "watch" => self.watch().await,
-            // A store file cannot have the workloads of Maelstrom. Only their reads are known here.
+            // A store file cannot use Maelstrom's workloads, so only the read is tried for any
+            // other workload.
             _ => self.succeed(&self.read.clone()).await.map(drop),
         }
     }
 
-    /// A transfer keeps the total, so it does not matter to the run how often it was applied.
+    /// A transfer preserves the total, so applying one more than once does not affect the run.
     async fn bank(&mut self) -> Result<(), SystemError> {
         let expected = r#"all balances, as in {"a0":-1,"a1":1}"#;
         let before = self.expect(&self.read.clone(), expected, |it| total(it).is_some()).await?;
         if total(&before) != Some(0) {
-            return Err(wrong(&format!(
+            return Err(setup_error(&format!(
                 "the balances must add up to 0 at first, but are {before}"
             )));
         }
@@ -40,25 +41,26 @@ impl Rehearsal<'_> {
         self.succeed(&transfer(ACCOUNTS[1], ACCOUNTS[0], 1)).await.map(drop)
     }
 
-    /// The first drain removes what earlier runs have left.
+    /// The first drain removes messages left by earlier runs.
     async fn queue(&mut self) -> Result<(), SystemError> {
         let (drain, enqueue) = (self.read.clone(), Operation::keyless("enqueue", MESSAGE));
         self.succeed(&drain).await?;
-        for take in [Operation::keyless("dequeue", Value::Nil), drain] {
+        for consume in [Operation::keyless("dequeue", Value::Nil), drain] {
             self.extend_deadline();
-            // An attempt of unknown outcome may have taken the message, so each one gets its own.
+            // An indeterminate attempt may have consumed the message, so enqueue a new one for each
+            // attempt.
             loop {
                 let deadline = self.deadline;
                 self.succeed(&enqueue).await?;
                 self.deadline = deadline;
-                let error = match self.client.perform(&take).await.outcome {
+                let error = match self.client.perform(&consume).await.outcome {
                     Outcome::Ok(found) if contains_message(&found) => break,
                     Outcome::Ok(found) => {
-                        wrong(&format!("after `{enqueue}`, `{take}` returns {found}"))
+                        setup_error(&format!("after `{enqueue}`, `{consume}` returns {found}"))
                     }
-                    Outcome::Fail(why) | Outcome::Info(why) => never(&take, &why),
+                    Outcome::Fail(why) | Outcome::Info(why) => never_succeeds(&consume, &why),
                 };
-                if !self.again().await {
+                if !self.wait_for_retry().await {
                     return Err(error);
                 }
             }
@@ -79,10 +81,10 @@ impl Rehearsal<'_> {
     }
 
     async fn lease(&mut self) -> Result<(), SystemError> {
-        self.once(&Operation::new("grant", KEY.into(), TTL)).await?;
+        self.succeed_once(&Operation::new("grant", KEY.into(), TTL)).await?;
         self.expect(&self.read.clone(), "true", |it| *it == Value::Bool(true)).await?;
         self.succeed(&Operation::new("renew", KEY.into(), TTL)).await?;
-        self.once(&Operation::new("revoke", KEY.into(), Value::Nil)).await
+        self.succeed_once(&Operation::new("revoke", KEY.into(), Value::Nil)).await
     }
 
     async fn watch(&mut self) -> Result<(), SystemError> {
@@ -98,14 +100,17 @@ impl Rehearsal<'_> {
         self.succeed(&self.read.clone()).await.map(drop)
     }
 
-    /// Repeats an operation that can succeed only once. After an unknown outcome, a failure counts as success.
-    async fn once(&mut self, operation: &Operation) -> Result<(), SystemError> {
+    /// Retries an operation that can succeed only once. After an indeterminate attempt, a failure
+    /// counts as success.
+    async fn succeed_once(&mut self, operation: &Operation) -> Result<(), SystemError> {
         self.extend_deadline();
         loop {
             match self.client.perform(operation).await.outcome {
                 Outcome::Ok(_) => return Ok(()),
-                Outcome::Info(_) => return self.decide(operation).await.map(drop),
-                Outcome::Fail(why) if !self.again().await => return Err(never(operation, &why)),
+                Outcome::Info(_) => return self.retry_until_definite(operation).await.map(drop),
+                Outcome::Fail(why) if !self.wait_for_retry().await => {
+                    return Err(never_succeeds(operation, &why));
+                }
                 Outcome::Fail(_) => {}
             }
         }

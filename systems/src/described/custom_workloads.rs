@@ -1,4 +1,5 @@
-//! The operations and workloads that a store file defines itself: `[operations.NAME]` and `[workloads.NAME]`.
+//! Custom operations and workloads, which a store file defines in `[operations.NAME]` and
+//! `[workloads.NAME]`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,16 +10,16 @@ use rashomon_harness::subject::Subject;
 use rashomon_harness::workload::Custom;
 use serde::Deserialize;
 
-use super::answer::{Condition, Pointer};
 use super::file::{File, Headers, Request, RequestLine};
 use super::generator::PLACEHOLDERS;
-use super::template::{OfOperation, Template};
+use super::response::{Condition, Pointer};
+use super::template::{OperationScope, Template};
 
-/// An operation of the store. The client program performs it if it has no request.
+/// A custom operation. If it has no request, the client program performs it.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "Fields")]
-pub(super) struct Declared {
-    /// Whether it leaves the store unchanged.
+pub(super) struct CustomOperation {
+    /// Whether the operation is read-only.
     pub(super) read: Option<bool>,
     pub(super) request: Option<Request>,
 }
@@ -28,8 +29,8 @@ pub(super) struct Declared {
 #[serde(deny_unknown_fields)]
 struct Fields {
     read: Option<bool>,
-    request: Option<RequestLine<OfOperation>>,
-    body: Option<Template<OfOperation>>,
+    request: Option<RequestLine<OperationScope>>,
+    body: Option<Template<OperationScope>>,
     headers: Option<Headers>,
     value: Option<Pointer>,
     nil: Option<Vec<Condition>>,
@@ -38,35 +39,40 @@ struct Fields {
     elsewhere: Option<Vec<Condition>>,
 }
 
-impl TryFrom<Fields> for Declared {
+impl TryFrom<Fields> for CustomOperation {
     type Error = &'static str;
 
-    fn try_from(it: Fields) -> Result<Self, Self::Error> {
-        let Some(request) = it.request else {
-            let has_conditions = [it.nil, it.ok, it.fail, it.elsewhere].iter().any(Option::is_some);
-            if has_conditions || it.body.is_some() || it.headers.is_some() || it.value.is_some() {
+    fn try_from(fields: Fields) -> Result<Self, Self::Error> {
+        let Some(request) = fields.request else {
+            let has_conditions =
+                [fields.nil, fields.ok, fields.fail, fields.elsewhere].iter().any(Option::is_some);
+            if has_conditions
+                || fields.body.is_some()
+                || fields.headers.is_some()
+                || fields.value.is_some()
+            {
                 return Err(
                     "without `request`, the client program performs the operation, and only `read` applies",
                 );
             }
-            return Ok(Declared { read: it.read, request: None });
+            return Ok(CustomOperation { read: fields.read, request: None });
         };
         let request = Request {
             request,
-            body: it.body,
-            headers: it.headers.unwrap_or_default(),
-            value: it.value.unwrap_or_default(),
+            body: fields.body,
+            headers: fields.headers.unwrap_or_default(),
+            value: fields.value.unwrap_or_default(),
             version: None,
-            nil: it.nil.unwrap_or_default(),
-            ok: it.ok.unwrap_or_default(),
-            fail: it.fail.unwrap_or_default(),
-            elsewhere: it.elsewhere.unwrap_or_default(),
+            nil: fields.nil.unwrap_or_default(),
+            ok: fields.ok.unwrap_or_default(),
+            fail: fields.fail.unwrap_or_default(),
+            elsewhere: fields.elsewhere.unwrap_or_default(),
         };
-        Ok(Declared { read: it.read, request: Some(request) })
+        Ok(CustomOperation { read: fields.read, request: Some(request) })
     }
 }
 
-/// A workload of the store.
+/// A custom workload.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Workload {
@@ -74,9 +80,9 @@ pub(super) struct Workload {
     model_program: Option<String>,
     /// The program that generates the operations.
     pub(super) program: Option<String>,
-    /// The operations to draw from, if there is no such program.
+    /// The operations to choose from at random, if there is no `program`.
     #[serde(default)]
-    pub(super) operations: Vec<Weighted>,
+    pub(super) operations: Vec<WeightedOperation>,
     /// The number of keys in use at a time; 0 for operations without keys.
     pub(super) keys: Option<u16>,
     /// The number of operations after which a key is replaced by a fresh one.
@@ -84,29 +90,29 @@ pub(super) struct Workload {
     final_read: Option<String>,
 }
 
-/// An operation of a workload, and how often it is drawn.
+/// An operation of a custom workload, with its relative frequency.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Weighted {
+pub(super) struct WeightedOperation {
     pub(super) f: String,
-    #[serde(default = "one")]
+    #[serde(default = "default_weight")]
     pub(super) weight: u16,
-    /// Its argument, in which texts may be [`PLACEHOLDERS`].
+    /// The operation's argument, whose strings may be [`PLACEHOLDERS`].
     #[serde(default)]
     pub(super) value: Value,
 }
 
-fn one() -> u16 {
+fn default_weight() -> u16 {
     1
 }
 
 impl Workload {
-    /// Returns its commands.
+    /// Returns the commands of the workload's generator and model programs.
     pub(super) fn commands(&self) -> impl Iterator<Item = &String> {
         self.program.iter().chain(&self.model_program)
     }
 
-    /// Returns the functions that it can use.
+    /// Returns the names of the operations that the workload can generate.
     fn functions<'a>(&'a self, file: &'a File) -> Vec<&'a str> {
         let mut functions: Vec<&str> = match self.program {
             Some(_) => file.declared().collect(),
@@ -118,7 +124,7 @@ impl Workload {
         functions
     }
 
-    /// Returns its definition for the harness. Its programs run in `directory`.
+    /// Returns the workload's definition for the harness. Its model program runs in `directory`.
     pub(super) fn definition(&self, name: &str, file: &File, directory: &Path) -> Custom {
         let mut custom = match &self.model_program {
             Some(command) => Custom::with_program(name, ModelProgram::new(command, directory)),
@@ -130,7 +136,7 @@ impl Workload {
         custom
     }
 
-    /// Says what is wrong with it, if anything.
+    /// Validates the workload against the operations that `file` declares.
     pub(super) fn check(&self, file: &File) -> Result<(), String> {
         if self.model.is_some() == self.model_program.is_some() {
             return Err("give either `model`, as in `model = \"fencing-token\"` (see `rashomon list models`), or \
@@ -159,7 +165,7 @@ impl Workload {
         if let Some(f) = functions.iter().find(|f| file.declared().all(|known| known != **f)) {
             let known = file.declared().collect::<Vec<_>>().join(", ");
             return Err(format!(
-                "there is no operation `{f}`: use one of {known}, or declare it in `[operations.{f}]`"
+                "unknown operation `{f}`: use one of {known}, or declare it in `[operations.{f}]`"
             ));
         }
         if let Some(f) = self.final_read.as_ref().filter(|f| !file.is_read(f) && *f != "drain") {
@@ -181,14 +187,14 @@ impl Workload {
     }
 }
 
-/// Rejects a text that looks like a placeholder and is none.
+/// Rejects strings that look like placeholders but are unknown.
 fn check_placeholders(value: &Value) -> Result<(), String> {
     match value {
         Value::Text(text) if text.starts_with('{') && text.ends_with('}') => {
             let is_word = text[1..text.len() - 1].chars().all(|it| it.is_ascii_lowercase());
             match is_word && !PLACEHOLDERS.contains(&&**text) {
                 true => {
-                    Err(format!("there is no {text} here; there are {}", PLACEHOLDERS.join(", ")))
+                    Err(format!("unknown placeholder {text}; known: {}", PLACEHOLDERS.join(", ")))
                 }
                 false => Ok(()),
             }

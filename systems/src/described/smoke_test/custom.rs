@@ -1,4 +1,4 @@
-//! The smoke test of a store file's own workload, whose operations mean nothing to us.
+//! The smoke test of a custom workload, whose operations have unknown semantics.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -11,12 +11,13 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{Client, SystemError};
 use rashomon_harness::workload::Generator;
 
-use super::{COMPLAINT, KEY, POLL, TIMEOUT, wrong};
+use super::{CLIENT_ERROR_PREFIX, KEY, RETRY_DELAY, TIMEOUT, setup_error};
 
-/// How many operations are drawn.
-const SAMPLE: usize = 30;
+/// Number of operations to request from the generator.
+const SAMPLE_SIZE: usize = 30;
 
-/// Returns operations that the run cannot notice: those with a key, each on a reserved one, and reads.
+/// Returns generated operations that cannot affect the run: reads, and operations with a key, which
+/// is later replaced by a reserved one.
 ///
 /// # Errors
 /// When the workload's program fails.
@@ -25,7 +26,7 @@ pub(in super::super) fn sample(
     mut generator: Box<dyn Generator>,
 ) -> Result<Vec<Operation>, SystemError> {
     let (mut rng, mut sample) = (ChaCha8Rng::seed_from_u64(plan.seed), Vec::new());
-    for client in (0..usize::from(plan.concurrency)).cycle().take(SAMPLE) {
+    for client in (0..usize::from(plan.concurrency)).cycle().take(SAMPLE_SIZE) {
         let Some(operation) = generator.next_for(client, &mut rng).map_err(SystemError::Missing)?
         else {
             continue;
@@ -38,9 +39,9 @@ pub(in super::super) fn sample(
     Ok(sample)
 }
 
-/// Performs the operations of `sample` until one succeeds, and then each function once more. These may fail, but
-/// the client program must answer them properly.
-pub(in super::super) async fn rehearse(
+/// Performs the operations of `sample` until one succeeds, and then one more of each kind. Those
+/// may fail, but the client program must respond to them in the right format.
+pub(in super::super) async fn run(
     client: &mut dyn Client,
     sample: &[Operation],
     deadline: Instant,
@@ -51,29 +52,29 @@ pub(in super::super) async fn rehearse(
         let key = operation.key.as_ref().map(|_| Value::text(format!("{KEY}-{count}")));
         Operation { key, ..operation.clone() }
     };
-    let (mut complaints, mut reason) = (0, String::new());
+    let (mut client_errors, mut reason) = (0, String::new());
     for operation in sample.iter().cycle() {
         let (Outcome::Fail(why) | Outcome::Info(why)) =
             client.perform(&on_fresh_key(operation)).await.outcome
         else {
             break;
         };
-        complaints += u32::from(why.starts_with(COMPLAINT));
+        client_errors += u32::from(why.starts_with(CLIENT_ERROR_PREFIX));
         if why != TIMEOUT || reason.is_empty() {
             reason = format!("`{}`: {why}", operation.f);
         }
-        if complaints == 3 || Instant::now() > deadline {
-            return Err(wrong(&format!("no operation succeeds: {reason}")));
+        if client_errors == 3 || Instant::now() > deadline {
+            return Err(setup_error(&format!("no operation succeeds: {reason}")));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     let functions: BTreeMap<&str, &Operation> = sample.iter().map(|it| (&*it.f, it)).collect();
     for (f, operation) in functions {
         if let Outcome::Fail(why) | Outcome::Info(why) =
             client.perform(&on_fresh_key(operation)).await.outcome
-            && why.starts_with(COMPLAINT)
+            && why.starts_with(CLIENT_ERROR_PREFIX)
         {
-            return Err(wrong(&format!("`{f}`: {why}")));
+            return Err(setup_error(&format!("`{f}`: {why}")));
         }
     }
     Ok(())

@@ -1,6 +1,7 @@
-//! Nodes that run already: clients work on them, and [`faults`](super::faults) are what the file has commands for.
+//! A cluster of external nodes, which are already running. The only [`faults`](super::faults) are
+//! those for which the store file has commands.
 //!
-//! They keep what they were told, so every run has keys of its own.
+//! The nodes keep their data between runs, so every run uses its own key prefix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -26,36 +27,43 @@ use super::traffic::Traffic;
 use crate::api::{Api, Connection, Contact, Place};
 use crate::monitor::Rules;
 
-/// A cluster that others started.
-pub(super) struct Running<A> {
+/// A cluster that the run did not start.
+pub(super) struct ExternalCluster<A> {
     contact: Contact<A>,
     faults: Faults,
     traffic: Traffic,
     ports: PortWatch,
     /// The task that probes ports. Dropping the set ends it.
     _prober: JoinSet<()>,
-    /// The active faults, by their numbers.
+    /// The active faults, by id.
     active: BTreeMap<u64, ActiveFault>,
 }
 
 struct ActiveFault {
     action: Action,
-    /// What its commands were meant to do.
-    done: String,
-    /// The nodes that it was meant to stop, and whose ports were open before.
+    /// A description of the commands that were run.
+    description: String,
+    /// The target nodes of a shutdown whose ports were open before it.
     open_before: Vec<Place>,
-    /// What was observed of it, once something was.
+    /// The observed effect, once there is one.
     effect: Option<String>,
 }
 
-impl<A: Api> Running<A> {
+impl<A: Api> ExternalCluster<A> {
     pub(super) fn new(contact: Contact<A>, faults: Faults, traffic: Traffic, rules: Rules) -> Self {
         let (ports, mut prober) = (PortWatch::new(rules), JoinSet::new());
         prober.spawn(ports.clone().run(faults.places.clone(), traffic.clone()));
-        Running { contact, faults, traffic, ports, _prober: prober, active: BTreeMap::new() }
+        ExternalCluster {
+            contact,
+            faults,
+            traffic,
+            ports,
+            _prober: prober,
+            active: BTreeMap::new(),
+        }
     }
 
-    async fn carry_out(
+    async fn apply_action(
         &mut self,
         action: &Action,
         kept: &KeptFaults,
@@ -74,9 +82,9 @@ impl<A: Api> Running<A> {
         }
         fault.into_iter().for_each(|id| self.traffic.begin(id));
         self.ports.set_faulted(self.faulted(Some(action)));
-        let done = self.faults.apply(action, kept).await?;
+        let description = self.faults.apply(action, kept).await?;
         self.ports.set_faulted(self.faulted(None));
-        let is_injected = done.as_ref().is_some_and(|done| !done.is_empty());
+        let is_injected = description.as_ref().is_some_and(|description| !description.is_empty());
         for id in ends.iter().copied().chain(fault.filter(|_| !is_injected)) {
             self.traffic.end(id);
         }
@@ -84,20 +92,25 @@ impl<A: Api> Running<A> {
             self.ports.note(action);
             kept.iter().for_each(|(node, it)| self.ports.note(&Action::Node(it, [node].into())));
         }
-        let done = done.unwrap_or_else(|| "skipped: `[faults]` has no command for it".to_owned());
+        let description =
+            description.unwrap_or_else(|| "skipped: `[faults]` has no command for it".to_owned());
         let effect = closed_port(&open_before).await.filter(|_| is_injected);
         let took_effect = effect.is_some();
         if let Some(id) = fault {
-            let active =
-                ActiveFault { action: action.clone(), done: done.clone(), open_before, effect };
+            let active = ActiveFault {
+                action: action.clone(),
+                description: description.clone(),
+                open_before,
+                effect,
+            };
             self.active.insert(id, active);
         }
-        Ok(Applied { took_effect, observed: done, ended, lost: Vec::new() })
+        Ok(Applied { took_effect, observed: description, ended, lost: Vec::new() })
     }
 
-    /// Returns what was observed of a fault that is about to be healed.
+    /// Returns the observed effect of a fault that is about to be healed.
     async fn conclude(&mut self, id: u64) -> Option<Ended> {
-        let ActiveFault { action, done, open_before, effect } = self.active.remove(&id)?;
+        let ActiveFault { action, description, open_before, effect } = self.active.remove(&id)?;
         let mut effect = effect.or_else(|| self.traffic.effect(id));
         if effect.is_none() {
             effect = match &action {
@@ -111,9 +124,9 @@ impl<A: Api> Running<A> {
         }
         let took_effect = effect.is_some();
         let observed = match effect {
-            _ if done.is_empty() => done,
-            Some(effect) => format!("{done}; {effect}"),
-            None => format!("{done}; no effect was observed"),
+            _ if description.is_empty() => description,
+            Some(effect) => format!("{description}; {effect}"),
+            None => format!("{description}; no effect was observed"),
         };
         Some(Ended { fault: id, took_effect, observed })
     }
@@ -121,7 +134,7 @@ impl<A: Api> Running<A> {
     /// Returns the nodes that the active faults and `next` may make unreachable. A `cut` command may block
     /// clients too.
     fn faulted(&self, next: Option<&Action>) -> BTreeSet<Node> {
-        let mut nodes = self.faults.mute();
+        let mut nodes = self.faults.unresponsive();
         if let Some(Action::Shutdown(_, targets) | Action::Node(_, targets)) = next {
             nodes.extend(targets);
         }
@@ -142,13 +155,13 @@ async fn closed_port(places: &[Place]) -> Option<String> {
     None
 }
 
-impl<A: Api> Cluster for Running<A> {
+impl<A: Api> Cluster for ExternalCluster<A> {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         self.contact.client(number, process)
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
-        Box::pin(async { self.contact.leader(&self.faults.mute()).await })
+        Box::pin(async { self.contact.leader(&self.faults.unresponsive()).await })
     }
 
     fn apply<'a>(
@@ -157,7 +170,9 @@ impl<A: Api> Cluster for Running<A> {
         fault: Option<u64>,
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
-        Box::pin(async move { self.carry_out(action, &KeptFaults::default(), fault, ends).await })
+        Box::pin(
+            async move { self.apply_action(action, &KeptFaults::default(), fault, ends).await },
+        )
     }
 
     fn apply_keeping<'a>(
@@ -166,7 +181,7 @@ impl<A: Api> Cluster for Running<A> {
         kept: &'a KeptFaults,
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
-        Box::pin(self.carry_out(action, kept, None, ends))
+        Box::pin(self.apply_action(action, kept, None, ends))
     }
 
     fn took_effect(&self, mut faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
@@ -196,7 +211,7 @@ impl<A: Api> Cluster for Running<A> {
     }
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
-        Box::pin(async { self.contact.settled(nodes, &self.faults.mute()).await })
+        Box::pin(async { self.contact.settled(nodes, &self.faults.unresponsive()).await })
     }
 
     fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
@@ -207,7 +222,7 @@ impl<A: Api> Cluster for Running<A> {
     }
 }
 
-/// What stands before every key of a run that begins now.
+/// Returns a key prefix for a new run, based on the current time.
 pub(super) fn prefix() -> Arc<str> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     format!("{:x}-", now.as_millis()).into()
@@ -219,7 +234,7 @@ pub(super) fn first_request_id() -> u64 {
     RandomState::new().hash_one(SystemTime::now()) >> 34
 }
 
-/// A connection that puts something before every key.
+/// A connection that adds a prefix to every key.
 pub(super) struct Prefixed {
     pub(super) connection: Box<dyn Connection>,
     pub(super) prefix: Arc<str>,
@@ -237,26 +252,28 @@ impl Prefixed {
         let sent = Operation { f: operation.f.clone(), key, value };
         match self.connection.send(place, &sent, within).await {
             Attempt::Done(value) if is_transaction => {
-                let asked = operation.steps();
-                let own =
-                    |place: usize, key: &Value| asked.get(place).map_or(key, |it| &it.key).clone();
-                Attempt::Done(with_keys(&value, own))
+                let requested = operation.steps();
+                let original_key = |index: usize, key: &Value| {
+                    requested.get(index).map_or(key, |it| &it.key).clone()
+                };
+                Attempt::Done(with_keys(&value, original_key))
             }
             // A watch covers all keys, including those of earlier runs.
             Attempt::Done(value) if &*operation.f == "watch" => {
-                let own = |key: &Value| key.as_text()?.strip_prefix(&*self.prefix).map(Value::text);
-                Attempt::Done(map_events(&value, own))
+                let original_key =
+                    |key: &Value| key.as_text()?.strip_prefix(&*self.prefix).map(Value::text);
+                Attempt::Done(map_events(&value, original_key))
             }
             attempt => attempt,
         }
     }
 }
 
-/// The steps of a transaction with other keys.
+/// Returns the steps of a transaction with their keys replaced by `rename`.
 fn with_keys(value: &Value, rename: impl Fn(usize, &Value) -> Value) -> Value {
     let renamed = steps(value)
         .enumerate()
-        .map(|(place, step)| Step { key: rename(place, &step.key), ..step });
+        .map(|(index, step)| Step { key: rename(index, &step.key), ..step });
     Value::list(renamed.map(Value::from))
 }
 
@@ -284,7 +301,7 @@ mod tests {
     use super::super::template::tests::places;
     use super::*;
 
-    /// Answers with what it was sent.
+    /// A connection that returns the operation that it was sent.
     struct Echo;
 
     impl Connection for Echo {
@@ -302,7 +319,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn keys_are_a_run_s_own() {
+    async fn keys_are_prefixed_per_run() {
         let mut prefixed = Prefixed { connection: Box::new(Echo), prefix: "7-".into() };
         let mut answer = async |operation: Operation| {
             prefixed.send(places()[0], &operation, Duration::ZERO).await
@@ -313,7 +330,7 @@ mod tests {
         assert_eq!(
             answer(txn.clone()).await,
             Attempt::Done(txn.value.clone()),
-            "they are put back"
+            "the prefix is removed from the result"
         );
         let sent = with_keys(&txn.value, |_, key| Value::text(format!("7-{}", key.name())));
         assert_eq!(sent.to_string(), r#"[["r" "7-x" nil] ["w" "7-y" 1]]"#);
