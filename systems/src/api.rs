@@ -1,5 +1,6 @@
-//! How clients speak to the nodes of databases that others built, and what is known of those nodes: the same
-//! for nodes that a run starts ([`hosted`](crate::hosted)) and for nodes that run already.
+//! The client-side interface to third-party databases: connections, status queries and retries. It
+//! is shared by nodes that a run starts ([`hosted`](crate::hosted)) and by external nodes, which
+//! are already running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -17,15 +18,15 @@ use rashomon_harness::system::{BoxFuture, Client, Leader, SystemError, Unsettled
 use rashomon_harness::workload::{Generator, WorkloadName};
 use rashomon_nemesis::Node;
 
-/// Why an operation ended that a node did not answer in time.
+/// The error text of an operation that timed out.
 pub(crate) const TIMEOUT: &str = "timeout";
 
-/// How long an administrative action may take.
-const ADMIN_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout of an administrative action.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the error for an administrative action that does not exist.
 pub(crate) fn unknown_action(action: &str) -> String {
-    format!("there is no action `{action}`")
+    format!("unknown action `{action}`")
 }
 
 /// Removes convergence from `guarantees` if there is a single node, because it could never be decided.
@@ -34,12 +35,13 @@ pub(crate) fn for_size(nodes: u16, mut guarantees: Guarantees) -> Guarantees {
     guarantees
 }
 
-/// A compare-and-set that found another value, and does not say which.
+/// Returns the outcome of a compare-and-set that failed without reporting the current value.
 pub(crate) fn mismatch() -> Attempt {
     Attempt::Refused(format!("{MISMATCH}another one"))
 }
 
-/// What an attempt came to that got no answer: one that may have taken effect must not be made again.
+/// Returns the outcome of an attempt that got no response. It is indeterminate if it may have taken
+/// effect, and can otherwise be retried at another node.
 pub(crate) fn unanswered(may_have_taken_effect: bool, why: String) -> Attempt {
     match may_have_taken_effect {
         true => Attempt::Unsure(why),
@@ -47,128 +49,130 @@ pub(crate) fn unanswered(may_have_taken_effect: bool, why: String) -> Attempt {
     }
 }
 
-/// A node, and where clients reach it.
+/// A node and the address at which it serves clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) node: Node,
     pub(crate) address: SocketAddr,
 }
 
-/// The places of a cluster: `n1` first.
+/// The endpoints of all nodes of a cluster, ordered by node number.
 pub(crate) type Places = Arc<[Place]>;
 
-/// The node that a custom fault is for.
+/// The node into which a custom fault is injected.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) place: Place,
     pub(crate) places: Places,
-    /// The id of its process, if the run has started one.
+    /// The node's process id, if the run started the node.
     pub(crate) pid: Option<u32>,
 }
 
-/// The places of a cluster whose members may come and go: its clients see that.
+/// The current membership of a cluster. It is shared with the clients, so that they see nodes join
+/// and leave.
 #[derive(Clone, Debug)]
-pub(crate) struct Members(Arc<RwLock<Roster>>);
+pub(crate) struct Members(Arc<RwLock<MemberList>>);
 
 #[derive(Debug)]
-struct Roster {
+struct MemberList {
     places: Places,
-    /// The nodes that clients leave alone: those whose role serves none, and those that are not known to be members
-    /// yet, and so might serve data that no other node has.
-    guests: BTreeSet<Node>,
+    /// Nodes that clients must not contact: nodes whose role serves no clients, and joining nodes,
+    /// which might serve data that no other node has.
+    hidden: BTreeSet<Node>,
 }
 
 impl Members {
-    fn new(places: Places, guests: BTreeSet<Node>) -> Self {
-        Members(Arc::new(RwLock::new(Roster { places, guests })))
+    fn new(places: Places, hidden: BTreeSet<Node>) -> Self {
+        Members(Arc::new(RwLock::new(MemberList { places, hidden })))
     }
 
-    /// All that were started and have not left.
+    /// Returns all nodes that were started and have not left the cluster.
     pub(crate) fn now(&self) -> Places {
         self.0.read().unwrap_or_else(PoisonError::into_inner).places.clone()
     }
 
-    /// Those that clients may ask.
+    /// Returns the nodes that clients may contact.
     fn serving(&self) -> Places {
-        let Roster { places, guests } = &*self.0.read().unwrap_or_else(PoisonError::into_inner);
-        if guests.is_empty() {
+        let MemberList { places, hidden } = &*self.0.read().unwrap_or_else(PoisonError::into_inner);
+        if hidden.is_empty() {
             return places.clone();
         }
-        places.iter().filter(|place| !guests.contains(&place.node)).copied().collect()
+        places.iter().filter(|place| !hidden.contains(&place.node)).copied().collect()
     }
 
-    /// One is started that is to become a member.
-    pub(crate) fn invite(&self, place: Place) {
-        self.change(|roster| {
-            roster.places = with(&roster.places, place);
-            roster.guests.insert(place.node);
+    /// Adds a node that is joining. Clients do not contact it until [`Self::join`] is called.
+    pub(crate) fn add_joining(&self, place: Place) {
+        self.change(|list| {
+            list.places = with_place(&list.places, place);
+            list.hidden.insert(place.node);
         });
     }
 
-    /// It is one.
+    /// Marks `node` as a full member, which clients may contact.
     pub(crate) fn join(&self, node: Node) {
-        self.change(|roster| _ = roster.guests.remove(&node));
+        self.change(|list| _ = list.hidden.remove(&node));
     }
 
     pub(crate) fn leave(&self, node: Node) {
-        self.change(|roster| roster.places = without(&roster.places, node).collect());
+        self.change(|list| list.places = without_node(&list.places, node).collect());
     }
 
-    fn change(&self, change: impl FnOnce(&mut Roster)) {
+    fn change(&self, change: impl FnOnce(&mut MemberList)) {
         change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner));
     }
 }
 
-/// The same places and one more, in order.
-fn with(places: &Places, place: Place) -> Places {
-    let mut all: Vec<Place> = without(places, place.node).chain([place]).collect();
+/// Returns `places` with `place` added, ordered by node number.
+fn with_place(places: &Places, place: Place) -> Places {
+    let mut all: Vec<Place> = without_node(places, place.node).chain([place]).collect();
     all.sort_by_key(|place| place.node);
     all.into()
 }
 
-fn without(places: &Places, node: Node) -> impl Iterator<Item = Place> {
+fn without_node(places: &Places, node: Node) -> impl Iterator<Item = Place> {
     places.iter().filter(move |place| place.node != node).copied()
 }
 
-/// The place of a node, or of the next one if it has left.
-fn at(places: &Places, node: Node) -> Place {
+/// Returns the endpoint of `node`, or of the next node if `node` has left the cluster.
+fn place_or_next(places: &Places, node: Node) -> Place {
     places.iter().find(|place| place.node >= node).copied().unwrap_or(places[0])
 }
 
-/// The node with the highest number.
-fn last(places: &Places) -> u16 {
+/// Returns the highest node number.
+fn highest_number(places: &Places) -> u16 {
     places.last().map_or(1, |place| place.node.0)
 }
 
-/// What a node says of itself.
+/// The status that a node reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Said {
-    /// Whether it leads.
+    /// Whether the node considers itself the leader.
     pub(crate) leads: bool,
-    /// Its term.
+    /// The node's current term.
     pub(crate) term: u64,
-    /// How far it has come: equal where nodes have the same.
+    /// The node's position in the replicated log. Nodes with the same data report the same index.
     pub(crate) index: u64,
 }
 
-/// How to speak to the nodes of a database.
+/// The database-specific part of querying nodes and connecting clients.
 pub(crate) trait Api: Clone + Send + Sync + 'static {
-    /// What a node says of itself, if it does within a short time.
+    /// Queries a node's status. Returns `None` if the node does not respond promptly.
     fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>>;
 
-    /// Like [`Self::ask`], after the work has ended. May use slower requests for an exact answer.
+    /// Like [`Self::ask`], but for use after the workload has ended. May use slower requests to get
+    /// an exact status.
     fn ask_at_rest(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
         self.ask(place)
     }
 
-    /// A client's connection, which is used at its home node first.
+    /// Creates the connection of a client whose first request goes to `home`.
     ///
     /// # Errors
-    /// When there can be none.
+    /// When the connection cannot be created.
     fn connect(&self, home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError>;
 
-    /// Performs an administrative action at one of `places`. Returns what was done, or why it failed. The caller
-    /// limits the time.
+    /// Performs an administrative action at one of `places`. Returns a description of the result,
+    /// or the reason for the failure. The caller applies the timeout.
     fn admin<'a>(
         &'a self,
         action: &'a str,
@@ -185,7 +189,7 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
         _target: Target,
         _is_active: bool,
     ) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(async move { Err(format!("there is no fault `{name}`")) })
+        Box::pin(async move { Err(format!("unknown fault `{name}`")) })
     }
 
     /// Heals the custom faults that are still active.
@@ -193,7 +197,7 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
         Box::pin(async {})
     }
 
-    /// Returns the generator of the plan's workload, if that is the store's own.
+    /// Returns the generator of the plan's workload, if the store defines that workload.
     fn generator(&self, _plan: &Plan) -> Option<Box<dyn Generator>> {
         None
     }
@@ -208,17 +212,18 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
         true
     }
 
-    /// Whether a connection talks to the node that it is given. One that does not can still name the node that answered.
+    /// Whether a connection sends requests to the node that it is given. A connection that picks
+    /// its own node can still report which node responded.
     fn chooses_nodes(&self) -> bool {
         true
     }
 
-    /// Whether one of the nodes leads the others.
+    /// Whether the database has a leader.
     fn has_leader(&self) -> bool {
         true
     }
 
-    /// Whether a write that is sent again takes effect once.
+    /// Whether a retried write takes effect at most once.
     fn retries_safe(&self) -> bool {
         false
     }
@@ -230,12 +235,12 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
     }
 }
 
-/// What a client keeps between its operations.
+/// A client's connection state, which is kept between operations.
 pub(crate) trait Connection: Send {
-    /// Another operation begins; it may be sent several times.
+    /// Marks the start of a new operation, which may be sent several times.
     fn begin(&mut self) {}
 
-    /// Sends an operation to a node once.
+    /// Sends `operation` to a node once, without retrying.
     fn send<'a>(
         &'a mut self,
         place: Place,
@@ -243,26 +248,28 @@ pub(crate) trait Connection: Send {
         within: Duration,
     ) -> BoxFuture<'a, Attempt>;
 
-    /// The node that has answered the last time, if that may be another than the one that was asked.
+    /// Returns the node that sent the last response, if it can differ from the node that was
+    /// addressed.
     fn answered(&self) -> Option<Node> {
         None
     }
 }
 
-/// What the nodes of a cluster say; `None` for those that do not answer.
-pub(crate) type Told = BTreeMap<Node, Option<Said>>;
+/// The status of each node of a cluster; `None` for a node that did not respond.
+pub(crate) type Statuses = BTreeMap<Node, Option<Said>>;
 
-/// The nodes of a running cluster, as its clients see them.
+/// A handle for querying the nodes of a running cluster and creating its clients.
 #[derive(Clone, Debug)]
 pub(crate) struct Contact<A> {
     pub(crate) api: A,
     pub(crate) members: Members,
     timeout: Duration,
     workload: WorkloadName,
-    /// Whether a client asks its home node alone: it is on the same side of every partition.
-    stays: bool,
-    /// Whether a client changes its home with each operation.
-    roams: bool,
+    /// Whether each client contacts only its home node, so that it is on that node's side of every
+    /// partition.
+    sticky: bool,
+    /// Whether each client moves to another home node after every operation.
+    rotates_home: bool,
 }
 
 impl<A: Api> Contact<A> {
@@ -271,7 +278,14 @@ impl<A: Api> Contact<A> {
         let internal =
             places.iter().map(|it| it.node).filter(|it| !api.serves_clients(*it)).collect();
         let (members, workload) = (Members::new(places, internal), plan.workload);
-        Contact { api, members, timeout, workload, stays: plan.client_links, roams: plan.roam }
+        Contact {
+            api,
+            members,
+            timeout,
+            workload,
+            sticky: plan.client_links,
+            rotates_home: plan.roam,
+        }
     }
 
     /// Returns the nodes whose role serves no clients.
@@ -298,36 +312,37 @@ impl<A: Api> Contact<A> {
                     api.custom_fault(&name, Target { place, places, pid }, is_active).await
                 }
                 None if is_active => Err(format!("{node} is not a member")),
-                // It has left the cluster, and is healed when the run ends.
+                // The node has left the cluster. Its fault is healed when the run ends.
                 None => Ok(()),
             }
         })
     }
 
-    /// What all nodes say of themselves, asked at the same time; nothing of those that are known to be mute.
-    pub(crate) async fn ask(&self, mute: &BTreeSet<Node>) -> Told {
-        self.ask_with(A::ask, mute).await
+    /// Queries the status of all nodes concurrently. Nodes in `unresponsive` are not queried, and
+    /// map to `None`.
+    pub(crate) async fn ask(&self, unresponsive: &BTreeSet<Node>) -> Statuses {
+        self.ask_with(A::ask, unresponsive).await
     }
 
     async fn ask_with(
         &self,
         ask: fn(&A, Place) -> BoxFuture<'_, Option<Said>>,
-        mute: &BTreeSet<Node>,
-    ) -> Told {
+        unresponsive: &BTreeSet<Node>,
+    ) -> Statuses {
         let places = self.members.now();
-        let asked = places.iter().copied().map(|place| {
-            let (api, is_mute) = (self.api.clone(), mute.contains(&place.node));
-            let ask = async move { if is_mute { None } else { ask(&api, place).await } };
+        let queries = places.iter().copied().map(|place| {
+            let (api, is_unresponsive) = (self.api.clone(), unresponsive.contains(&place.node));
+            let ask = async move { if is_unresponsive { None } else { ask(&api, place).await } };
             (place.node, tokio::spawn(ask))
         });
-        let mut told = Told::new();
-        for (node, answer) in asked.collect::<Vec<_>>() {
-            told.insert(node, answer.await.ok().flatten());
+        let mut statuses = Statuses::new();
+        for (node, answer) in queries.collect::<Vec<_>>() {
+            statuses.insert(node, answer.await.ok().flatten());
         }
-        told
+        statuses
     }
 
-    /// Performs an administrative action at `node`, within [`ADMIN_LIMIT`].
+    /// Performs an administrative action at `node`, within [`ADMIN_TIMEOUT`].
     pub(crate) fn admin(
         &self,
         action: &str,
@@ -337,125 +352,138 @@ impl<A: Api> Contact<A> {
         Box::pin(async move {
             let at = places.iter().find(|place| place.node == node);
             let at = at.ok_or_else(|| format!("{node} is not a member"))?;
-            let result = tokio::time::timeout(ADMIN_LIMIT, api.admin(&action, *at, &places)).await;
-            result.map_err(|_| format!("no answer within {ADMIN_LIMIT:?}"))?
+            let result =
+                tokio::time::timeout(ADMIN_TIMEOUT, api.admin(&action, *at, &places)).await;
+            result.map_err(|_| format!("no answer within {ADMIN_TIMEOUT:?}"))?
         })
     }
 
-    /// The node that leads.
-    pub(crate) async fn leader(&self, mute: &BTreeSet<Node>) -> Option<Leader> {
-        if self.api.has_leader() { leader(&self.ask(mute).await) } else { None }
+    /// Returns the current leader, if there is one.
+    pub(crate) async fn leader(&self, unresponsive: &BTreeSet<Node>) -> Option<Leader> {
+        if self.api.has_leader() { leader(&self.ask(unresponsive).await) } else { None }
     }
 
-    /// Whether all nodes answer, and one leads if one should.
+    /// Whether all nodes respond and, if the database needs a leader, one is elected.
     pub(crate) async fn serves(&self) -> bool {
-        let told = self.ask(&BTreeSet::new()).await;
-        told.values().all(Option::is_some) && !self.lacks_leader(&told)
+        let statuses = self.ask(&BTreeSet::new()).await;
+        statuses.values().all(Option::is_some) && !self.lacks_leader(&statuses)
     }
 
-    /// Whether these nodes serve and have applied the same.
+    /// Checks that all of `nodes` respond and have applied the same log entries.
     pub(crate) async fn settled(
         &self,
         nodes: &BTreeSet<Node>,
-        mute: &BTreeSet<Node>,
+        unresponsive: &BTreeSet<Node>,
     ) -> Result<(), Unsettled> {
-        let mut told = self.ask_with(A::ask_at_rest, mute).await;
-        told.retain(|node, _| nodes.contains(node));
-        let state = progress(&told);
+        let mut statuses = self.ask_with(A::ask_at_rest, unresponsive).await;
+        statuses.retain(|node, _| nodes.contains(node));
+        let state = progress(&statuses);
         let unsettled = |why: String| Err(Unsettled { why, state });
-        if let Some((node, _)) = told.iter().find(|(_, said)| said.is_none()) {
+        if let Some((node, _)) = statuses.iter().find(|(_, status)| status.is_none()) {
             return unsettled(format!("{node} does not answer"));
         }
-        told.retain(|node, _| self.api.is_replica(*node));
-        let mut said = told.iter().filter_map(|(node, said)| said.map(|said| (node, said)));
-        let Some((first, known)) = said.next() else { return Ok(()) };
-        match said.find(|(_, said)| (said.term, said.index) != (known.term, known.index)) {
+        statuses.retain(|node, _| self.api.is_replica(*node));
+        let mut replicas =
+            statuses.iter().filter_map(|(node, status)| status.map(|status| (node, status)));
+        let Some((first, reference)) = replicas.next() else { return Ok(()) };
+        match replicas
+            .find(|(_, status)| (status.term, status.index) != (reference.term, reference.index))
+        {
             Some((node, other)) => {
-                let values = match known.term == other.term {
-                    true => format!("positions {} and {}", known.index, other.index),
-                    false => format!("terms {} and {}", known.term, other.term),
+                let values = match reference.term == other.term {
+                    true => format!("positions {} and {}", reference.index, other.index),
+                    false => format!("terms {} and {}", reference.term, other.term),
                 };
-                unsettled(format!("{first} and {node} have not applied the same ({values})"))
+                unsettled(format!(
+                    "{first} and {node} have not applied the same entries ({values})"
+                ))
             }
-            None if self.lacks_leader(&told) => unsettled("no node leads".into()),
+            None if self.lacks_leader(&statuses) => unsettled("no node leads".into()),
             None => Ok(()),
         }
     }
 
-    fn lacks_leader(&self, told: &Told) -> bool {
-        self.api.has_leader() && leader(told).is_none()
+    fn lacks_leader(&self, statuses: &Statuses) -> bool {
+        self.api.has_leader() && leader(statuses).is_none()
     }
 
-    /// A client; its number spreads the clients over the nodes.
+    /// Creates a client. `number` selects its home node, which spreads clients over the cluster.
     pub(crate) fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         let places = self.members.serving();
-        // The number of a final reader is that of its node, less one.
+        // For a final reader, `number` is its node's number minus one.
         let home = match process < FINAL_READERS && !self.internal_nodes().is_empty() {
             true => places[usize::from(number) % places.len()],
-            false => at(&places, Node(number % last(&places) + 1)),
+            false => place_or_next(&places, Node(number % highest_number(&places) + 1)),
         };
         let connection = self.api.connect(home, &places)?;
         let is_pinned = process >= FINAL_READERS && self.api.pins_final_reads();
-        Ok(Box::new(Pursuer { contact: self.clone(), connection, home: home.node, is_pinned }))
+        Ok(Box::new(RetryingClient {
+            contact: self.clone(),
+            connection,
+            home: home.node,
+            is_pinned,
+        }))
     }
 }
 
-/// The last line of a log: what a program said when it gave up.
+/// Returns the last non-empty line of a log, which usually explains why the process exited.
 pub(crate) fn last_line(log: &Path) -> Option<String> {
     let bytes = crate::monitor::log::tail(log, 0);
     let text = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(4_096)..]);
     text.lines().map(str::trim).rfind(|line| !line.is_empty()).map(str::to_owned)
 }
 
-/// Changes while nodes come back, or while the last of them catches up. A leader may write something by itself, and
-/// that brings nobody nearer.
-fn progress(told: &Told) -> u64 {
-    let last = told.values().flatten().map(|said| said.index).min().unwrap_or(0);
-    let answering = told.values().flatten().count();
-    // So many are gone for good if nothing changes; how far the others are does not matter then.
-    let last = if answering == told.len() { last } else { 0 };
-    last.wrapping_add((answering as u64) << 56)
+/// Returns a value that changes when a node comes back or the slowest node catches up. Entries that
+/// a leader writes in the background do not change it, because they are not progress towards
+/// convergence.
+fn progress(statuses: &Statuses) -> u64 {
+    let slowest = statuses.values().flatten().map(|status| status.index).min().unwrap_or(0);
+    let responding = statuses.values().flatten().count();
+    // While a node is unresponsive, the positions of the others do not count as progress.
+    let slowest = if responding == statuses.len() { slowest } else { 0 };
+    slowest.wrapping_add((responding as u64) << 56)
 }
 
-/// The node that leads: of two that claim to, the one with the later term.
-fn leader(told: &Told) -> Option<Leader> {
-    let leads = |(node, said): (&Node, &Option<Said>)| {
-        let said = said.filter(|said| said.leads)?;
-        Some(Leader { node: *node, term: said.term })
+/// Returns the leader. If several nodes claim to lead, the one with the highest term wins.
+fn leader(statuses: &Statuses) -> Option<Leader> {
+    let leads = |(node, status): (&Node, &Option<Said>)| {
+        let status = status.filter(|status| status.leads)?;
+        Some(Leader { node: *node, term: status.term })
     };
-    told.iter().filter_map(leads).max_by_key(|leader| leader.term)
+    statuses.iter().filter_map(leads).max_by_key(|leader| leader.term)
 }
 
-/// A client that goes from node to node until its operation ends.
-struct Pursuer<A> {
+/// A client that retries an operation at other nodes until it has an outcome or times out.
+struct RetryingClient<A> {
     contact: Contact<A>,
     connection: Box<dyn Connection>,
     home: Node,
-    /// Whether it leaves a node only if that node sends it elsewhere.
+    /// Whether the client stays at its node after an indeterminate attempt, and moves on only if it
+    /// is redirected.
     is_pinned: bool,
 }
 
-impl<A: Api> Pursuer<A> {
-    async fn pursue(&mut self, operation: &Operation) -> Answer {
-        let Contact { api, members, timeout, workload, stays, roams } = &self.contact;
+impl<A: Api> RetryingClient<A> {
+    async fn perform_with_retries(&mut self, operation: &Operation) -> Answer {
+        let Contact { api, members, timeout, workload, sticky, rotates_home } = &self.contact;
         let places = members.serving();
         let deadline = Instant::now() + *timeout;
-        let left = || deadline.saturating_duration_since(Instant::now());
-        let nodes = last(&places);
-        self.home = at(&places, self.home).node;
-        let mut pursuit = Pursuit::new(self.home, nodes, workload.is_read(operation))
+        let remaining = || deadline.saturating_duration_since(Instant::now());
+        let nodes = highest_number(&places);
+        self.home = place_or_next(&places, self.home).node;
+        let mut retry = Pursuit::new(self.home, nodes, workload.is_read(operation))
             .repeating(api.retries_safe())
             .rejections_per_attempt();
-        if *roams {
+        if *rotates_home {
             self.home = Node(self.home.0 % nodes + 1);
         }
         self.connection.begin();
         loop {
-            let place = at(&places, pursuit.node);
-            pursuit.node = place.node;
-            let attempt = self.connection.send(place, operation, left()).await;
-            let stays = *stays || self.is_pinned && matches!(attempt, Attempt::Unsure(_));
-            match pursuit.after(attempt, left()) {
+            let place = place_or_next(&places, retry.node);
+            retry.node = place.node;
+            let attempt = self.connection.send(place, operation, remaining()).await;
+            let sticky = *sticky || self.is_pinned && matches!(attempt, Attempt::Unsure(_));
+            match retry.after(attempt, remaining()) {
                 Next::Ask => {}
                 Next::AskLater => tokio::time::sleep(PAUSE).await,
                 Next::End(answer) => {
@@ -463,14 +491,14 @@ impl<A: Api> Pursuer<A> {
                     return Answer { node, ..answer };
                 }
             }
-            if stays {
-                pursuit.node = place.node;
+            if sticky {
+                retry.node = place.node;
             }
         }
     }
 }
 
-impl<A: Api> Client for Pursuer<A> {
+impl<A: Api> Client for RetryingClient<A> {
     fn home(&self) -> Node {
         self.home
     }
@@ -482,7 +510,7 @@ impl<A: Api> Client for Pursuer<A> {
     fn renew(&mut self, _process: u64) {}
 
     fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
-        Box::pin(self.pursue(operation))
+        Box::pin(self.perform_with_retries(operation))
     }
 }
 
@@ -491,32 +519,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_asks_a_node_that_has_left_comes_to_the_next() {
+    fn requests_for_a_departed_node_go_to_the_next_node() {
         let place = |node| Place { node: Node(node), address: ([10, 0, 0, 1], node).into() };
         let members = Members::new([1, 2, 3].map(place).into(), BTreeSet::new());
         members.leave(Node(2));
-        members.invite(place(5));
-        assert_eq!((members.now().len(), last(&members.serving())), (3, 3), "not a member yet");
+        members.add_joining(place(5));
+        assert_eq!(
+            (members.now().len(), highest_number(&members.serving())),
+            (3, 3),
+            "not a member yet"
+        );
         members.join(Node(5));
         let places = members.serving();
         let nodes = |numbers: &[u16]| -> Vec<u16> {
-            numbers.iter().map(|number| at(&places, Node(*number)).node.0).collect()
+            numbers.iter().map(|number| place_or_next(&places, Node(*number)).node.0).collect()
         };
-        assert_eq!((nodes(&[1, 2, 3, 4, 5, 6]), last(&places)), (vec![1, 3, 3, 5, 5, 1], 5));
+        assert_eq!(
+            (nodes(&[1, 2, 3, 4, 5, 6]), highest_number(&places)),
+            (vec![1, 3, 3, 5, 5, 1], 5)
+        );
     }
 
     #[test]
-    fn what_a_leader_writes_by_itself_is_no_progress() {
-        let told = |indices: &[Option<u64>]| -> u64 {
-            let said = |index: u64| Said { leads: index > 90, term: 1, index };
-            progress(&(1..).map(Node).zip(indices.iter().map(|it| it.map(said))).collect())
+    fn background_writes_of_the_leader_are_not_progress() {
+        let progress_of = |indices: &[Option<u64>]| -> u64 {
+            let status = |index: u64| Said { leads: index > 90, term: 1, index };
+            progress(&(1..).map(Node).zip(indices.iter().map(|it| it.map(status))).collect())
         };
-        let stuck = told(&[Some(100), Some(99), Some(50)]);
-        assert_eq!(told(&[Some(107), Some(107), Some(50)]), stuck, "the third stands still");
-        assert_ne!(told(&[Some(107), Some(107), Some(51)]), stuck);
-        let down = told(&[Some(100), Some(99), None]);
-        assert_eq!(told(&[Some(107), Some(107), None]), down, "the third is still away");
-        assert_ne!(stuck, down, "it has come back");
-        assert_ne!(told(&[Some(100), None, None]), down);
+        let stuck = progress_of(&[Some(100), Some(99), Some(50)]);
+        assert_eq!(progress_of(&[Some(107), Some(107), Some(50)]), stuck, "n3 makes no progress");
+        assert_ne!(progress_of(&[Some(107), Some(107), Some(51)]), stuck);
+        let down = progress_of(&[Some(100), Some(99), None]);
+        assert_eq!(progress_of(&[Some(107), Some(107), None]), down, "n3 is still down");
+        assert_ne!(stuck, down, "n3 has come back");
+        assert_ne!(progress_of(&[Some(100), None, None]), down);
     }
 }

@@ -1,12 +1,13 @@
-//! Finds the programs and scripts that a command names, so that a run can record their checksums.
+//! Finds the binaries and scripts that a command refers to, so that a run can record their
+//! checksums.
 //!
 //! This splits words roughly as a shell does. It does not expand variables or patterns.
 
 use std::path::{Path, PathBuf};
 
-/// Programs whose argument is another program.
+/// Commands that run another command, given as their argument.
 const WRAPPERS: [&str; 6] = ["env", "exec", "nice", "nohup", "setsid", "timeout"];
-/// The extensions of files that a command writes, and that change in every run.
+/// Extensions of output files, which change in every run.
 const OUTPUTS: [&str; 5] = ["log", "out", "err", "pid", "db"];
 
 /// Returns the program that `command` runs in `directory`, and the existing files among its arguments.
@@ -22,7 +23,7 @@ pub(crate) fn programs(command: &str, directory: &Path) -> Vec<PathBuf> {
     program.map(PathBuf::from).into_iter().chain(files(&words, directory)).collect()
 }
 
-/// Returns the existing files that `words` name, except those that are written.
+/// Returns the existing files that `words` name, except output files.
 pub(crate) fn files(words: &[String], directory: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for (index, word) in words.iter().enumerate() {
@@ -36,7 +37,7 @@ pub(crate) fn files(words: &[String], directory: &Path) -> Vec<PathBuf> {
         if file.is_file() {
             files.push(file);
         } else if word.contains(' ') {
-            // It may be a script, as in `sh -c './store --fast'`.
+            // The word may be an inline script, as in `sh -c './store --fast'`.
             files.extend(self::files(&self::words(word), directory));
         }
     }

@@ -13,25 +13,25 @@ use rashomon_harness::system::SystemError;
 use rashomon_nemesis::hosts::Confinement;
 use regex::Regex;
 
-/// How deep includes may nest. It ends cycles.
-const INCLUDE_DEPTH: usize = 10;
+/// Maximum nesting depth of includes. The limit also breaks include cycles.
+const MAX_INCLUDE_DEPTH: usize = 10;
 
-/// An include of MariaDB, NATS, PostgreSQL or Redis.
+/// Matches an include directive of MariaDB, NATS, PostgreSQL or Redis.
 static INCLUDE: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"(?ix)^\s* (?<key>!?include(?:dir|_dir|_if_exists)?) [\s=]+
         (?: "(?<a>[^"]*)" | '(?<b>[^']*)' | (?<c>[^\s;,]+) )"#;
     Regex::new(pattern).expect("the pattern is valid")
 });
 
-/// An absolute path, quoted or not. The second slash of a URL does not begin one.
+/// Matches an absolute path, quoted or not, but not the `//` of a URL.
 static PATH: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"(?x) "(?<a>/[^/";,][^";,]*)" | '(?<b>/[^/';,][^';,]*)'
         | (?:^|[\s=:,;'"\[(]) (?<c>/[^/\s'",;:)\]}][^\s'",;:)\]}]*)"#;
     Regex::new(pattern).expect("the pattern is valid")
 });
 
-/// Where software and its settings are installed. Nodes only read there.
-const INSTALLED: [&str; 21] = [
+/// System directories for installed software and its settings. Nodes only read from them.
+const SYSTEM_DIRECTORIES: [&str; 21] = [
     "/bin",
     "/dev",
     "/etc",
@@ -55,7 +55,7 @@ const INSTALLED: [&str; 21] = [
     "/usr/share",
 ];
 
-/// A configuration with the text of its includes in their place.
+/// A configuration file with its includes expanded in place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Configuration {
     text: String,
@@ -63,7 +63,7 @@ pub(crate) struct Configuration {
     sources: Vec<PathBuf>,
 }
 
-/// What a path in a configuration is for.
+/// The way in which a server uses a path in its configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Purpose {
     Input,
@@ -75,7 +75,7 @@ impl Configuration {
     /// Reads `file` and its includes.
     ///
     /// # Errors
-    /// When it, or a file that it must include, cannot be read.
+    /// When `file` or a required include cannot be read.
     pub(crate) fn read(file: &Path) -> Result<Self, SystemError> {
         let mut configuration = Configuration::default();
         configuration.append(file, 0).map_err(|source| SystemError::Io {
@@ -99,7 +99,7 @@ impl Configuration {
                 continue;
             };
             let target = directory.clone().unwrap_or_default().join(value(&include));
-            let appended = match depth < INCLUDE_DEPTH {
+            let appended = match depth < MAX_INCLUDE_DEPTH {
                 true => self.include(&target, depth + 1),
                 false => Err(io::Error::other("it includes itself")),
             };
@@ -169,7 +169,7 @@ fn paths(line: &str) -> Vec<(&Path, Purpose)> {
     let (mut paths, mut setting, mut position) = (Vec::new(), "", 0);
     for found in PATH.captures_iter(line) {
         let path = value(&found);
-        // The paths of a list share one setting.
+        // All paths in a list belong to the same setting.
         let mut words = line[position..found.get_match().start()].rsplit(|it| !is_name(it));
         setting = words.find(|word| !word.is_empty()).unwrap_or(setting);
         position = found.get_match().end();
@@ -178,11 +178,12 @@ fn paths(line: &str) -> Vec<(&Path, Purpose)> {
     paths
 }
 
-/// Guesses what `setting`, in lower case, does with the path `text`.
+/// Guesses how the lower-case `setting` uses the path `text`.
 fn purpose(setting: &str, text: &str) -> Purpose {
     let path = Path::new(text);
     let has_word = |words: &[&str]| setting.split(['_', '-', '.']).any(|it| words.contains(&it));
-    let is_installed = text == "/usr" || INSTALLED.iter().any(|root| path.starts_with(root));
+    let is_installed =
+        text == "/usr" || SYSTEM_DIRECTORIES.iter().any(|root| path.starts_with(root));
     let is_software =
         ["plugin", "basedir", "messages", "character"].iter().any(|it| setting.contains(it));
     if is_installed && !path.starts_with("/dev/shm") || is_software {

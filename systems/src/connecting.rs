@@ -9,10 +9,12 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinHandle;
 
-/// The age at which an attempt is replaced. After a partition, a new one succeeds sooner than a retransmission.
+/// The age at which an attempt is abandoned. After a partition, a new attempt succeeds sooner than
+/// a TCP retransmission.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
-/// The unfinished attempts of one client, by server. `T` is the result of an attempt.
+/// The pending connection attempts of one client, by server address. `T` is the result of an
+/// attempt.
 #[derive(Debug)]
 pub(crate) struct Connecting<T>(BTreeMap<SocketAddr, Pending<T>>);
 

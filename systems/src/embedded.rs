@@ -1,15 +1,18 @@
-//! Stores that are Rust libraries, tested inside `#[tokio::test]`: no other program, no sandbox, no root.
+//! Tests stores that are Rust libraries inside a `#[tokio::test]`, without separate processes, a
+//! sandbox or root.
 //!
-//! Implement [`Embedded`] for a node, and [`InProcess`] is its [`System`]. Every node has a tokio runtime of its own,
-//! and reaches the others through proxies. `examples/d-engine/` tests a store from crates.io this way.
+//! Implement [`Embedded`] for a node, and use [`InProcess`] as its [`System`]. Every node has its
+//! own tokio runtime, and reaches its peers through proxies. `examples/d-engine/` tests a store
+//! from crates.io this way.
 //!
-//! | fault | how |
+//! | fault | implementation |
 //! |---|---|
-//! | `partition`, `link` | by the proxies; a link is the connections that one node opens to another |
-//! | `pause` | the node's runtime stands still; threads that the store has started go on |
-//! | `kill` | the runtime is dropped, so all tasks end where they wait; destructors do run |
+//! | `partition`, `link` | in the proxies; a link is the set of connections that one node opens to another |
+//! | `pause` | the node's runtime is blocked; threads that the store has started keep running |
+//! | `kill` | the runtime is dropped, which cancels all tasks at their await points; destructors do run |
 //!
-//! A panic in [`Embedded::perform`] is reported as a crash. Panics in tasks that the store spawns are not seen.
+//! A panic in [`Embedded::perform`] is reported as a crash. Panics in tasks that the store spawns
+//! are not detected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
@@ -36,44 +39,47 @@ use rashomon_nemesis::{
 use tokio::runtime::{Builder, Runtime};
 
 use crate::api::{Api, Connection, Contact, Place, Places, Said, TIMEOUT};
-use crate::faults::ran_into;
+use crate::faults::affected_traffic;
 
-/// Why a node could not be started.
+/// An error from starting a node.
 pub type StartError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A running node of a store.
 pub trait Embedded: Send + Sync + Sized + 'static {
     /// The name of the store.
     const NAME: &str;
-    /// The functions that [`Self::perform`] knows. They decide which workloads it can have.
+    /// The operations that [`Self::perform`] supports. They determine which workloads can run.
     const FUNCTIONS: &[&str] = &["read", "write", "cas"];
-    /// Whether one node leads the others.
+    /// Whether the store has a leader.
     const HAS_LEADER: bool = true;
 
-    /// Starts a node, the first time or after a crash. It must not wait for the others.
+    /// Starts a node, for the first time or after a crash. Must not wait for other nodes.
     fn start(setup: Setup) -> impl Future<Output = Result<Self, StartError>> + Send;
 
-    /// Performs an operation once. Time-outs and other nodes are seen to. If in doubt, answer [`Attempt::Unsure`].
+    /// Performs `operation` once. The harness handles timeouts and retries at other nodes. If the
+    /// outcome is in doubt, return [`Attempt::Unsure`].
     fn perform(&self, operation: &Operation) -> impl Future<Output = Attempt> + Send;
 
-    /// Its term, if it leads.
+    /// Returns the node's term if it is the leader.
     fn leads(&self) -> Option<u64>;
 }
 
-/// What a node is started with.
+/// The parameters for starting a node.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Which node it is.
+    /// The node's identity.
     pub node: Node,
-    /// Where it is to listen for the others.
+    /// The address on which the node must listen for its peers.
     pub address: SocketAddr,
-    /// Where it reaches them. Each node is given other addresses, and must not pass them on.
+    /// The proxy address of each peer. These addresses differ for every node, so a node must not
+    /// share them.
     pub peers: BTreeMap<Node, SocketAddr>,
-    /// A directory that outlives crashes.
+    /// The node's data directory, which survives crashes.
     pub data: PathBuf,
 }
 
-/// The system whose nodes are `E`. It is to be linearizable, unless its [`Plan`] has other guarantees.
+/// The system under test whose nodes are of type `E`. It is checked for linearizability, unless its
+/// [`Plan`] specifies other guarantees.
 #[derive(Debug)]
 pub struct InProcess<E>(PhantomData<E>);
 
@@ -114,17 +120,17 @@ impl<E: Embedded> System for InProcess<E> {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            // Clients call their nodes, and need no address.
+            // Clients call nodes directly, so the address is a placeholder.
             let place = |node| Place { node, address: (Ipv4Addr::LOCALHOST, 0).into() };
             let places = Node::first(plan.nodes).map(place).collect();
             let cluster = Running {
                 contact: Contact::new(Nodes::<E>(Arc::default()), places, plan),
                 links: Links::open(Node::first(plan.nodes)).await?,
                 directory: directory.clone(),
-                standing: BTreeMap::new(),
+                active: BTreeMap::new(),
             };
             cluster.start(&Node::first(plan.nodes).collect()).await?;
-            // The run bounds how long this may take.
+            // The runner applies a timeout to this loop.
             while !cluster.contact.serves().await {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -133,30 +139,31 @@ impl<E: Embedded> System for InProcess<E> {
     }
 }
 
-/// A node on its runtime.
+/// A node with its runtime, which together stand in for a process.
 struct Process<E> {
-    /// While it is paused: its one worker waits until this is dropped.
+    /// Set while the node is paused. The runtime's only worker thread blocks until this sender is
+    /// dropped.
     pause: Option<mpsc::Sender<()>>,
     node: Arc<E>,
-    runtime: OwnRuntime,
+    runtime: NodeRuntime,
     /// The first panic of an operation. A kill discards it, so panics that the kill causes are not reported.
     panic: Arc<OnceLock<String>>,
     is_panic_reported: bool,
 }
 
-/// A runtime that may be dropped inside another one.
-struct OwnRuntime(Option<Runtime>);
+/// A runtime that can be dropped from within another runtime.
+struct NodeRuntime(Option<Runtime>);
 
-impl OwnRuntime {
+impl NodeRuntime {
     fn spawn<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> tokio::task::JoinHandle<T> {
-        self.0.as_ref().expect("it is taken when it ends").spawn(task)
+        self.0.as_ref().expect("the runtime is only taken at shutdown").spawn(task)
     }
 }
 
-impl Drop for OwnRuntime {
+impl Drop for NodeRuntime {
     fn drop(&mut self) {
         if let Some(runtime) = self.0.take() {
             runtime.shutdown_background();
@@ -167,7 +174,7 @@ impl Drop for OwnRuntime {
 impl<E: Embedded> Process<E> {
     async fn start(setup: Setup) -> Result<Self, StartError> {
         let runtime =
-            OwnRuntime(Some(Builder::new_multi_thread().worker_threads(1).enable_all().build()?));
+            NodeRuntime(Some(Builder::new_multi_thread().worker_threads(1).enable_all().build()?));
         let node = Arc::new(runtime.spawn(E::start(setup)).await??);
         Ok(Process { pause: None, node, runtime, panic: Arc::default(), is_panic_reported: false })
     }
@@ -178,12 +185,12 @@ impl<E: Embedded> Process<E> {
         self.pause = Some(pause);
     }
 
-    /// Returns when its tasks are gone, and with them its ports and files.
+    /// Kills the node. Returns once its tasks are dropped, and its ports and files are released.
     async fn kill(self) {
         let Process { pause, node, mut runtime, .. } = self;
-        let ended = tokio::task::spawn_blocking(move || drop((pause, runtime.0.take(), node)));
-        // A destructor that panics is one more way to crash.
-        let _ = ended.await;
+        let dropped = tokio::task::spawn_blocking(move || drop((pause, runtime.0.take(), node)));
+        // A panic in a destructor is ignored, because the node is crashing anyway.
+        let _ = dropped.await;
     }
 }
 
@@ -206,9 +213,9 @@ impl<E: Embedded> Api for Nodes<E> {
     fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
         let term =
             self.up().get(&place.node).filter(|it| it.pause.is_none()).map(|it| it.node.leads());
-        let said =
+        let status =
             term.map(|term| Said { leads: term.is_some(), term: term.unwrap_or(0), index: 0 });
-        Box::pin(async move { said })
+        Box::pin(async move { status })
     }
 
     fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
@@ -225,22 +232,22 @@ impl<E: Embedded> Connection for Nodes<E> {
         &'a mut self,
         place: Place,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         let task = self.up().get(&place.node).map(|process| {
             let (node, operation) = (process.node.clone(), operation.clone());
             let panic = process.panic.clone();
             process
                 .runtime
-                .spawn(async move { noting_panic(node.perform(&operation), &panic).await })
+                .spawn(async move { record_panic(node.perform(&operation), &panic).await })
         });
         Box::pin(async move {
             let Some(mut task) = task else {
                 return Attempt::Elsewhere { leader: None, why: "the node is down".into() };
             };
-            let ended = tokio::time::timeout(within, &mut task).await;
+            let result = tokio::time::timeout(timeout, &mut task).await;
             task.abort();
-            match ended {
+            match result {
                 Ok(Ok(attempt)) => attempt,
                 Ok(Err(crash)) => Attempt::Unsure(crash.to_string()),
                 Err(_) => Attempt::Unsure(TIMEOUT.into()),
@@ -251,7 +258,7 @@ impl<E: Embedded> Connection for Nodes<E> {
 
 /// Runs `future`, and stores the message if it panics. The client may have timed out by then, for example while
 /// the backtrace was printed.
-async fn noting_panic<T>(future: impl Future<Output = T>, message: &OnceLock<String>) -> T {
+async fn record_panic<T>(future: impl Future<Output = T>, message: &OnceLock<String>) -> T {
     let mut future = std::pin::pin!(future);
     std::future::poll_fn(|context| {
         catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))).unwrap_or_else(|panic| {
@@ -268,12 +275,12 @@ struct Running<E> {
     contact: Contact<Nodes<E>>,
     links: Links,
     directory: RunDir,
-    /// The faults that stand, by their numbers, and whether each took effect at once.
-    standing: BTreeMap<u64, (Action, bool)>,
+    /// The active faults by id, each with whether it took effect immediately.
+    active: BTreeMap<u64, (Action, bool)>,
 }
 
 impl<E: Embedded> Running<E> {
-    /// Starts those of these nodes that are down.
+    /// Starts each of `nodes` that is down.
     async fn start(&self, nodes: &BTreeSet<Node>) -> Result<(), SystemError> {
         for &node in nodes {
             if !self.contact.api.up().contains_key(&node) {
@@ -301,7 +308,7 @@ impl<E: Embedded> Running<E> {
         }
     }
 
-    /// Carries out an action, and reports on the faults that it ends.
+    /// Applies `action`, and reports the effects of the faults in `ends`, which it heals.
     async fn inject(
         &mut self,
         action: &Action,
@@ -309,37 +316,37 @@ impl<E: Embedded> Running<E> {
         fault: Option<u64>,
         ends: &[u64],
     ) -> Result<Applied, SystemError> {
-        let bites = self.links.bites();
-        let applied = self.carry_out(action, kept).await?;
-        self.standing.extend(fault.map(|fault| (fault, (action.clone(), applied.took_effect))));
+        let impacts = self.links.bites();
+        let applied = self.apply_action(action, kept).await?;
+        self.active.extend(fault.map(|fault| (fault, (action.clone(), applied.took_effect))));
         let ended = |&fault: &u64| {
-            let (action, at_once) = self.standing.remove(&fault)?;
+            let (action, was_immediate) = self.active.remove(&fault)?;
             Some(Ended {
                 fault,
-                took_effect: at_once || ran_into(&action, &bites),
+                took_effect: was_immediate || affected_traffic(&action, &impacts),
                 observed: String::new(),
             })
         };
         Ok(Applied { ended: ends.iter().filter_map(ended).collect(), ..applied })
     }
 
-    async fn carry_out(
+    async fn apply_action(
         &mut self,
         action: &Action,
         kept: &KeptFaults,
     ) -> Result<Applied, SystemError> {
         let (all, mut applied) = (&self.contact.api, Applied::default());
-        let is_one_up = |nodes: &BTreeSet<Node>| all.up().keys().any(|node| nodes.contains(node));
+        let is_any_up = |nodes: &BTreeSet<Node>| all.up().keys().any(|node| nodes.contains(node));
         match action {
             Action::Link(fault, grudge) => self.links.strike(*fault, grudge)?,
             Action::Heal => _ = self.links.heal(),
             Action::Shutdown(Shutdown::Kill, nodes) => {
-                applied.took_effect = is_one_up(nodes);
+                applied.took_effect = is_any_up(nodes);
                 self.kill(nodes.iter().copied()).await;
             }
             Action::Restart(nodes) => self.start(nodes).await?,
             Action::Node(NodeFault::Pause, nodes) => {
-                applied.took_effect = is_one_up(nodes);
+                applied.took_effect = is_any_up(nodes);
                 all.up()
                     .iter_mut()
                     .filter(|(node, _)| nodes.contains(node))
@@ -385,8 +392,10 @@ impl<E: Embedded> Cluster for Running<E> {
     }
 
     fn took_effect(&self, mut faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
-        let bites = self.links.bites();
-        faults.retain(|fault| self.standing.get(fault).is_some_and(|it| ran_into(&it.0, &bites)));
+        let impacts = self.links.bites();
+        faults.retain(|fault| {
+            self.active.get(fault).is_some_and(|it| affected_traffic(&it.0, &impacts))
+        });
         Box::pin(async { faults })
     }
 
@@ -402,7 +411,8 @@ impl<E: Embedded> Cluster for Running<E> {
         findings
     }
 
-    /// Whether the nodes agree is left to the final reads.
+    /// Checks only that the cluster is serving. The final reads detect whether the nodes have
+    /// diverged.
     fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         let leaderless = Unsettled { why: "no node leads".into(), state: 0 };
         Box::pin(async { self.contact.serves().await.then_some(()).ok_or(leaderless) })

@@ -1,5 +1,5 @@
-//! Faults on real processes, for every cluster that is made of some: carries actions out, and remembers
-//! what each fault did until it ends.
+//! Fault injection for clusters of real processes. Applies actions, and tracks the effect of each
+//! fault until it is healed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,20 +11,21 @@ use rashomon_nemesis::{
 
 use crate::monitor::{Circumstance, Monitor};
 
-/// The processes of a cluster and what joins them.
+/// The fault injector and monitor of one cluster, with its active faults. `W` is the network
+/// between the nodes.
 #[derive(Debug)]
 pub(crate) struct Faults<W> {
     pub(crate) injector: Injector<W>,
     pub(crate) monitor: Monitor,
-    /// The faults that stand, by their numbers.
-    standing: BTreeMap<u64, (Action, Outcome)>,
+    /// The active faults, by id.
+    active: BTreeMap<u64, (Action, Outcome)>,
     /// The nodes that were reported as lost.
     lost: BTreeSet<Node>,
 }
 
 impl<W: Network> Faults<W> {
     pub(crate) fn new(injector: Injector<W>, monitor: Monitor) -> Self {
-        Faults { injector, monitor, standing: BTreeMap::new(), lost: BTreeSet::new() }
+        Faults { injector, monitor, active: BTreeMap::new(), lost: BTreeSet::new() }
     }
 
     /// Returns the crashes and log matches since the last call.
@@ -33,18 +34,18 @@ impl<W: Network> Faults<W> {
         self.monitor.take_findings()
     }
 
-    /// Lets the monitor examine the nodes.
+    /// Passes new process exits to the monitor, and has it scan the logs.
     pub(crate) fn poll(&self) {
         self.monitor.poll(&self.injector.take_exits());
     }
 
-    /// Carries out an action. The nodes are examined first, so that the action cannot hide a crash.
+    /// Applies `action`. The nodes are polled first, so that the action cannot hide a crash.
     async fn inject(&mut self, action: &Action, kept: &KeptFaults) -> Result<Outcome, InjectError> {
         self.poll();
         self.monitor.before(action);
         let outcome = self.injector.apply_keeping(action, kept).await?;
         self.monitor.after(&outcome);
-        // To the monitor, a cure ends the faults of all nodes.
+        // The monitor assumes that a cure heals all nodes, so register the kept faults again.
         for (node, fault) in kept.iter() {
             let action = Action::Node(fault, [node].into());
             self.monitor.after(&Outcome { ailing: vec![node], ..Outcome::of(&action) });
@@ -52,8 +53,8 @@ impl<W: Network> Faults<W> {
         Ok(outcome)
     }
 
-    /// Carries out an action; see [`Cluster::apply`](rashomon_harness::system::Cluster::apply). What the
-    /// nodes made of a restart is for the caller to find out and to put into the outcome.
+    /// Applies `action`; see [`Cluster::apply`](rashomon_harness::system::Cluster::apply). The
+    /// caller must check whether restarted nodes came up, and update the outcome.
     pub(crate) async fn apply(
         &mut self,
         action: &Action,
@@ -62,7 +63,8 @@ impl<W: Network> Faults<W> {
         Ok(self.inject(action, kept).await?)
     }
 
-    /// The same for programs that others built: what cannot be done to them is skipped, with a word.
+    /// Like [`Faults::apply`], for third-party binaries. An unsupported fault is skipped, and the
+    /// reason is recorded.
     pub(crate) async fn try_to_apply(
         &mut self,
         action: &Action,
@@ -84,13 +86,14 @@ impl<W: Network> Faults<W> {
                     outcome.restarted.extend(self.restart_after_expected_exits().await?);
                     outcome.lost.extend(self.take_lost()?);
                 }
-                Ok(self.concluded(action, outcome, (fault, ends)))
+                Ok(self.record_outcome(action, outcome, (fault, ends)))
             }
             Err(error) => self.skip_if_unsupported(action, error, (fault, ends)),
         }
     }
 
-    /// Records a fault as skipped if the program or the platform cannot have it. Returns any other `error`.
+    /// Records a fault as skipped if the binary or the platform does not support it. Returns any
+    /// other `error`.
     pub(crate) fn skip_if_unsupported(
         &mut self,
         action: &Action,
@@ -101,7 +104,7 @@ impl<W: Network> Faults<W> {
             return Err(error.into());
         }
         self.monitor.after(&Outcome::default());
-        let mut applied = self.concluded(action, Outcome::default(), (fault, ends));
+        let mut applied = self.record_outcome(action, Outcome::default(), (fault, ends));
         applied.observed = format!("skipped: {error}");
         Ok(applied)
     }
@@ -126,8 +129,8 @@ impl<W: Network> Faults<W> {
         Ok(self.inject(&Action::Restart(nodes), &KeptFaults::default()).await?.restarted)
     }
 
-    /// Returns the nodes that have newly refused to start with damaged files. The run goes on without them, if they are a
-    /// minority.
+    /// Returns the nodes that failed to start with damaged files and were not reported yet. The run
+    /// continues without them if they are a minority.
     fn take_lost(&mut self) -> Result<Vec<Node>, InjectError> {
         let damaged = self.monitor.nodes_in(Circumstance::DamagedFiles);
         let mut lost: Vec<Node> =
@@ -140,57 +143,65 @@ impl<W: Network> Faults<W> {
         Ok(lost)
     }
 
-    /// What an outcome says of this fault and of those that it ends.
-    pub(crate) fn concluded(
+    /// Records `fault` as active, and reports its effect and the effects of the healed faults in
+    /// `ends`.
+    pub(crate) fn record_outcome(
         &mut self,
         action: &Action,
         outcome: Outcome,
         (fault, ends): (Option<u64>, &[u64]),
     ) -> Applied {
-        let touched = [&outcome.ended, &outcome.ailing].iter().any(|nodes| !nodes.is_empty());
+        let affected_nodes =
+            [&outcome.ended, &outcome.ailing].iter().any(|nodes| !nodes.is_empty());
         let applied = Applied {
-            took_effect: touched || !outcome.damaged.is_empty(),
+            took_effect: affected_nodes || !outcome.damaged.is_empty(),
             observed: outcome.to_string(),
             ended: ends.iter().filter_map(|id| self.ended(*id, action, &outcome)).collect(),
             lost: outcome.lost.clone(),
         };
         if let Some(fault) = fault {
-            self.standing.insert(fault, (action.clone(), outcome));
+            self.active.insert(fault, (action.clone(), outcome));
         }
         applied
     }
 
-    /// What is known of a fault that an action ends.
+    /// Removes `fault`, which `action` has healed, from the active faults and reports its effect.
     fn ended(&mut self, fault: u64, action: &Action, outcome: &Outcome) -> Option<Ended> {
-        let (struck, effect) = self.standing.remove(&fault)?;
-        let (took_effect, observed) = match (&struck, action) {
-            // What a broken link did is known when it is healed; what a kill did, when it struck.
-            (Action::Link(..), _) => (ran_into(&struck, &outcome.healed), outcome.to_string()),
-            (Action::Node(ailment, _), _) => {
-                // A node that lacked memory or room suffered from it only if it ended. Databases of others may
-                // refuse writes instead, which is not seen from here.
-                let may_go_on = !W::HEARD && ailment.part() == Part::Disk;
-                let suffered =
-                    |node| !ailment.starves() || may_go_on || outcome.restarted.contains(node);
-                (effect.ailing.iter().any(suffered), format!("{effect}; {outcome}"))
+        let (injected, effect) = self.active.remove(&fault)?;
+        let (took_effect, observed) = match (&injected, action) {
+            // The effect of a link fault is known only when it is healed. That of a kill is known
+            // at injection.
+            (Action::Link(..), _) => {
+                (affected_traffic(&injected, &outcome.healed), outcome.to_string())
+            }
+            (Action::Node(node_fault, _), _) => {
+                // A lack of memory or disk space took effect only if the node exited. Third-party
+                // databases may reject writes instead, which cannot be observed here, so their disk
+                // faults always count.
+                let may_keep_running = !W::HEARD && node_fault.part() == Part::Disk;
+                let was_affected = |node| {
+                    !node_fault.starves() || may_keep_running || outcome.restarted.contains(node)
+                };
+                (effect.ailing.iter().any(was_affected), format!("{effect}; {outcome}"))
             }
             _ => (!effect.ended.is_empty(), effect.to_string()),
         };
         Some(Ended { fault, took_effect, observed })
     }
 
-    /// Of these faults of links those that anything has run into.
-    pub(crate) fn took_effect(&self, mut faults: Vec<u64>, bites: &[Bite]) -> Vec<u64> {
-        let action = |fault: &u64| self.standing.get(fault).map(|(action, _)| action);
-        faults.retain(|fault| action(fault).is_some_and(|action| ran_into(action, bites)));
+    /// Returns the link faults among `faults` that have affected any traffic.
+    pub(crate) fn took_effect(&self, mut faults: Vec<u64>, impacts: &[Bite]) -> Vec<u64> {
+        let action = |fault: &u64| self.active.get(fault).map(|(action, _)| action);
+        faults
+            .retain(|fault| action(fault).is_some_and(|action| affected_traffic(action, impacts)));
         faults
     }
 }
 
-/// Whether a message ran into a fault of links.
-pub(crate) fn ran_into(action: &Action, bites: &[Bite]) -> bool {
+/// Whether `action` is a link fault that has affected any traffic.
+pub(crate) fn affected_traffic(action: &Action, impacts: &[Bite]) -> bool {
     let Action::Link(_, grudge) = action else { return false };
-    bites.iter().any(|bite| bite.bit() && grudge.silences(bite.from, bite.to))
+    impacts.iter().any(|impact| impact.bit() && grudge.silences(impact.from, impact.to))
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -207,7 +218,8 @@ mod tests {
         let action = "leap n1 by 1s".parse().expect("an action");
         let mut skip =
             |error: InjectError| faults.skip_if_unsupported(&action, error, (Some(1), &[]));
-        let aarch64 = skip(ClockError::Processor { machine: 183 }.into()).expect("it is skipped");
+        let aarch64 =
+            skip(ClockError::Processor { machine: 183 }.into()).expect("the fault is skipped");
         assert!(!aarch64.took_effect);
         assert!(
             aarch64

@@ -1,7 +1,7 @@
-//! The step `at start when …`, which crashes a node before the cluster first serves.
+//! The schedule step `at start when …`, which crashes a node before the cluster first serves.
 //!
-//! The run has not begun at that time. So the cluster carries the step out by itself, and reports the hit when the
-//! run arms the step.
+//! The run has not begun at that time, so the cluster executes the step itself, and reports the hit
+//! when the run arms the step.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,13 +19,13 @@ pub(crate) struct FirstStart {
     when: When,
     shutdown: Shutdown,
     hits: (UnboundedSender<Hit>, UnboundedReceiver<Hit>),
-    /// The stack at the point, once it was reached.
+    /// The call stack at the crash point, once it was reached.
     stack: Option<Vec<String>>,
     is_reported: AtomicBool,
 }
 
 impl FirstStart {
-    /// Returns the step of `plan`, if it has one.
+    /// Returns the `at start` step of `plan`, if it has one.
     pub(crate) fn of(plan: &Plan) -> Option<Self> {
         let FaultPlan::Given(schedule) = &plan.faults else { return None };
         schedule.steps().iter().enumerate().find_map(|(number, step)| {
@@ -46,20 +46,21 @@ impl FirstStart {
         })
     }
 
-    /// Arms the point if it belongs to `node`, which is about to start.
+    /// Arms the crash point if it belongs to `node`, which is about to start.
     pub(crate) fn arm(&self, node: Node, supervisor: &Supervisor) {
         if node == self.node {
-            // Names are checked only after the first start. An unknown one is never reached.
+            // Crash point names are validated only after the first start. An unknown point is
+            // simply never reached.
             let _ = supervisor.arm(&self.when.point, self.hits.0.clone());
         }
     }
 
-    /// Waits until the node reaches the point. Cancel safe.
+    /// Waits until the node reaches the crash point. Cancel safe.
     pub(crate) async fn reached(&mut self) -> Option<Hit> {
         self.hits.1.recv().await
     }
 
-    /// Waits for the hold, and returns the actions that crash and restart the node.
+    /// Holds the node for the step's duration, then returns the actions that crash and restart it.
     pub(crate) async fn hold(&mut self, hit: &Hit) -> [Action; 2] {
         self.stack = Some(hit.stack.clone());
         tokio::time::sleep(self.when.hold).await;
@@ -67,21 +68,23 @@ impl FirstStart {
         [Action::Shutdown(self.shutdown, nodes.clone()), Action::Restart(nodes)]
     }
 
-    /// Disarms the point, and releases a thread that has just reached it. Returns the node if it was crashed.
+    /// Disarms the crash point, and releases a thread that has just reached it. Returns the node if
+    /// it was crashed.
     pub(crate) fn end(&mut self) -> Option<Node> {
         self.hits.1.close();
         while self.hits.1.try_recv().is_ok() {}
         self.stack.as_ref().map(|_| self.node)
     }
 
-    /// Returns what became of the step, the first time that the run arms its point.
+    /// Returns the step's result the first time that the run arms its crash point, and `None`
+    /// otherwise.
     pub(crate) fn report(
         &self,
         nodes: &BTreeSet<Node>,
         point: &CrashPoint,
     ) -> Option<Result<BoxFuture<'static, Hit>, Unsuitable>> {
-        let is_it = nodes.contains(&self.node) && *point == self.when.point;
-        (is_it && !self.is_reported.swap(true, Ordering::Relaxed)).then(|| {
+        let is_this_step = nodes.contains(&self.node) && *point == self.when.point;
+        (is_this_step && !self.is_reported.swap(true, Ordering::Relaxed)).then(|| {
             let missed = || Unsuitable("not reached in the first start".into());
             let hit = Hit::new(self.node, self.stack.clone().ok_or_else(missed)?, |_| {});
             Ok(Box::pin(async { hit }) as BoxFuture<'static, Hit>)

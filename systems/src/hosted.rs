@@ -1,8 +1,8 @@
-//! Databases that others built: every node is the database's own program on a host of its own, in a network
-//! that is made for the run ([`rashomon_nemesis::hosts`]).
+//! Clusters of third-party databases. Each node runs the database's own binary on a virtual host,
+//! in a network that is created for the run ([`rashomon_nemesis::hosts`]).
 //!
-//! A database says how a node is started ([`Database`]) and how to speak to it ([`Api`]); everything else is
-//! here.
+//! A database defines how its nodes start ([`Database`]) and how to talk to them ([`Api`]). This
+//! module does the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -38,19 +38,22 @@ use crate::restarts::{Progress, Restarts};
 use crate::supervision::{self, Supervision};
 use crate::upgrade::{self, Upgrade};
 
-/// How long a node may take to serve. Generous: a loaded machine is no fault of the database.
-const START_LIMIT: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_millis(50);
-/// The size of a node's own disk.
+/// Timeout for the cluster to start serving. It is generous, so that a loaded machine does not fail
+/// the database.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Size of a node's virtual disk, in bytes.
 const DISK_BYTES: u64 = 4 << 30;
-/// How long a node may take to exit at the end of a run. Its data is discarded anyway.
+/// Time that a node gets to exit at the end of a run. It is short because the data is discarded
+/// anyway.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// All that clients do: what a database has no request for can be read first, and written if nothing has changed.
+/// The operations that most databases support. An operation without a native request is implemented
+/// as a read and a conditional write.
 pub(crate) const FUNCTIONS: &[&str] =
     &["read", "get", "write", "cas", "append", "add", "increment", "txn", "transfer"];
 
-/// The kinds of fault that any program can have on a host of its own.
+/// Returns the kinds of fault that can be injected into any process on a virtual host.
 pub(crate) fn faults() -> FaultKinds {
     let kinds = [
         FaultKind::Partition,
@@ -64,7 +67,8 @@ pub(crate) fn faults() -> FaultKinds {
     FaultKinds(kinds.into())
 }
 
-/// What most databases can do and have; a database says what is different, its name and its guarantees.
+/// Returns the default profile. Each database overrides its name, its guarantees and any capability
+/// that differs.
 pub(crate) fn profile() -> Profile {
     Profile {
         name: String::new(),
@@ -80,12 +84,12 @@ pub(crate) fn profile() -> Profile {
     }
 }
 
-/// A database whose nodes can be started.
+/// A database whose nodes the run starts.
 pub(crate) trait Database: Api {
-    /// The port at which a node serves clients.
+    /// Returns the port on which nodes serve clients.
     fn port(&self) -> u16;
 
-    /// Returns the port of `node`, where nodes differ.
+    /// Returns the client port of `node`. Override this if nodes use different ports.
     fn port_of(&self, _node: Node) -> u16 {
         self.port()
     }
@@ -104,7 +108,8 @@ pub(crate) trait Database: Api {
         Box::pin(async { Ok(()) })
     }
 
-    /// Returns what must be done after each restart of a node, if anything. It ends when it has succeeded.
+    /// Returns the steps to run after each restart of a node, if any. The future completes once
+    /// they have succeeded.
     fn after_restart(
         &self,
         _place: Place,
@@ -114,13 +119,14 @@ pub(crate) trait Database: Api {
         None
     }
 
-    /// The command that starts a node, whose folder in the run's directory is there.
+    /// Returns the command that starts `node`. The node's subdirectory of the run directory already
+    /// exists.
     ///
     /// # Errors
-    /// When a file for it cannot be written.
+    /// When a file that the node needs cannot be written.
     fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch>;
 
-    /// The command that starts a node which is to become a member.
+    /// Returns the command that starts a node which joins an existing cluster.
     ///
     /// # Errors
     /// As [`Self::launch`].
@@ -142,17 +148,18 @@ pub(crate) trait Database: Api {
         Some(confinement)
     }
 
-    /// Asks a node to change the members or the leader.
+    /// Sends a node a request to change the membership or to transfer leadership.
     fn order(&self, _order: Order, _directory: &RunDir) -> BoxFuture<'static, Ordered> {
         Box::pin(async { Ordered::Reply(Reply::Impossible) })
     }
 
-    /// The members that vote, as a node knows them; `None` where they never change.
+    /// Returns the voting members according to one node, or `None` if the membership never changes.
     fn voters(&self, _at: Place) -> BoxFuture<'_, Option<Vec<Node>>> {
         Box::pin(async { None })
     }
 
-    /// What must be done once the nodes run, before they serve. It ends by itself.
+    /// Initialises the cluster after its nodes have started and before they serve. The future must
+    /// enforce its own timeout.
     fn set_up(&self, _places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
         Box::pin(async { Ok(()) })
     }
@@ -174,12 +181,13 @@ pub(crate) trait Database: Api {
         &[]
     }
 
-    /// Returns what clients have found out about the replicas' data since the last call.
+    /// Returns the findings about replica data that clients have made since the last call.
     fn take_findings(&self) -> Vec<Finding> {
         Vec::new()
     }
 
-    /// Takes the next step to undo what an interrupted admin action has left. Called repeatedly after the work.
+    /// Takes the next step in cleaning up after an interrupted admin action. Called repeatedly
+    /// after the workload.
     fn restore<'a>(&'a self, _places: &'a Places) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
@@ -189,40 +197,43 @@ pub(crate) trait Database: Api {
         None
     }
 
-    /// Returns the anomalies that its documentation describes for these settings.
+    /// Returns the anomalies that the database's documentation describes for these settings.
     fn caveats(&self) -> Vec<Caveat> {
         Vec::new()
     }
 
-    /// How long it may go on without progress, when every fault is undone, until it is given up.
+    /// Returns the recovery timeout: how long the cluster may make no progress after all faults are
+    /// healed.
     fn patience(&self) -> Duration {
         PATIENCE
     }
 }
 
-/// An order to a cluster.
+/// A request to change the membership or the leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Order {
-    /// The node that is asked.
+    /// The node that receives the request.
     pub(crate) at: Place,
     pub(crate) task: Task,
-    /// The node that is to join, to leave or to lead.
+    /// The node to add, remove or make leader.
     pub(crate) whom: Place,
-    /// The members, with those that are to join or to leave.
+    /// The current members, including joining and leaving nodes.
     pub(crate) members: Places,
 }
 
-/// What came of an order.
+/// The result of a membership or leadership request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ordered {
     Reply(Reply),
-    /// The node is no member, and will never be one again: it was removed, though nobody heard so, or has ended.
+    /// The node has left the cluster permanently: it was removed although the reply was lost, or it
+    /// has exited.
     Gone,
 }
 
-/// Where a node has its data: in the sandbox's own memory, because databases set much space aside for their
-/// logs, which takes a real disk long. Several runs may share a sandbox, so each has its own directory. Its name is a
-/// hash, because the path of a socket in it may have only 107 bytes.
+/// Returns the data directory of `node`. It is in the sandbox's memory, because databases
+/// preallocate large logs, which is slow on a real disk. Several runs may share a sandbox, so each
+/// has its own directory. Its name is a hash, because the path of a socket in it is limited to 107
+/// bytes.
 pub(crate) fn data(directory: &RunDir, node: Node) -> PathBuf {
     let mut hasher = DefaultHasher::new();
     directory.path().hash(&mut hasher);
@@ -234,15 +245,16 @@ pub(crate) fn scratch(data: &Path) -> PathBuf {
     data.with_extension("scratch")
 }
 
-/// Returns where a node's data is left when its cluster has stopped.
-fn left(data: &Path) -> PathBuf {
+/// Returns the path at which a node's data is preserved after its cluster has stopped.
+fn preserved_path(data: &Path) -> PathBuf {
     data.with_extension("left")
 }
 
-/// Confines a node to its data and to its folder in the run, which holds its log.
+/// Restricts a node's writes to its data directory and its subdirectory of the run, which holds its
+/// log.
 pub(crate) fn confinement(launch: &Launch, working_directory: &Path) -> Confinement {
     let mut confinement = Confinement::new(&launch.data, &scratch(&launch.data), working_directory);
-    launch.log.parent().into_iter().for_each(|folder| confinement.allow_writes(folder));
+    launch.log.parent().into_iter().for_each(|node_dir| confinement.allow_writes(node_dir));
     let words = launch.args.iter().map(Path::new).chain([&*launch.program]);
     words.filter(|word| word.is_absolute()).for_each(|path| confinement.keep_visible(path));
     confinement
@@ -258,16 +270,16 @@ fn save_caveats(database: &impl Database, directory: &RunDir) -> Result<(), Syst
     Caveat::save(&caveats, directory).map_err(|source| SystemError::Io { what, source })
 }
 
-/// Whether this is root of the whole machine, and not only of a sandbox.
+/// Whether this process is root on the machine, not only in a user namespace.
 fn can_mount() -> bool {
     let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
-    let is_whole = map.split_whitespace().eq(["0", "0", "4294967295"]);
-    is_whole && rustix::process::geteuid().is_root()
+    let is_initial_namespace = map.split_whitespace().eq(["0", "0", "4294967295"]);
+    is_initial_namespace && rustix::process::geteuid().is_root()
 }
 
-/// Gives a node a file system of its own for its data, which can lose what was not synced, and be full. It is in a
-/// file, which takes as much room as was written.
-fn equip(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), InjectError> {
+/// Mounts a separate file system for a node's data, which can fill up and lose unsynced writes. It
+/// is backed by a sparse file.
+fn attach_disk(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), InjectError> {
     let (data, journal) = (data(directory, node), CleanupJournal::none());
     let volume = std::fs::create_dir_all(&data)
         .map_err(|source| DiskError::Io { path: data.clone(), source })
@@ -276,25 +288,25 @@ fn equip(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), Inject
     Ok(())
 }
 
-/// Where clients reach a node.
+/// Returns the endpoint at which clients reach `node`.
 fn place(hosts: &Hosts, database: &impl Database, node: Node) -> Place {
     Place { node, address: (hosts.address(node), database.port_of(node)).into() }
 }
 
-/// Makes a node's folder and what it needs there.
+/// Creates the directory of `node`, then calls `launch` to write its files and build its command.
 fn prepare(
     directory: &RunDir,
     node: Node,
     launch: impl FnOnce() -> io::Result<Launch>,
 ) -> Result<Launch, SystemError> {
-    let folder = directory.node(&node.to_string());
-    let launch = std::fs::create_dir_all(&folder).and_then(|()| launch());
-    let what = || format!("cannot write to {}", folder.display());
+    let node_dir = directory.node(&node.to_string());
+    let launch = std::fs::create_dir_all(&node_dir).and_then(|()| launch());
+    let what = || format!("cannot write to {}", node_dir.display());
     launch.map_err(|source| SystemError::Io { what: what(), source })
 }
 
 /// Starts a node's process on its host.
-fn run(
+fn start_process(
     hosts: &mut Hosts,
     database: &impl Database,
     supervision: &Supervision,
@@ -317,15 +329,15 @@ pub(crate) struct Hosted<D> {
     contact: Contact<D>,
     faults: Faults<Hosts>,
     directory: RunDir,
-    /// Whether nodes have disks of their own.
+    /// Whether each node has its own virtual disk.
     has_disks: bool,
     supervision: Supervision,
     /// The data directories of the nodes.
     data: Vec<(Node, PathBuf)>,
-    /// Whether the data outlasts the cluster.
-    leaves_data: bool,
-    /// How long the cluster took to serve for the first time.
-    start_time: Duration,
+    /// Whether the data is preserved when the cluster stops.
+    preserves_data: bool,
+    /// Time from the first launch until the cluster served.
+    startup_duration: Duration,
     restarts: Restarts,
 }
 
@@ -340,7 +352,8 @@ impl<D: Database> Hosted<D> {
         let mut hosts = Hosts::open(Node::first(plan.nodes)).await.map_err(InjectError::from)?;
         let has_disks = plan.faults.needs_disks() && can_mount();
         if has_disks {
-            Node::first(plan.nodes).try_for_each(|node| equip(&mut hosts, directory, node))?;
+            Node::first(plan.nodes)
+                .try_for_each(|node| attach_disk(&mut hosts, directory, node))?;
         }
         let supervision = Supervision::new(plan, has_disks);
         let place = |node| place(&hosts, &database, node);
@@ -356,15 +369,15 @@ impl<D: Database> Hosted<D> {
             has_disks,
             supervision,
             data: Vec::new(),
-            leaves_data: false,
-            start_time: Duration::ZERO,
+            preserves_data: false,
+            startup_duration: Duration::ZERO,
             restarts: Restarts::default(),
         };
-        let began = Instant::now();
+        let started = Instant::now();
         let served = cluster.start_in_stages(&stages).await;
-        cluster.start_time = served.as_ref().map_or(Duration::ZERO, |()| began.elapsed());
+        cluster.startup_duration = served.as_ref().map_or(Duration::ZERO, |()| started.elapsed());
         cluster.supervision.end_first_start(served)?;
-        // A cluster that has been there for a while: only what is written from now on can be lost.
+        // Sync all disks, so that a power loss can only lose writes made after startup.
         cluster.faults.injector.hosts().sync_disks().map_err(InjectError::from)?;
         cluster.faults.injector.hosts().supervisors().values().for_each(Supervisor::begin_work);
         Ok(cluster)
@@ -391,50 +404,52 @@ impl<D: Database> Hosted<D> {
         self.data.push((node, launch.data.clone()));
         self.faults.monitor.watch(node, launch.log.clone(), Some(address));
         let hosts = self.faults.injector.hosts_mut();
-        let process = run(hosts, &self.contact.api, &self.supervision, node, launch)?;
+        let process = start_process(hosts, &self.contact.api, &self.supervision, node, launch)?;
         self.faults.injector.join(process);
         Ok(())
     }
 
-    /// Waits for `set_up`, and then until the cluster serves if it `must_serve`. Fails when a node exits.
+    /// Waits for `set_up` and, if `must_serve` is set, until the cluster serves. Fails if a node
+    /// exits.
     async fn watch_start(
         &mut self,
         mut set_up: BoxFuture<'static, Result<(), SystemError>>,
         must_serve: bool,
     ) -> Result<(), SystemError> {
-        let (mut began, mut is_set_up) = (Instant::now(), false);
+        let (mut started, mut is_set_up) = (Instant::now(), false);
         loop {
             if is_set_up && (!must_serve || self.contact.serves().await) {
                 return Ok(());
             }
             if let Some((node, status)) = self.faults.injector.crashed()?.into_iter().next() {
                 let log = self.directory.node(&node.to_string()).join("log");
-                let said: String =
+                let quoted: String =
                     failure_lines(&log).iter().map(|line| format!("\n  {line}")).collect();
-                let and = if said.is_empty() { "" } else { " and said" };
-                let mut reason = format!("it ended with {status}{and}{said}");
-                if said.contains("Read-only file system") {
+                let intro = if quoted.is_empty() { "" } else { " and logged" };
+                let mut reason = format!("it ended with {status}{intro}{quoted}");
+                if quoted.contains("Read-only file system") {
                     reason += "\n  confined nodes write only to their own directories; a store file can name more \
                                in `private_directories` (docs/your-store.md#confinement)";
                 }
                 return Err(SystemError::NotUp { node, reason, log });
             }
-            if is_set_up && began.elapsed() > START_LIMIT {
-                let (seconds, logs) = (START_LIMIT.as_secs(), self.directory.path().join("nodes"));
+            if is_set_up && started.elapsed() > START_TIMEOUT {
+                let (seconds, logs) =
+                    (START_TIMEOUT.as_secs(), self.directory.path().join("nodes"));
                 return Err(SystemError::NotServing { seconds, logs });
             }
             tokio::select! {
                 done = &mut set_up, if !is_set_up => {
                     done?;
-                    (began, is_set_up) = (Instant::now(), true);
+                    (started, is_set_up) = (Instant::now(), true);
                 }
                 Some(hit) = self.supervision.first_start_hit() => self.crash_at(&hit).await?,
-                () = tokio::time::sleep(POLL) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
         }
     }
 
-    /// Crashes and restarts a node whose thread is held in its first start.
+    /// Crashes and restarts a node that has hit a crash point during its first start.
     async fn crash_at(&mut self, hit: &Hit) -> Result<(), SystemError> {
         let Some(step) = &mut self.supervision.first_start else { return Ok(()) };
         for action in step.hold(hit).await {
@@ -443,16 +458,16 @@ impl<D: Database> Hosted<D> {
         Ok(())
     }
 
-    /// Starts a node that is to become a member. Clients do not ask it before it is one.
+    /// Starts a joining node. Clients do not contact it until it is a member.
     async fn join(&mut self, node: Node) -> Result<(), SystemError> {
         let hosts = self.faults.injector.hosts_mut();
         hosts.add(node).await.map_err(InjectError::from)?;
         if self.has_disks {
-            equip(hosts, &self.directory, node)?;
+            attach_disk(hosts, &self.directory, node)?;
         }
         let (hosts, database) = (self.faults.injector.hosts(), &self.contact.api);
         let place = place(hosts, database, node);
-        self.contact.members.invite(place);
+        self.contact.members.add_joining(place);
         let places = self.contact.members.now();
         let launch =
             prepare(&self.directory, node, || database.join(node, &places, &self.directory))?;
@@ -463,7 +478,8 @@ impl<D: Database> Hosted<D> {
         Ok(())
     }
 
-    /// Begins the steps of the nodes that were restarted since they had the process ids `before`.
+    /// Starts the after-restart steps of each node whose process id differs from the one in
+    /// `before`.
     fn note_restarts(&mut self, before: &[(Node, u32)]) {
         let (database, places) = (&self.contact.api, self.contact.members.now());
         self.restarts.note(before, &self.faults.injector.pids(), |node, progress| {
@@ -471,8 +487,8 @@ impl<D: Database> Hosted<D> {
         });
     }
 
-    /// The nodes that are known to be unable to answer.
-    fn mute(&self) -> BTreeSet<Node> {
+    /// Returns the nodes that cannot respond because they are down or paused.
+    fn unresponsive(&self) -> BTreeSet<Node> {
         let injector = &self.faults.injector;
         injector.cluster(None).down.into_iter().chain(injector.paused()).collect()
     }
@@ -485,9 +501,9 @@ impl<D: Database> Cluster for Hosted<D> {
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
         Box::pin(async {
-            let asked = Instant::now();
-            let leader = self.contact.leader(&self.mute()).await?;
-            self.faults.monitor.observe_leader(leader, asked);
+            let sent_at = Instant::now();
+            let leader = self.contact.leader(&self.unresponsive()).await?;
+            self.faults.monitor.observe_leader(leader, sent_at);
             Some(leader)
         })
     }
@@ -537,18 +553,18 @@ impl<D: Database> Cluster for Hosted<D> {
         nodes: &BTreeSet<Node>,
         point: &CrashPoint,
     ) -> Result<BoxFuture<'static, Hit>, Unsuitable> {
-        if let Some(past) =
+        if let Some(earlier_hit) =
             self.supervision.first_start.as_ref().and_then(|it| it.report(nodes, point))
         {
-            return past;
+            return earlier_hit;
         }
         supervision::arm(self.faults.injector.hosts(), self.faults.monitor.clone(), nodes, point)
     }
 
     fn took_effect(&self, faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
         Box::pin(async {
-            let bites = self.faults.injector.hosts().bites().await.unwrap_or_default();
-            self.faults.took_effect(faults, &bites)
+            let impacts = self.faults.injector.hosts().bites().await.unwrap_or_default();
+            self.faults.took_effect(faults, &impacts)
         })
     }
 
@@ -579,7 +595,7 @@ impl<D: Database> Cluster for Hosted<D> {
 
     fn patience(&self) -> Duration {
         // A restart shows no progress, and on a busy machine it can take as long as the first start.
-        self.contact.api.patience().max(2 * self.start_time)
+        self.contact.api.patience().max(2 * self.startup_duration)
     }
 
     fn processes(&self) -> Vec<(Node, u32)> {
@@ -603,13 +619,14 @@ impl<D: Database> Cluster for Hosted<D> {
             if let Some(why) = self.restarts.unfinished() {
                 return Err(Unsettled { why, state: 0 });
             }
-            let settled = self.contact.settled(nodes, &self.mute()).await;
+            let settled = self.contact.settled(nodes, &self.unresponsive()).await;
             let is_damaged = self.faults.monitor.has_had(DataLoss::DamagedFiles);
-            // Without replicas, a comparison discards the difference that it was waiting for.
-            let asked = places.iter().filter(|it| settled.is_ok() && nodes.contains(&it.node));
-            let asked =
-                asked.map(|at| async move { (at.node, database.replica(*at, is_damaged).await) });
-            let replicas: BTreeMap<Node, Replica> = join_all(asked).await.into_iter().collect();
+            // If the nodes have not settled, compare no replicas. That resets any pending
+            // difference.
+            let queried = places.iter().filter(|it| settled.is_ok() && nodes.contains(&it.node));
+            let queried =
+                queried.map(|at| async move { (at.node, database.replica(*at, is_damaged).await) });
+            let replicas: BTreeMap<Node, Replica> = join_all(queried).await.into_iter().collect();
             let compared = self.faults.monitor.compare(&replicas, database.excused_losses());
             settled?;
             compared.map_err(|why| {
@@ -622,15 +639,16 @@ impl<D: Database> Cluster for Hosted<D> {
 
     fn members(&self) -> BoxFuture<'_, Vec<Member>> {
         Box::pin(async {
-            let (told, places) = (self.contact.ask(&self.mute()).await, self.contact.members.now());
+            let (statuses, places) =
+                (self.contact.ask(&self.unresponsive()).await, self.contact.members.now());
             let mut members = Vec::new();
             for place in places.iter() {
-                let Some(Some(said)) = told.get(&place.node) else { continue };
+                let Some(Some(status)) = statuses.get(&place.node) else { continue };
                 let all = || places.iter().map(|place| place.node).collect();
                 members.push(Member {
                     node: place.node,
-                    leads: self.contact.api.has_leader().then_some(said.leads),
-                    term: said.term,
+                    leads: self.contact.api.has_leader().then_some(status.leads),
+                    term: status.term,
                     voters: self.contact.api.voters(*place).await.unwrap_or_else(all),
                     learners: Vec::new(),
                     damaged: false,
@@ -646,7 +664,7 @@ impl<D: Database> Cluster for Hosted<D> {
         let place = |node| place(self.faults.injector.hosts(), &self.contact.api, node);
         let (at, whom) = (place(node), place(whom));
         let order = Order { at, task, whom, members: self.contact.members.now() };
-        let carried_out = self.contact.api.order(order, &self.directory);
+        let request = self.contact.api.order(order, &self.directory);
         let (members, monitor) = (self.contact.members.clone(), self.faults.monitor.clone());
         if matches!(task, Task::Remove(_) | Task::Retire(_)) {
             // The node may exit before the reply arrives, and even if no reply ever does.
@@ -654,8 +672,8 @@ impl<D: Database> Cluster for Hosted<D> {
             monitor.set_member(whom.node, false);
         }
         Box::pin(async move {
-            let ordered = carried_out.await;
-            match (task, ordered) {
+            let result = request.await;
+            match (task, result) {
                 (Task::Add(_), Ordered::Reply(Reply::Done)) => {
                     members.join(whom.node);
                     monitor.set_member(whom.node, true);
@@ -663,9 +681,9 @@ impl<D: Database> Cluster for Hosted<D> {
                 (_, Ordered::Gone) => members.leave(whom.node),
                 _ => {}
             }
-            match ordered {
+            match result {
                 Ordered::Reply(reply) => reply,
-                // The others go on without it.
+                // The cluster continues without the node, so the request counts as complete.
                 Ordered::Gone => Reply::Done,
             }
         })
@@ -686,30 +704,34 @@ impl<D: Database> Cluster for Hosted<D> {
     }
 
     fn leave_data(&mut self) -> Vec<(Node, PathBuf)> {
-        self.leaves_data = true;
-        self.data.iter().map(|(node, data)| (*node, left(data))).collect()
+        self.preserves_data = true;
+        self.data.iter().map(|(node, data)| (*node, preserved_path(data))).collect()
     }
 
     fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async {
             self.contact.api.heal_custom_faults().await;
             self.supervision.save_points(self.faults.injector.hosts(), &self.directory);
-            if self.leaves_data && self.has_disks {
-                // A disk ends with the injector. What cannot be copied is reported as missing.
+            if self.preserves_data && self.has_disks {
+                // The virtual disks are destroyed with the injector, so copy the data first. Data
+                // that cannot be copied is reported as missing.
                 let kill = Action::Shutdown(
                     Shutdown::Kill,
                     self.processes().iter().map(|it| it.0).collect(),
                 );
                 let _ = self.faults.try_to_apply(&kill, (None, &[])).await;
-                self.data.iter().for_each(|(_, data)| _ = node_data::copy(data, &left(data)));
+                self.data
+                    .iter()
+                    .for_each(|(_, data)| _ = node_data::copy(data, &preserved_path(data)));
             }
-            // What could not be ended in order was killed.
+            // Nodes that did not shut down cleanly were killed, so errors need no handling.
             let _ = self.faults.injector.stop(GRACE).await;
             for (_, data) in self.data {
-                if self.leaves_data && !self.has_disks {
-                    let _ = std::fs::rename(&data, left(&data));
+                if self.preserves_data && !self.has_disks {
+                    let _ = std::fs::rename(&data, preserved_path(&data));
                 }
-                // It is in the memory of the sandbox, and ends with that at the latest.
+                // Errors are ignored: the data is in the sandbox's memory, and is freed with the
+                // sandbox.
                 let _ = std::fs::remove_dir_all(&data);
                 let _ = std::fs::remove_dir_all(scratch(&data));
                 let _ = std::fs::remove_file(data.with_extension("disk"));

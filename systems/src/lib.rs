@@ -1,4 +1,4 @@
-//! The systems that can be tested, each a file, and the list of them.
+//! The systems under test: built-in stores, third-party databases, store files and embedded stores.
 //!
 //! ```
 //! let system = rashomon_systems::find("eventual:r=2,w=2")?;
@@ -6,12 +6,12 @@
 //! # Ok::<(), rashomon_systems::UnknownSystem>(())
 //! ```
 //!
-//! A new system is a file with an implementation of [`System`], and a line in [`ALL`].
+//! To add a system, implement [`System`] in a new module and add an entry to [`ALL`].
 //!
-//! Each database has a Cargo feature of its name, and all are enabled by default. The built-in stores, store files,
-//! Maelstrom's nodes and [`embedded`] stores need none.
+//! Each database has a Cargo feature of its name, and all are enabled by default. The built-in
+//! stores, store files, Maelstrom's nodes and [`embedded`] stores need none.
 
-// The code that databases share is complete only when all of them use it.
+// Some of the shared code is unused unless all databases are enabled.
 #![cfg_attr(not(feature = "databases"), allow(dead_code, unused_imports))]
 
 mod api;
@@ -67,20 +67,20 @@ use std::sync::Arc;
 
 use rashomon_harness::system::System;
 
-/// A system in the list.
+/// An entry in the registry of systems.
 #[derive(Clone, Copy, Debug)]
 pub struct Listed {
-    /// Its name on the command line.
+    /// The system's name on the command line.
     pub name: &'static str,
-    /// What it is, in a line.
+    /// A one-line description.
     pub summary: &'static str,
-    /// Its settings, as they stand behind the name and a colon; empty if it has none.
+    /// The settings that may follow the name and a colon; empty if there are none.
     pub settings: &'static str,
-    /// Reads the whole text: the name, and the settings if there are any.
+    /// Creates the system from its full specification: the name and any settings.
     make: fn(&str) -> Result<Arc<dyn System>, String>,
 }
 
-/// Every system.
+/// All systems in this build.
 pub static ALL: &[Listed] = &[
     builtin::RAFT,
     builtin::PAXOS,
@@ -137,16 +137,16 @@ fn needs_feature(what: &str, feature: &str) -> String {
     )
 }
 
-/// There is no such system, or it has no such setting.
+/// An error for an unknown system or an invalid setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct UnknownSystem(String);
 
-/// The system of this name with these settings, as in `raft:reads=lease`; or the one that a file describes, as in
-/// `store.toml`.
+/// Returns the system that `text` specifies: a name with settings, as in `raft:reads=lease`, or a
+/// store file, as in `store.toml`.
 ///
 /// # Errors
-/// When there is none: an unknown system is never taken for another one.
+/// When the name, a setting or the file is invalid. There is no fallback to another system.
 pub fn find(text: &str) -> Result<Arc<dyn System>, UnknownSystem> {
     let name = text.split(':').next().unwrap_or_default();
     if described::is_file(text) {
@@ -162,7 +162,7 @@ pub fn find(text: &str) -> Result<Arc<dyn System>, UnknownSystem> {
             let known: Vec<&str> = ALL.iter().map(|listed| listed.name).collect();
             let known = known.join(", ");
             Err(UnknownSystem(format!(
-                "there is no store called {name:?}; there are {known}, and files such as store.toml"
+                "unknown store {name:?}; use one of {known}, or a file such as store.toml"
             )))
         }
     }

@@ -1,4 +1,4 @@
-//! Bounds what the messages of a program under test may cost in memory.
+//! Limits the memory that messages from a process under test can consume.
 
 use std::io;
 use std::pin::Pin;
@@ -8,12 +8,12 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The size of the largest line or HTTP body, in bytes.
+/// Maximum size of a line or HTTP body, in bytes.
 pub(crate) const MESSAGE_MAX: usize = 64 << 20;
 
-/// The total size of the messages that may be waiting for delivery, in bytes.
+/// Maximum total size of undelivered messages, in bytes.
 pub(crate) const BACKLOG_MAX: usize = 128 << 20;
-/// What a waiting message costs beyond its text, in bytes.
+/// Memory overhead of a queued message, in bytes.
 const MESSAGE_OVERHEAD: usize = 512;
 
 /// Counts undelivered messages against [`BACKLOG_MAX`]. Clones share the count.
@@ -27,7 +27,8 @@ impl Default for Backlog {
 }
 
 impl Backlog {
-    /// Reserves room for a message of `bytes` until the permit is dropped. Returns `None` if there is none.
+    /// Reserves space for a message of `bytes` until the permit is dropped. Returns `None` if the
+    /// backlog is full.
     pub(crate) fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let cost = u32::try_from(bytes + MESSAGE_OVERHEAD).ok()?;
         self.0.clone().try_acquire_many_owned(cost).ok()
@@ -45,7 +46,7 @@ pub(crate) fn lines<R: AsyncRead + Unpin>(output: R) -> Lines<R> {
 /// A reader that fails once a line is too long.
 pub(crate) struct LineLimit<R> {
     output: R,
-    /// The bytes read since the last line break.
+    /// Number of bytes read since the last line break.
     length: usize,
 }
 

@@ -1,8 +1,9 @@
-//! Operations for databases that can read keys and write them if nothing has changed since: what is read, what
-//! it makes of the values, and what the client is told.
+//! Implements multi-step operations with optimistic concurrency control, for databases that have
+//! only reads and conditional writes.
 //!
-//! This is how programs append to a list or move money in such a database (Kung and Robinson, "On Optimistic
-//! Methods for Concurrency Control", TODS 1981). A transaction that comes too late is refused.
+//! The client reads the keys, applies the steps locally, and writes the result if no key has
+//! changed (Kung and Robinson, "On Optimistic Methods for Concurrency Control", TODS 1981). A
+//! transaction that conflicts fails.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,10 @@ use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Step, TRANSACTION, field};
 use rashomon_harness::workload::bank::ACCOUNTS;
 
-/// The values of keys, by their names.
+/// A map from key names to values.
 pub(crate) type State = BTreeMap<String, Value>;
 
-/// What a client does in one transaction.
+/// The steps of one optimistic transaction.
 #[derive(Debug)]
 pub(crate) struct Work<'a> {
     operation: &'a Operation,
@@ -21,7 +22,7 @@ pub(crate) struct Work<'a> {
 }
 
 impl<'a> Work<'a> {
-    /// The steps of an operation; `None` if it is on one register.
+    /// Splits `operation` into steps. Returns `None` for a plain register operation.
     pub(crate) fn of(operation: &'a Operation) -> Option<Self> {
         let step = |f: &str, value: Value| {
             Some(vec![Step { f: f.into(), key: operation.key.clone()?, value }])
@@ -40,7 +41,7 @@ impl<'a> Work<'a> {
         Some(Work { operation, steps: steps? })
     }
 
-    /// The keys that it is on, each once.
+    /// Returns the distinct keys that the transaction accesses, sorted.
     pub(crate) fn keys(&self) -> Vec<String> {
         let mut keys: Vec<String> = self.steps.iter().map(|step| step.key.name()).collect();
         keys.sort_unstable();
@@ -48,7 +49,7 @@ impl<'a> Work<'a> {
         keys
     }
 
-    /// Performs its steps on the values of its keys. Says which keys it has changed, and what its client is told.
+    /// Applies the steps to `state`. Returns the modified keys and the operation's result.
     pub(crate) fn perform(mut self, state: &mut State) -> (Vec<String>, Value) {
         let mut changed = Vec::new();
         for step in &mut self.steps {
@@ -58,20 +59,20 @@ impl<'a> Work<'a> {
                 step.value = value.clone();
                 continue;
             }
-            *value = after(value, step);
+            *value = apply_step(value, step);
             if !changed.contains(&name) {
                 changed.push(name);
             }
         }
-        (changed, self.told())
+        (changed, self.into_result())
     }
 
-    fn told(self) -> Value {
+    fn into_result(self) -> Value {
         match &*self.operation.f {
             TRANSACTION => Value::list(self.steps.into_iter().map(Value::from)),
             "get" => self.steps.into_iter().next().map(|step| step.value).unwrap_or_default(),
             "read" => Value::map(self.steps.into_iter().map(|step| {
-                // An account that was never used holds nothing.
+                // An unused account has a balance of 0.
                 let balance = if step.value.is_nil() { Value::Int(0) } else { step.value };
                 (step.key, balance)
             })),
@@ -82,14 +83,14 @@ impl<'a> Work<'a> {
 
 fn transfer(value: &Value) -> Option<Vec<Step>> {
     let amount = field(value, "amount")?.as_int()?;
-    let change = |end: &str, by: i64| {
-        Some(Step { f: "increment".into(), key: field(value, end)?.clone(), value: by.into() })
+    let change = |account: &str, by: i64| {
+        Some(Step { f: "increment".into(), key: field(value, account)?.clone(), value: by.into() })
     };
     Some(vec![change("from", -amount)?, change("to", amount)?])
 }
 
-/// A value after a step that changes it.
-fn after(value: &Value, step: &Step) -> Value {
+/// Returns the result of applying the write `step` to `value`.
+fn apply_step(value: &Value, step: &Step) -> Value {
     match (&*step.f, value) {
         ("append", Value::List(items)) => {
             Value::list(items.iter().cloned().chain([step.value.clone()]))
@@ -107,37 +108,37 @@ fn after(value: &Value, step: &Step) -> Value {
 mod tests {
     use super::*;
 
-    /// Performs operations one after the other; the last result.
-    fn performed(operations: &[&str]) -> String {
-        let (mut state, mut told) = (State::new(), Value::Nil);
+    /// Performs `operations` in order, and returns the last result as JSON.
+    fn last_result(operations: &[&str]) -> String {
+        let (mut state, mut result) = (State::new(), Value::Nil);
         for text in operations {
             let operation: Operation = text.parse().expect(text);
-            told = Work::of(&operation).expect(text).perform(&mut state).1;
+            result = Work::of(&operation).expect(text).perform(&mut state).1;
         }
-        serde_json::to_string(&told).expect("a value has a JSON form")
+        serde_json::to_string(&result).expect("a value has a JSON form")
     }
 
     #[test]
-    fn steps_see_those_before_them() {
-        let told = performed(&["append x 1", "txn r x, append x 2, r x, w y 3, r y"]);
+    fn steps_see_earlier_writes() {
+        let result = last_result(&["append x 1", "txn r x, append x 2, r x, w y 3, r y"]);
         assert_eq!(
-            told,
+            result,
             r#"[["r","x",[1]],["append","x",2],["r","x",[1,2]],["w","y",3],["r","y",3]]"#
         );
-        assert_eq!(performed(&["append x 1", "get x"]), "[1]");
-        assert_eq!(performed(&["get x"]), "null");
+        assert_eq!(last_result(&["append x 1", "get x"]), "[1]");
+        assert_eq!(last_result(&["get x"]), "null");
     }
 
     #[test]
-    fn money_is_neither_made_nor_lost() {
-        let told = performed(&["transfer a0 a1 5", "transfer a1 a2 2", "read"]);
-        assert_eq!(told, r#"{"a0":-5,"a1":3,"a2":2,"a3":0,"a4":0}"#);
+    fn transfers_preserve_the_total() {
+        let result = last_result(&["transfer a0 a1 5", "transfer a1 a2 2", "read"]);
+        assert_eq!(result, r#"{"a0":-5,"a1":3,"a2":2,"a3":0,"a4":0}"#);
     }
 
     #[test]
     fn only_keys_that_were_changed_are_written() {
         let operation: Operation = "txn r x, w y 1, w y 2".parse().expect("a transaction");
-        let work = Work::of(&operation).expect("it has steps");
+        let work = Work::of(&operation).expect("a multi-step operation");
         assert_eq!(work.keys(), ["x", "y"]);
         assert_eq!(work.perform(&mut State::new()).0, ["y"]);
         assert!(Work::of(&"read x".parse().expect("a read")).is_none());

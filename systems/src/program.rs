@@ -1,4 +1,5 @@
-//! Programs of databases: the one that is installed or another, with the user's own configuration or without.
+//! Locates a database's binary, and parses the settings that all databases share, such as
+//! `program=` and `config=`.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -11,16 +12,16 @@ use rashomon_harness::system::SystemError;
 use crate::configuration::Configuration;
 use crate::stress::{self, Stress};
 
-/// A database's program.
+/// A description of a database's server binary.
 #[derive(Debug)]
 pub(crate) struct Program {
-    /// What people call the database.
+    /// The database's display name.
     pub(crate) title: &'static str,
-    /// The name of the program's file.
+    /// The binary's file name.
     pub(crate) file: &'static str,
-    /// The package of Debian and Ubuntu that has it.
+    /// The Debian and Ubuntu package that provides the binary.
     pub(crate) package: &'static str,
-    /// The stress settings that the database has.
+    /// The stress settings that the database supports.
     pub(crate) stresses: &'static [Stress],
 }
 
@@ -36,55 +37,56 @@ impl Program {
         stress::variants(name, &self.stresses.iter().map(|it| it.setting()).collect::<Vec<_>>())
     }
 
-    /// Resolves `path`, the value of `setting`: a file, or a folder with the program. The result is absolute,
-    /// because other processes look for it from other folders.
+    /// Resolves `path`, the value of `setting`, which is a file or a directory that contains the
+    /// binary. The result is absolute, because other processes have other working directories.
     fn file_at(&self, setting: &str, path: &str) -> Result<PathBuf, String> {
         let path = std::fs::canonicalize(path).map_err(|error| format!("{setting}: {error}"))?;
-        is_file(if path.is_dir() { path.join(self.file) } else { path })
+        require_file(if path.is_dir() { path.join(self.file) } else { path })
     }
 
-    /// Where the program is: the user's own, or one on the path, or one in these folders.
+    /// Returns the path of the binary: the user's choice, or else the first match in `PATH` or in
+    /// `directories`.
     ///
     /// # Errors
-    /// When there is none, with how to install it.
+    /// When the binary is not found. The message explains how to install it.
     pub(crate) fn find(
         &self,
         choice: &Choice,
-        folders: Vec<PathBuf>,
+        directories: Vec<PathBuf>,
     ) -> Result<PathBuf, SystemError> {
         if let Some(program) = &choice.program {
             return Ok(program.clone());
         }
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let files = std::env::split_paths(&path).chain(folders).map(|it| it.join(self.file));
+        let files = std::env::split_paths(&path).chain(directories).map(|it| it.join(self.file));
         files.into_iter().find(|file| file.is_file()).ok_or_else(|| {
             let Program { title, package, .. } = self;
-            let how = format!("on Debian and Ubuntu: apt-get install {package}");
+            let hint = format!("on Debian and Ubuntu: apt-get install {package}");
             SystemError::Missing(format!(
-                "{title} is not installed; {how}. `program=PATH` names another one"
+                "{title} is not installed; {hint}. Or give its path with `program=PATH`"
             ))
         })
     }
 }
 
-/// What the user has chosen for a database, with settings that every database has.
+/// The user's values for the settings that all databases share.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Choice {
-    /// The program to run, instead of the one that is installed.
+    /// The binary to run instead of the installed one.
     pub(crate) program: Option<PathBuf>,
-    /// The configuration that its nodes have; addresses and directories are replaced.
+    /// The user's configuration file for the nodes. Its addresses and directories are overridden.
     pub(crate) config: Option<PathBuf>,
     /// The second binary of a rolling upgrade.
     pub(crate) upgrade: Option<PathBuf>,
-    /// The stress settings that are on.
+    /// The enabled stress settings.
     pub(crate) stresses: BTreeSet<Stress>,
 }
 
 impl Choice {
-    /// Reads a setting if it is one of these, and says whether it was.
+    /// Parses `setting` if it is one of the shared settings. Returns whether it was.
     ///
     /// # Errors
-    /// When there is no such file.
+    /// When the setting names a file that does not exist.
     pub(crate) fn take(&mut self, setting: &str, program: &Program) -> Result<bool, String> {
         if let Some(stress) = program.stresses.iter().find(|it| it.setting() == setting) {
             self.stresses.insert(*stress);
@@ -112,7 +114,7 @@ impl Choice {
         Ok(true)
     }
 
-    /// The settings as they are written behind a name.
+    /// Returns the settings in the form in which they follow a store's name.
     pub(crate) fn settings(&self) -> impl Iterator<Item = String> {
         let setting = |name: &str, path: &Option<PathBuf>| {
             path.as_ref().map(|path| format!("{name}={}", path.display()))
@@ -130,7 +132,7 @@ impl Choice {
         self.stresses.contains(&stress)
     }
 
-    /// Returns the number that the user's configuration gives the setting `name`.
+    /// Returns the numeric value of the setting `name` in the user's configuration file.
     pub(crate) fn configured(&self, name: &str) -> Option<u32> {
         number_in(self.configuration().ok()??.text(), name)
     }
@@ -146,12 +148,13 @@ impl Choice {
     /// Reads the user's configuration, if there is one.
     ///
     /// # Errors
-    /// When it, or a file that it includes, cannot be read.
+    /// When the file or one of its includes cannot be read.
     pub(crate) fn configuration(&self) -> Result<Option<Configuration>, SystemError> {
         self.config.as_deref().map(Configuration::read).transpose()
     }
 
-    /// The configuration as an argument, empty if there is none.
+    /// Returns the path of the configuration file as a command-line argument; empty if there is
+    /// none.
     pub(crate) fn config_argument(&self) -> &OsStr {
         self.config.as_deref().map_or(OsStr::new(""), Path::as_os_str)
     }
@@ -166,17 +169,17 @@ fn number_in(config: &str, name: &str) -> Option<u32> {
     pattern.captures_iter(config).last()?[1].parse().ok()
 }
 
-fn is_file(path: PathBuf) -> Result<PathBuf, String> {
+fn require_file(path: PathBuf) -> Result<PathBuf, String> {
     if path.is_file() { Ok(path) } else { Err(format!("{} is not a file", path.display())) }
 }
 
-/// A name with its settings, as in `etcd:reads=serializable`.
+/// Joins a store's name and settings, as in `etcd:reads=serializable`.
 pub(crate) fn named(name: &str, settings: impl IntoIterator<Item = String>) -> String {
     let settings: Vec<String> = settings.into_iter().collect();
     if settings.is_empty() { name.to_owned() } else { format!("{name}:{}", settings.join(",")) }
 }
 
-/// The settings behind a name.
+/// Returns the comma-separated settings that follow the colon in `text`.
 pub(crate) fn settings(text: &str) -> impl Iterator<Item = &str> {
     let settings = text.split_once(':').map_or("", |(_, settings)| settings);
     settings.split(',').filter(|setting| !setting.is_empty())

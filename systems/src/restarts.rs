@@ -7,17 +7,17 @@ use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
 use tokio::task::JoinHandle;
 
-/// Why the steps have not succeeded yet. Clones share it.
+/// The latest reason why a node's after-restart steps have not succeeded. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Progress(Arc<Mutex<String>>);
 
 impl Progress {
-    pub(crate) fn set(&self, obstacle: String) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = obstacle;
+    pub(crate) fn set(&self, reason: String) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = reason;
     }
 }
 
-/// The steps of one start of a node. Dropping this ends them.
+/// The background task that runs the steps for one restart. Dropping it aborts the task.
 #[derive(Debug)]
 struct Task(JoinHandle<()>, Progress);
 
@@ -31,8 +31,8 @@ impl Drop for Task {
 pub(crate) struct Restarts(BTreeMap<Node, Task>);
 
 impl Restarts {
-    /// Compares the nodes' process ids before and after a fault. Ends the steps of processes that are gone, and
-    /// begins the `steps` of new ones.
+    /// Compares the nodes' process ids before and after a fault. Aborts the steps of processes that
+    /// have exited, and starts the `steps` of new ones.
     pub(crate) fn note(
         &mut self,
         before: &[(Node, u32)],
@@ -51,7 +51,7 @@ impl Restarts {
     /// Describes the first node whose steps are still running.
     pub(crate) fn unfinished(&self) -> Option<String> {
         let (node, Task(_, progress)) = self.0.iter().find(|(_, task)| !task.0.is_finished())?;
-        let obstacle = progress.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(format!("`after_restart` has not succeeded for {node}: {obstacle}"))
+        let reason = progress.0.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(format!("`after_restart` has not succeeded for {node}: {reason}"))
     }
 }

@@ -1,8 +1,9 @@
-//! Operations as transactions of a database that speaks SQL, and what their ends say.
+//! Runs operations as SQL transactions, and classifies their outcomes.
 //!
-//! The steps of a transaction are sent one by one, as a program would that looks at what it reads, so that
-//! transactions really meet. Values are kept as JSON in a table `store` of keys and values. A list is kept without
-//! its closing bracket, so that an append needs no more than to put texts together.
+//! The steps of a transaction are sent one at a time, as an interactive application would send
+//! them, so that transactions really overlap. Values are stored as JSON in the key-value table
+//! `store`. A list is stored without its closing bracket, so that an append is a string
+//! concatenation.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -21,20 +22,20 @@ use crate::program::Choice;
 use crate::stress::{self, Stress};
 
 /// The mean number of transactions on one connection with `connections=short`.
-const SHORT_CONNECTION: u32 = 8;
+const MEAN_TRANSACTIONS_PER_CONNECTION: u32 = 8;
 
-/// How a statement gets to the server.
+/// The way in which statements are prepared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Preparation {
-    /// It is sent together with its values.
+    /// The statement is sent together with its parameters.
     Unprepared,
-    /// It is prepared once on each connection.
+    /// The statement is prepared once per connection.
     Cached,
-    /// It is prepared inside the transaction each time, and closed.
+    /// The statement is prepared and closed within each transaction.
     Fresh,
 }
 
-/// The form of a transaction's statements.
+/// The SQL dialect and preparation mode of a transaction's statements.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Style {
     pub(crate) dialect: &'static Dialect,
@@ -42,7 +43,7 @@ pub(crate) struct Style {
 }
 
 impl Style {
-    /// Returns one of `dialects`, prepared in any way.
+    /// Returns a random one of `dialects` with a random preparation mode.
     pub(crate) fn random(dialects: &[&'static Dialect], rng: &mut ChaCha8Rng) -> Self {
         let preparations = [Preparation::Unprepared, Preparation::Cached, Preparation::Fresh];
         Style {
@@ -52,42 +53,44 @@ impl Style {
     }
 }
 
-/// Statements in the dialect of a database. What they need is given in the order of the words here.
+/// The SQL statements of one database. Each field lists its parameters in order.
 #[derive(Debug)]
 pub(crate) struct Dialect {
-    /// The value of a key.
+    /// Selects a value. Parameter: key.
     pub(crate) read: &'static str,
-    /// A key, and its new value.
+    /// Inserts or updates a value. Parameters: key, value.
     pub(crate) write: &'static str,
-    /// A key to remove.
+    /// Deletes a row. Parameter: key.
     pub(crate) delete: &'static str,
-    /// A key, and an element for the end of its list.
+    /// Appends to a list. Parameters: key, element.
     pub(crate) append: &'static str,
-    /// A key, and a number to add to its own.
+    /// Adds to a number. Parameters: key, amount.
     pub(crate) increment: &'static str,
-    /// A new value for a key, the key, and the value that it must have.
+    /// Performs a compare-and-set. Parameters: new value, key, expected value.
     pub(crate) swap: &'static str,
 }
 
-/// How an error that a server sent ends a transaction.
+/// The classification of a server error that ended a transaction.
 #[derive(Debug)]
 pub(crate) struct Said {
-    /// In the server's words.
+    /// The server's error message.
     pub(crate) why: String,
-    /// Whether it means, as the answer to a commit, that nothing has happened and nothing will.
+    /// Whether this error, in response to a commit, means that the transaction was definitely
+    /// aborted.
     pub(crate) is_refusal: bool,
-    /// Whether the server takes no transactions for now, so that another one should be asked.
+    /// Whether the server is not accepting transactions, so that the client should try another
+    /// node.
     pub(crate) is_elsewhere: bool,
 }
 
 /// A connection to a server.
 pub(crate) trait Session: Sized + Send + 'static {
-    /// What can go wrong.
+    /// The driver's error type.
     type Error: Send;
-    /// The database's own words for things.
+    /// The database's default SQL statements.
     const DIALECT: Dialect;
 
-    /// Connects to a server that takes writes.
+    /// Connects to a server that accepts writes.
     fn open(
         address: SocketAddr,
         settings: &str,
@@ -101,27 +104,27 @@ pub(crate) trait Session: Sized + Send + 'static {
     /// Chooses a random [`Style`] for the next transaction.
     fn vary(&mut self, _rng: &mut ChaCha8Rng) {}
 
-    /// Whether the server has gone.
+    /// Whether the connection is closed.
     fn is_closed(&self) -> bool;
 
-    /// Begins a transaction, or ends it.
+    /// Executes `BEGIN`, `COMMIT` or `ROLLBACK`.
     fn command(&mut self, text: &str) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
-    /// The text that a statement finds.
+    /// Runs a query for `key`, and returns the stored text, if any.
     fn find(
         &mut self,
         statement: &'static str,
         key: &str,
     ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
 
-    /// How many rows a statement has found and changed.
+    /// Executes a write with the parameters `texts`, and returns the number of matched rows.
     fn change(
         &mut self,
         statement: &'static str,
         texts: &[&str],
     ) -> impl Future<Output = Result<u64, Self::Error>> + Send;
 
-    /// What an error says.
+    /// Classifies a driver error.
     fn said(error: &Self::Error) -> Said;
 
     /// Returns whether the rejection of the last commit is final. Called only if [`Said::is_refusal`] is set.
@@ -130,7 +133,7 @@ pub(crate) trait Session: Sized + Send + 'static {
     }
 }
 
-/// Returns the settings with which [`Session::open`] connects to `url`, and asks for the isolation `level`.
+/// Returns the settings with which [`Session::open`] connects to `url` at the isolation `level`.
 pub(crate) fn url_settings(url: &str, level: &str) -> String {
     format!("{level}\n{url}")
 }
@@ -140,55 +143,55 @@ pub(crate) fn level_and_url(settings: &str) -> Option<(&str, &str)> {
     settings.split_once('\n')
 }
 
-/// How far the current transaction has come.
+/// The state of the current transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// There is none.
+    /// No transaction is open.
     Idle,
-    /// Steps are being sent; without a commit they come to nothing.
+    /// Steps are being sent. They have no effect without a commit.
     Open,
-    /// The server was told to commit.
+    /// `COMMIT` or `ROLLBACK` was sent.
     Committing,
 }
 
-/// A client's way to a server: a connection, which is made anew when the server was gone.
+/// A client's connection to a SQL server, which is reopened on demand.
 #[derive(Debug)]
 pub(crate) struct Link<S> {
     settings: String,
-    /// The connection, and where it leads.
+    /// The open session and its server's address.
     session: Option<(SocketAddr, S)>,
     connecting: Connecting<Option<S>>,
     stage: Stage,
-    varies: bool,
+    varies_statements: bool,
     reconnects: bool,
     rng: ChaCha8Rng,
 }
 
 impl<S: Session> Link<S> {
-    /// A client that connects with these settings.
+    /// Creates a client that will connect with `settings`.
     pub(crate) fn new(settings: impl Into<String>, choice: &Choice) -> Self {
         Link {
             settings: settings.into(),
             session: None,
             connecting: Connecting::default(),
             stage: Stage::Idle,
-            varies: choice.has(Stress::Statements),
+            varies_statements: choice.has(Stress::Statements),
             reconnects: choice.has(Stress::Connections),
             rng: stress::rng(),
         }
     }
 
-    /// Whether there is a connection.
+    /// Whether the connection is open.
     pub(crate) fn is_open(&self) -> bool {
         self.session.as_ref().is_some_and(|(_, session)| !session.is_closed())
     }
 
-    /// Performs an operation at a server, in a transaction.
+    /// Performs `operation` in a transaction at the server `address`.
     pub(crate) async fn perform(
         &mut self,
         address: SocketAddr,
         operation: &Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> Attempt {
         let open = self.session.take().filter(|(at, it)| *at == address && !it.is_closed());
         let mut session = match open {
@@ -196,32 +199,35 @@ impl<S: Session> Link<S> {
             None => {
                 let settings = self.settings.clone();
                 let open = async move { S::open(address, &settings).await.ok() };
-                let Some(session) = self.connecting.wait(address, within, open).await.flatten()
+                let Some(session) = self.connecting.wait(address, timeout, open).await.flatten()
                 else {
                     return Attempt::Elsewhere { leader: None, why: "no connection".into() };
                 };
                 session
             }
         };
-        if self.varies {
+        if self.varies_statements {
             session.vary(&mut self.rng);
         }
         self.stage = Stage::Open;
         let transaction = transact(&mut session, operation, &mut self.stage);
-        let attempt = match tokio::time::timeout(within, transaction).await {
+        let attempt = match tokio::time::timeout(timeout, transaction).await {
             Ok(attempt) => attempt,
-            // The server ends what was begun when the connection is gone.
+            // The connection is dropped below, which makes the server roll back an uncommitted
+            // transaction.
             Err(_) if self.stage == Stage::Committing => Attempt::Unsure(TIMEOUT.into()),
             Err(_) => Attempt::Refused("timeout before the commit".into()),
         };
-        let closes = self.reconnects && self.rng.random_ratio(1, SHORT_CONNECTION);
-        // While a transaction is under way, no other can begin.
-        self.session = Some((address, session)).filter(|_| self.stage == Stage::Idle && !closes);
+        let should_close =
+            self.reconnects && self.rng.random_ratio(1, MEAN_TRANSACTIONS_PER_CONNECTION);
+        // A connection with an unfinished transaction cannot be reused.
+        self.session =
+            Some((address, session)).filter(|_| self.stage == Stage::Idle && !should_close);
         attempt
     }
 }
 
-/// Performs an operation and says how it ended.
+/// Runs `operation` in a transaction, and classifies the outcome.
 async fn transact<S: Session>(
     session: &mut S,
     operation: &Operation,
@@ -300,7 +306,10 @@ async fn perform<S: Session>(session: &mut S, step: &mut Step) -> Result<(), S::
 }
 
 async fn read<S: Session>(session: &mut S, key: &str) -> Result<Value, S::Error> {
-    Ok(session.find(session.dialect().read, key).await?.map_or(Value::Nil, |text| kept(&text)))
+    Ok(session
+        .find(session.dialect().read, key)
+        .await?
+        .map_or(Value::Nil, |text| parse_stored(&text)))
 }
 
 async fn write<S: Session>(session: &mut S, key: &str, value: &Value) -> Result<u64, S::Error> {
@@ -323,13 +332,13 @@ async fn delete<S: Session>(session: &mut S, key: &str) -> Result<u64, S::Error>
     }
 }
 
-/// Reads both balances and writes both back, as a program does that looks at them.
+/// Reads both balances and writes both back, as an application that checks them would.
 async fn transfer<S: Session>(session: &mut S, value: &Value) -> Result<u64, S::Error> {
     let part = |name: &str| field(value, name).cloned().unwrap_or_default();
     let amount = part("amount").as_int().unwrap_or(0);
     let mut balances = Vec::new();
-    for (end, change) in [("from", -amount), ("to", amount)] {
-        let account = part(end).name();
+    for (side, change) in [("from", -amount), ("to", amount)] {
+        let account = part(side).name();
         let balance = read(session, &account).await?.as_int().unwrap_or(0);
         balances.push((account, balance + change));
     }
@@ -339,7 +348,7 @@ async fn transfer<S: Session>(session: &mut S, value: &Value) -> Result<u64, S::
     Ok(1)
 }
 
-/// The balances of all accounts, read one by one.
+/// Reads the balances of all accounts, one at a time.
 async fn balances<S: Session>(session: &mut S) -> Result<Value, S::Error> {
     let mut balances = Vec::new();
     for account in ACCOUNTS {
@@ -353,8 +362,8 @@ fn json(value: &Value) -> String {
     serde_json::to_string(value).expect("a value has a JSON form")
 }
 
-/// A value as it is kept.
-fn kept(text: &str) -> Value {
+/// Parses a stored value, restoring the closing bracket of a list.
+fn parse_stored(text: &str) -> Value {
     serde_json::from_str(text)
         .or_else(|_| serde_json::from_str(&format!("{text}]")))
         .unwrap_or_else(|_| Value::text(text))
@@ -365,7 +374,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_kept_as_json_and_lists_without_their_end() {
+    fn stored_values_are_json_and_lists_may_lack_the_closing_bracket() {
         for (text, value) in [
             ("5", Value::Int(5)),
             ("[5", Value::list([Value::Int(5)])),
@@ -373,11 +382,12 @@ mod tests {
             ("[5,6]", Value::list([Value::Int(5), Value::Int(6)])),
             ("\"a\"", Value::text("a")),
         ] {
-            assert_eq!(kept(text), value, "{text}");
+            assert_eq!(parse_stored(text), value, "{text}");
         }
     }
 
-    /// A server whose settings are the command that fails, and the kind of its error. It records changes.
+    /// A mock session. Its settings name the command that fails and the kind of error. It records
+    /// write statements.
     struct Mock(String, Vec<&'static str>);
 
     impl Session for Mock {

@@ -40,7 +40,8 @@ impl Stress {
     }
 }
 
-/// Returns the store `name` with each of `settings` that it lacks, and with all of them together.
+/// Returns the variants of the store `name`: one for each of `settings` that it lacks, and one with
+/// all of them.
 pub(crate) fn variants(name: &str, settings: &[&str]) -> Vec<String> {
     let present: Vec<&str> = crate::program::settings(name).collect();
     let missing: Vec<&str> = settings.iter().copied().filter(|it| !present.contains(it)).collect();
@@ -64,7 +65,8 @@ pub(crate) fn padded(json: &[u8], size: usize) -> Vec<u8> {
     padded
 }
 
-/// Returns a generator for a client's choices. They depend on timing anyway, so the run's seed could not repeat them.
+/// Returns a random number generator for a client. It is not derived from the run's seed, because
+/// the client's choices depend on timing anyway.
 pub(crate) fn rng() -> ChaCha8Rng {
     ChaCha8Rng::seed_from_u64(RandomState::new().hash_one(()))
 }

@@ -1,5 +1,5 @@
-//! Gives the nodes of a hosted cluster [supervisors](Supervisor), if the run has crash points, or power losses
-//! without real disks.
+//! Attaches [supervisors](Supervisor) to the nodes of a hosted cluster if the run has crash points,
+//! or power losses without virtual disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -14,7 +14,7 @@ use rashomon_nemesis::{Action, CrashPoint, Hit, Launch, Node, SeenPoint, Supervi
 use crate::first_start::FirstStart;
 use crate::monitor::Monitor;
 
-/// How many files of a power loss the history lists.
+/// Maximum number of files that the history lists for one power loss.
 const FILES_LISTED: usize = 8;
 
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct Supervision {
     models_power_loss: bool,
     seed: u64,
     pub(crate) first_start: Option<FirstStart>,
-    /// What each active power loss dropped, by the number of its fault.
+    /// A description of the data that each active power loss dropped, by fault id.
     dropped: BTreeMap<u64, String>,
     findings: Mutex<Vec<Finding>>,
 }
@@ -34,7 +34,7 @@ impl Supervision {
         Supervision {
             has_crash_points: plan.faults.needs_supervisor(),
             lists_functions: plan.faults.lists_crash_points(),
-            // On other processors, a power loss is skipped with a message.
+            // On other CPU architectures, a power loss is skipped with a message.
             models_power_loss: plan.faults.has_power_loss()
                 && !has_disks
                 && cfg!(target_arch = "x86_64"),
@@ -68,7 +68,8 @@ impl Supervision {
         Ok(())
     }
 
-    /// Takes note of an action that was applied, and adds what a power loss dropped to `applied` when it ends.
+    /// Records an applied action. When a power loss ends, adds the data that it dropped to
+    /// `applied`.
     pub(crate) fn after(
         &mut self,
         hosts: &Hosts,
@@ -107,7 +108,8 @@ impl Supervision {
         Ok(())
     }
 
-    /// Waits until a node reaches the point of the step `at start`. Never ends without such a step.
+    /// Waits until a node reaches the crash point of the `at start` step. Never completes if there
+    /// is no such step.
     pub(crate) async fn first_start_hit(&mut self) -> Option<Hit> {
         match &mut self.first_start {
             Some(step) => step.reached().await,
@@ -115,7 +117,8 @@ impl Supervision {
         }
     }
 
-    /// Takes the result of the first start. A failure after a crash at one of its points becomes a finding.
+    /// Handles the result of the first start. A failure to start after an injected crash becomes a
+    /// finding instead of an error.
     pub(crate) fn end_first_start(
         &mut self,
         served: Result<(), SystemError>,
@@ -152,7 +155,7 @@ impl Supervision {
             sum.work += seen.work;
         }
         let lines: Vec<String> = points.values().flat_map(serde_json::to_string).collect();
-        // A disk that cannot take this file has already failed the history, which is reported.
+        // If this write fails, so has writing the history, and that error is reported.
         let _ = std::fs::write(directory.crash_points(), format!("[\n{}\n]\n", lines.join(",\n")));
     }
 }

@@ -1,7 +1,7 @@
 //! A rolling upgrade to a second binary.
 //!
-//! Each node is started through a symbolic link in its folder. The admin action points that link at the second
-//! binary, which the node runs from its next start on, whichever fault causes that.
+//! Each node is started through a symbolic link in its directory. The admin action points that link
+//! at the second binary, which the node runs from its next restart on, whichever fault causes it.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
@@ -50,7 +50,7 @@ impl Upgrade {
         let has_begun = links.values().any(|link| self.is_switched(link));
         let name = self.old.file_name().unwrap_or_default();
         let link = std::path::absolute(launch.log.with_file_name(name))?;
-        point(&link, if has_begun { &self.new } else { &self.old })?;
+        replace_symlink(&link, if has_begun { &self.new } else { &self.old })?;
         if launch.program == self.old {
             launch.program.clone_from(&link);
         }
@@ -71,7 +71,7 @@ impl Upgrade {
         if self.is_switched(link) {
             return Err(format!("{node} was upgraded already"));
         }
-        point(link, &self.new).map_err(|error| format!("{}: {error}", link.display()))?;
+        replace_symlink(link, &self.new).map_err(|error| format!("{}: {error}", link.display()))?;
         Ok(format!("its next start runs {}", self.new.display()))
     }
 
@@ -81,7 +81,7 @@ impl Upgrade {
 }
 
 /// Creates or replaces `link` atomically, because the node may be starting.
-fn point(link: &Path, target: &Path) -> io::Result<()> {
+fn replace_symlink(link: &Path, target: &Path) -> io::Result<()> {
     let temporary = link.with_file_name("next-binary");
     symlink(std::path::absolute(target)?, &temporary)?;
     fs::rename(temporary, link)
@@ -93,14 +93,14 @@ mod tests {
 
     #[test]
     fn only_upgraded_nodes_and_later_members_start_the_new_binary() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let (old, new) = (Path::new("/old/db"), Path::new("/new/db"));
         let choice = Choice { upgrade: Some(new.into()), ..Choice::default() };
         assert_eq!(admin_actions(&["compact"], &choice), ["compact", "upgrade"]);
         assert_eq!(admin_actions(&["compact"], &Choice::default()), ["compact"]);
         let upgrade = Upgrade::of(old, &choice).unwrap();
         let start = |node: u16| {
-            let data = folder.path().join(node.to_string());
+            let data = directory.path().join(node.to_string());
             fs::create_dir(&data).unwrap();
             let log = data.join("log");
             let mut launch = Launch { program: old.into(), args: vec![old.into()], data, log };

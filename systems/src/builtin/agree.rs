@@ -1,4 +1,5 @@
-//! Whether the nodes of a store agree, by what they say of themselves: of live and simulated ones alike.
+//! Checks from their status reports whether the nodes of a built-in store have converged. Used by
+//! both live and simulated runs.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -7,10 +8,11 @@ use rashomon_harness::system::Unsettled;
 use rashomon_nemesis::Node;
 use rashomon_stores::replica::{NodeId, Role, Status};
 
-/// Whether every node says something of itself and all say the same, or what is still missing.
+/// Checks that every node has reported its status, and that all agree on the leader, the commit
+/// index and the data.
 ///
 /// # Errors
-/// What is missing.
+/// Describes the first difference.
 pub fn agree(statuses: &[(Node, Option<Status>)]) -> Result<(), Unsettled> {
     difference(statuses).map_or(Ok(()), |why| Err(Unsettled { why, state: state(statuses) }))
 }
@@ -22,39 +24,40 @@ fn difference(statuses: &[(Node, Option<Status>)]) -> Option<String> {
         if status.applied_index != status.commit_index {
             return Some(format!("{node} has not applied all that is committed"));
         }
-        // Nodes that have all started again are alike long before they know what was committed.
+        // After a restart of all nodes, their statuses match long before they learn what was
+        // committed.
         if status.commit_index < status.last_index {
             return Some(format!("{node} has entries that it does not know to be committed"));
         }
-        let Some((other, known)) = &first else {
+        let Some((other, reference)) = &first else {
             first = Some((*node, status));
             continue;
         };
-        if (status.term, status.leader) != (known.term, known.leader) {
+        if (status.term, status.leader) != (reference.term, reference.leader) {
             return Some(format!("{other} and {node} do not agree on which node leads"));
         }
-        if status.commit_index != known.commit_index {
+        if status.commit_index != reference.commit_index {
             return Some(format!("{other} and {node} have not committed the same"));
         }
-        if status.digest != known.digest {
+        if status.digest != reference.digest {
             return Some(format!("{other} and {node} do not have the same data"));
         }
     }
     None
 }
 
-/// A digest of what the nodes have. Elections change nothing of it: a store that only elects makes no
-/// progress.
+/// Returns a hash of the nodes' applied state, for detecting progress. It ignores terms and
+/// leaders, because elections alone are not progress.
 pub fn state(statuses: &[(Node, Option<Status>)]) -> u64 {
     let mut hasher = DefaultHasher::new();
     for (node, status) in statuses {
-        let has = status.as_ref().map(|status| (status.applied_index, status.digest));
-        (node.0, has).hash(&mut hasher);
+        let applied = status.as_ref().map(|status| (status.applied_index, status.digest));
+        (node.0, applied).hash(&mut hasher);
     }
     hasher.finish()
 }
 
-/// What a node says of the members.
+/// Converts a node's status into its view of the cluster membership.
 pub fn member(status: Status, damaged: bool) -> Member {
     let nodes = |ids: Vec<NodeId>| ids.into_iter().map(|id| Node(id.0)).collect();
     Member {

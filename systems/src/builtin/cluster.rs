@@ -1,8 +1,8 @@
-//! The built-in stores as a target: one process a node, on this machine, behind link proxies.
+//! A live cluster of a built-in store: one local process per node, connected through link proxies.
 //!
-//! A node is this same binary, run as `rashomon node --config FILE`. It listens on a port of its
-//! own choosing, which it writes into the file `address` beside its configuration; so no port is
-//! ever asked for that another program might have taken in the meantime.
+//! A node is this same binary, run as `rashomon node --config FILE`. It binds an ephemeral port and
+//! writes the address to the file `address` next to its configuration, so there is no race with
+//! other processes for a fixed port.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -36,20 +36,22 @@ use super::http::{Addresses, HttpClient};
 use crate::faults::Faults;
 use crate::monitor::{Circumstance, ExpectedExit, Monitor, Rules};
 
-/// How long a node may take to come up. Generous: a loaded machine is no fault of the store.
-const START_LIMIT: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(20);
-/// How long a node may take to tell its status; one that takes longer does not count as leading.
-const STATUS_LIMIT: Duration = Duration::from_millis(500);
-/// How long a node may take to exit at the end of a run, and how long if it has a trace to flush.
+/// Timeout for a node to start. It is generous, so that a loaded machine does not fail the store.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Timeout of a status request. A node that takes longer is not considered the leader.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time that a node gets to exit at the end of a run; `TRACE_GRACE` applies if it has a trace to
+/// flush.
 const GRACE: Duration = Duration::from_millis(1_500);
 const TRACE_GRACE: Duration = Duration::from_secs(3);
 
-/// How long an order may take: a little longer than a node lets anybody wait.
-const ORDER_LIMIT: Duration = Duration::from_millis(2_500);
+/// Timeout of a membership or leadership request. It is slightly longer than the node's own request
+/// timeout.
+const ADMIN_TIMEOUT: Duration = Duration::from_millis(2_500);
 
-/// Often enough that a run of a few seconds compacts its logs and brings followers up to date by
-/// snapshots in several chunks.
+/// Snapshot settings with which even a run of a few seconds compacts its logs and sends snapshots
+/// of several chunks to followers.
 const SNAPSHOTS: Snapshots = Snapshots { every: 500, chunk_bytes: 8 << 10 };
 
 /// A running cluster of built-in nodes. Dropping it kills them.
@@ -58,28 +60,28 @@ pub(super) struct LocalCluster {
     faults: Faults<Links>,
     directory: RunDir,
     addresses: Addresses,
-    sides: Option<Sides>,
+    client_links: Option<ClientLinks>,
     operation_timeout: Duration,
     core: Core,
     roams: bool,
     http: Http,
-    /// Those whose data was damaged and that no longer start.
+    /// Nodes that fail to start because their data was damaged.
     lost: BTreeSet<Node>,
-    /// What new nodes are started with.
+    /// The plan, kept for configuring nodes that join later.
     plan: Plan,
     program: PathBuf,
 }
 
-/// What the nodes of a cluster run.
+/// The protocol core that the nodes run, with its settings.
 #[derive(Clone, Debug)]
 pub(super) struct Core {
-    /// Its name with its settings.
+    /// The store's name, including its settings.
     pub(super) name: String,
-    /// Time-outs.
+    /// Heartbeat interval and timeouts.
     pub(super) timing: Timing,
-    /// How reads are answered.
+    /// The mode in which reads are served.
     pub(super) reads: ReadMode,
-    /// Whether clients may send an operation again.
+    /// Whether clients may retry an indeterminate operation.
     pub(super) retries_safe: bool,
 }
 
@@ -94,7 +96,7 @@ impl From<Store> for Core {
     }
 }
 
-/// Starts a cluster whose nodes are processes of this program.
+/// Starts a cluster whose nodes are child processes running the current binary.
 pub(super) fn start<'a>(
     core: Core,
     plan: &'a Plan,
@@ -102,7 +104,7 @@ pub(super) fn start<'a>(
 ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
     Box::pin(async move {
         let program = std::env::current_exe().map_err(|source| SystemError::Io {
-            what: "cannot find this program's own file".into(),
+            what: "cannot find the path of the running binary".into(),
             source,
         })?;
         let cluster = LocalCluster::start(core, plan, directory, &program).await?;
@@ -111,11 +113,11 @@ pub(super) fn start<'a>(
 }
 
 impl LocalCluster {
-    /// Starts the nodes of a plan, `program` being this binary, and waits until one of
-    /// them leads, or all serve where nobody does.
+    /// Starts the nodes of `plan` from the binary `program`. Waits until a leader is elected or, in
+    /// a leaderless store, until all nodes respond.
     ///
     /// # Errors
-    /// When a node does not come up in time; then none is left running.
+    /// When a node does not start in time. No node is left running then.
     async fn start(
         core: Core,
         plan: &Plan,
@@ -132,13 +134,13 @@ impl LocalCluster {
                 NodeProcess::start_under(node, launch, &leases).map_err(InjectError::from)?;
             processes.push(process);
         }
-        let nowhere = vec![([127, 0, 0, 1], 0).into(); usize::from(plan.nodes)];
-        let addresses = Addresses::new(&cluster_name(directory), nowhere);
+        let unbound = vec![([127, 0, 0, 1], 0).into(); usize::from(plan.nodes)];
+        let addresses = Addresses::new(&cluster_name(directory), unbound);
         let mut cluster = LocalCluster {
             faults: Faults::new(Injector::new(links, processes).seeded(plan.seed), monitor),
             directory: directory.clone(),
-            sides: if plan.client_links {
-                Some(Sides::open(plan.nodes, &cluster_name(directory)).await?)
+            client_links: if plan.client_links {
+                Some(ClientLinks::open(plan.nodes, &cluster_name(directory)).await?)
             } else {
                 None
             },
@@ -152,50 +154,52 @@ impl LocalCluster {
             program: program.to_owned(),
         };
         for node in Node::first(plan.nodes) {
-            cluster.find(node).await?;
+            cluster.wait_for_address(node).await?;
         }
-        cluster.wait_until_it_serves().await?;
+        cluster.wait_until_serving().await?;
         Ok(cluster)
     }
 
-    /// Waits until a node that was started has said where it listens; says whether it did, and did not
-    /// end because its data was damaged.
-    async fn find(&mut self, node: Node) -> Result<bool, SystemError> {
-        let began = Instant::now();
-        let place = self.directory.node(&node.to_string());
+    /// Waits until a newly started node has published its address, and routes traffic to it.
+    /// Returns `false` if the node exited because its data was damaged.
+    async fn wait_for_address(&mut self, node: Node) -> Result<bool, SystemError> {
+        let started = Instant::now();
+        let node_dir = self.directory.node(&node.to_string());
         loop {
-            let written = fs::read_to_string(address_file(&place)).ok();
+            let written = fs::read_to_string(address_file(&node_dir)).ok();
             if let Some(address) = written.and_then(|text| text.trim().parse::<SocketAddr>().ok()) {
                 self.faults.injector.links().set_upstream(node, address);
                 self.addresses.set(index(node), address);
-                if let Some(sides) = &self.sides {
-                    sides.set(node, address);
+                if let Some(client_links) = &self.client_links {
+                    client_links.set(node, address);
                 }
                 return Ok(true);
             }
             let crashed =
                 self.faults.injector.crashed()?.into_iter().find(|(crashed, _)| *crashed == node);
             let reason = match crashed {
-                // Its data was damaged, and it noticed.
+                // The node detected the injected damage to its data.
                 Some(_) if self.faults.injector.is_spoilt(node) => return Ok(false),
                 Some((_, status)) => format!("it ended with {status}"),
-                None if began.elapsed() > START_LIMIT => "it does not say where it listens".into(),
+                None if started.elapsed() > START_TIMEOUT => {
+                    "it did not publish its address".into()
+                }
                 None => {
-                    tokio::time::sleep(POLL).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
                 }
             };
             self.faults.monitor.forget(node);
-            return Err(SystemError::NotUp { node, reason, log: place.join("log") });
+            return Err(SystemError::NotUp { node, reason, log: node_dir.join("log") });
         }
     }
 
-    /// Starts a node that is to become a member, and tells the others where it is reached. Numbers between
-    /// that nobody has had stay free.
+    /// Starts a joining node and sends its address to the other nodes. Node numbers that were
+    /// skipped stay unused.
     async fn join(&mut self, node: Node) -> Result<(), SystemError> {
         self.faults.injector.links_mut().add(node).await?;
-        if let Some(sides) = &mut self.sides {
-            sides.join(node).await?;
+        if let Some(client_links) = &mut self.client_links {
+            client_links.join(node).await?;
         }
         while self.addresses.count() <= index(node) {
             self.addresses.add(([127, 0, 0, 1], 0).into());
@@ -213,7 +217,7 @@ impl LocalCluster {
             })
             .collect();
         for (other, proxy) in addresses {
-            // For when it starts again.
+            // Rewrite the peer's configuration, so that it knows the new node after a restart.
             prepare(
                 &self.core,
                 &self.plan,
@@ -226,46 +230,48 @@ impl LocalCluster {
         }
         self.faults.monitor.watch(node, launch.log.clone(), None);
         self.faults.injector.join(NodeProcess::start(node, launch).map_err(InjectError::from)?);
-        self.find(node).await?;
+        self.wait_for_address(node).await?;
         Ok(())
     }
 
-    /// Lets clients begin elsewhere than at a node that is a member no longer, or there again.
-    fn let_leave(&self, node: Node, leaves: bool) {
-        let sides = self.sides.iter().flat_map(|sides| &sides.addresses);
-        for addresses in sides.chain([&self.addresses]) {
+    /// Marks `node` as removed from the cluster, or as a member again. Clients do not start
+    /// operations at removed nodes.
+    fn set_removed(&self, node: Node, is_removed: bool) {
+        let client_links =
+            self.client_links.iter().flat_map(|client_links| &client_links.addresses);
+        for addresses in client_links.chain([&self.addresses]) {
             if index(node) < addresses.count() {
-                addresses.leave(index(node), leaves);
+                addresses.set_removed(index(node), is_removed);
             }
         }
     }
 
-    async fn wait_until_it_serves(&self) -> Result<(), SystemError> {
-        let began = Instant::now();
+    async fn wait_until_serving(&self) -> Result<(), SystemError> {
+        let started = Instant::now();
         while !serves(&self.statuses().await) {
-            if began.elapsed() > START_LIMIT {
+            if started.elapsed() > START_TIMEOUT {
                 let logs = self.directory.path().join("nodes");
-                return Err(SystemError::NotServing { seconds: START_LIMIT.as_secs(), logs });
+                return Err(SystemError::NotServing { seconds: START_TIMEOUT.as_secs(), logs });
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// What every node says of itself, asked at the same time; `None` for one that does not.
+    /// Queries the status of all nodes concurrently; `None` for a node that does not respond.
     async fn statuses(&self) -> Vec<(Node, Option<Status>)> {
-        // Waiting for the word of one that cannot say anything would hold up the schedule.
-        let mut mute = self.faults.injector.cluster(None).down;
-        mute.extend(self.faults.injector.paused());
+        // Waiting for a dead or paused node to time out would delay the fault schedule.
+        let mut unresponsive = self.faults.injector.cluster(None).down;
+        unresponsive.extend(self.faults.injector.paused());
         let nodes: Vec<Node> = self.faults.injector.nodes().into_iter().collect();
-        let asked: Vec<_> = nodes
+        let queries: Vec<_> = nodes
             .iter()
             .map(|node| {
                 let request =
                     self.addresses.request(&self.http, Method::GET, index(*node), "/status").send();
-                let is_mute = mute.contains(node);
+                let is_unresponsive = unresponsive.contains(node);
                 tokio::spawn(async move {
-                    if is_mute {
+                    if is_unresponsive {
                         return None;
                     }
                     Some(request.await.ok()?.json::<StatusBody>().await.ok()?.status)
@@ -273,7 +279,7 @@ impl LocalCluster {
             })
             .collect();
         let mut statuses = Vec::new();
-        for (node, status) in nodes.into_iter().zip(asked) {
+        for (node, status) in nodes.into_iter().zip(queries) {
             statuses.push((node, status.await.ok().flatten()));
         }
         statuses
@@ -281,7 +287,7 @@ impl LocalCluster {
 }
 
 impl LocalCluster {
-    /// Starts nodes that are to become members.
+    /// Starts the joining `nodes`.
     async fn join_all(&mut self, nodes: &BTreeSet<Node>) -> Result<Applied, SystemError> {
         for node in nodes {
             self.join(*node).await?;
@@ -289,28 +295,28 @@ impl LocalCluster {
         Ok(Applied::default())
     }
 
-    async fn carry_out(
+    async fn apply_action(
         &mut self,
         action: &Action,
         kept: &KeptFaults,
     ) -> Result<Outcome, SystemError> {
         let starting: Vec<Node> = match action {
             Action::Restart(nodes) => nodes.iter().copied().collect(),
-            // Those that have stopped for want of room or memory start again.
+            // Nodes that exited because they ran out of disk space or memory are restarted.
             Action::Cure(Part::Disk | Part::Process) => {
                 self.faults.injector.crashed()?.into_iter().map(|(node, _)| node).collect()
             }
             _ => Vec::new(),
         };
         for node in starting {
-            forget_address(&self.directory.node(&node.to_string()))?;
+            remove_address_file(&self.directory.node(&node.to_string()))?;
         }
         let mut outcome = self.faults.apply(action, kept).await?;
-        if let Some(sides) = &mut self.sides {
-            sides.apply(action)?;
+        if let Some(client_links) = &mut self.client_links {
+            client_links.apply(action)?;
         }
         for node in outcome.restarted.clone() {
-            if self.find(node).await? {
+            if self.wait_for_address(node).await? {
                 self.lost.remove(&node);
             } else {
                 self.lost.insert(node);
@@ -325,14 +331,14 @@ impl LocalCluster {
 impl Cluster for LocalCluster {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         let home = usize::from(number) % self.addresses.count();
-        let addresses = match &self.sides {
-            Some(sides) => sides.addresses[home].clone(),
+        let addresses = match &self.client_links {
+            Some(client_links) => client_links.addresses[home].clone(),
             None => self.addresses.clone(),
         };
         let client = HttpClient::new(addresses, home, process, self.operation_timeout);
-        // Those that read in the end stay where they are.
+        // Final readers stay at their home node.
         let roams = self.roams && process < FINAL_READERS;
-        let client = client.map_err(no_client)?.repeating(self.core.retries_safe);
+        let client = client.map_err(client_build_error)?.repeating(self.core.retries_safe);
         Ok(Box::new(client.roaming(roams)))
     }
 
@@ -350,8 +356,8 @@ impl Cluster for LocalCluster {
             if let Action::Add(nodes) = action {
                 return self.join_all(nodes).await;
             }
-            match self.carry_out(action, &KeptFaults::default()).await {
-                Ok(outcome) => Ok(self.faults.concluded(action, outcome, (fault, ends))),
+            match self.apply_action(action, &KeptFaults::default()).await {
+                Ok(outcome) => Ok(self.faults.record_outcome(action, outcome, (fault, ends))),
                 Err(SystemError::Fault(error)) => {
                     self.faults.skip_if_unsupported(action, error, (fault, ends))
                 }
@@ -367,8 +373,8 @@ impl Cluster for LocalCluster {
         ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
         Box::pin(async move {
-            let outcome = self.carry_out(action, kept).await?;
-            Ok(self.faults.concluded(action, outcome, (None, ends)))
+            let outcome = self.apply_action(action, kept).await?;
+            Ok(self.faults.record_outcome(action, outcome, (None, ends)))
         })
     }
 
@@ -395,10 +401,10 @@ impl Cluster for LocalCluster {
     fn members(&self) -> BoxFuture<'_, Vec<Member>> {
         Box::pin(async {
             let statuses = self.statuses().await;
-            let said = |(node, status): (Node, Option<Status>)| {
+            let to_member = |(node, status): (Node, Option<Status>)| {
                 status.map(|status| member(status, self.lost.contains(&node)))
             };
-            statuses.into_iter().filter_map(said).collect()
+            statuses.into_iter().filter_map(to_member).collect()
         })
     }
 
@@ -410,16 +416,17 @@ impl Cluster for LocalCluster {
         };
         let path = format!("/admin/{path}");
         let request = self.addresses.request(&self.http, Method::POST, index(node), &path);
-        let request = request.timeout(ORDER_LIMIT).json(&body);
+        let request = request.timeout(ADMIN_TIMEOUT).json(&body);
         Box::pin(async {
-            let Ok(answer) = request.send().await else { return Reply::Unknown };
-            let (word, said) = (answer.status(), answer.json::<Json>().await.unwrap_or_default());
-            match (word, said["error"].as_str()) {
-                (word, _) if word.is_success() => Reply::Done,
+            let Ok(response) = request.send().await else { return Reply::Unknown };
+            let (status, reply) =
+                (response.status(), response.json::<Json>().await.unwrap_or_default());
+            match (status, reply["error"].as_str()) {
+                (status, _) if status.is_success() => Reply::Done,
                 (StatusCode::CONFLICT, Some("inapplicable")) => Reply::Impossible,
                 (_, Some("unfinished")) => Reply::Unfinished,
                 (_, Some("not-leader" | "not-member")) => {
-                    let leader = said["leader"].as_u64().and_then(|id| u16::try_from(id).ok());
+                    let leader = reply["leader"].as_u64().and_then(|id| u16::try_from(id).ok());
                     Reply::Elsewhere(leader.map(Node))
                 }
                 _ => Reply::Unknown,
@@ -429,15 +436,15 @@ impl Cluster for LocalCluster {
 
     fn note(&mut self, change: Membership) {
         match change {
-            Membership::Left(node) => self.let_leave(node, true),
-            Membership::Stays(node) => self.let_leave(node, false),
+            Membership::Left(node) => self.set_removed(node, true),
+            Membership::Stays(node) => self.set_removed(node, false),
             Membership::Retired(node) => {
-                self.let_leave(node, true);
+                self.set_removed(node, true);
                 self.faults.poll();
                 self.faults.monitor.forget(node);
                 self.faults.injector.is_to_leave(node, true);
                 self.faults.injector.retire(node);
-                // In a long run many come and go: the links to them would pile up.
+                // Without this, the links to removed nodes would accumulate in a long run.
                 self.faults.injector.links_mut().remove(node);
             }
         }
@@ -446,7 +453,7 @@ impl Cluster for LocalCluster {
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         let grace = if self.plan.trace_nodes { TRACE_GRACE } else { GRACE };
         Box::pin(async move {
-            // What could not be ended in order was killed.
+            // Nodes that did not shut down cleanly were killed, so errors need no handling.
             let _ = self.faults.injector.stop(grace).await;
         })
     }
@@ -460,7 +467,8 @@ fn rules() -> Rules {
         ..ExpectedExit::default()
     };
     Rules::with_patterns(&["^thread '.*panicked at "])
-        // The status of `rashomon node`, and that of a `main` that returns the error of `node::serve`.
+        // The exit status of `rashomon node`, and of a `main` that returns the error of
+        // `node::serve`.
         .expecting(storage_error(4))
         .expecting(storage_error(1))
         .expecting(ExpectedExit::after_logging(
@@ -469,49 +477,49 @@ fn rules() -> Rules {
 }
 
 fn http_client() -> Result<Http, SystemError> {
-    Http::builder().no_proxy().timeout(STATUS_LIMIT).build().map_err(no_client)
+    Http::builder().no_proxy().timeout(STATUS_TIMEOUT).build().map_err(client_build_error)
 }
 
-fn no_client(error: reqwest::Error) -> SystemError {
+fn client_build_error(error: reqwest::Error) -> SystemError {
     SystemError::Other { what: "cannot build an HTTP client".into(), source: Box::new(error) }
 }
 
-/// The links between clients and nodes, where faults of links strike these too: clients stand beside
-/// their home nodes, and reach the others over links of their own.
+/// Proxies between clients and nodes, for runs in which link faults also affect clients. A client
+/// is located at its home node, and reaches the other nodes through these proxies.
 #[derive(Debug)]
-struct Sides {
+struct ClientLinks {
     links: Links,
-    /// Where the clients at each node find all nodes.
+    /// For each home node, the addresses through which its clients reach all nodes.
     addresses: Vec<Addresses>,
     cluster: String,
 }
 
-impl Sides {
+impl ClientLinks {
     async fn open(nodes: u16, cluster: &str) -> Result<Self, SystemError> {
         let links = Links::open(Node::first(nodes)).await?;
-        let side = |home| {
-            // The home node is reached directly, wherever it listens by then.
+        let addresses_from = |home| {
+            // Clients reach their home node directly. Its address is filled in once it listens.
             let mut addresses = vec![([127, 0, 0, 1], 0).into(); usize::from(nodes)];
             for (node, proxy) in links.peers(home) {
                 addresses[index(node)] = proxy;
             }
             Addresses::new(cluster, addresses)
         };
-        let addresses = Node::first(nodes).map(side).collect();
-        Ok(Sides { addresses, links, cluster: cluster.to_owned() })
+        let addresses = Node::first(nodes).map(addresses_from).collect();
+        Ok(ClientLinks { addresses, links, cluster: cluster.to_owned() })
     }
 
-    /// Makes room for one more node, and for clients beside it.
+    /// Adds the links to a new node, and those of the clients located at it.
     async fn join(&mut self, node: Node) -> Result<(), LinkError> {
         self.links.add(node).await?;
-        let nowhere: SocketAddr = ([127, 0, 0, 1], 0).into();
+        let unbound: SocketAddr = ([127, 0, 0, 1], 0).into();
         while self.addresses.len() <= index(node) {
             self.addresses.push(Addresses::new(&self.cluster, Vec::new()));
         }
-        for (place, addresses) in self.addresses.iter().enumerate() {
-            let home = Node(u16::try_from(place + 1).unwrap_or(u16::MAX));
+        for (home_index, addresses) in self.addresses.iter().enumerate() {
+            let home = Node(u16::try_from(home_index + 1).unwrap_or(u16::MAX));
             while addresses.count() <= index(node) {
-                addresses.add(nowhere);
+                addresses.add(unbound);
             }
             for (peer, proxy) in self.links.peers(home) {
                 addresses.set(index(peer), proxy);
@@ -520,20 +528,20 @@ impl Sides {
         Ok(())
     }
 
-    /// Notes where a node listens.
+    /// Records the address at which `node` listens.
     fn set(&self, node: Node, address: SocketAddr) {
         self.links.set_upstream(node, address);
         self.addresses[index(node)].set(index(node), address);
     }
 
-    /// Closes and opens links as between nodes. An answer comes back over the link of the request, so
-    /// that one is closed whichever way is.
+    /// Mirrors a link fault or a heal on the client links. A response uses the connection of its
+    /// request, so a fault in either direction affects both.
     fn apply(&mut self, action: &Action) -> Result<(), LinkError> {
-        let both = |grudge: &Grudge| {
+        let bidirectional = |grudge: &Grudge| {
             grudge.links().flat_map(|(from, to)| [(from, to), (to, from)]).collect::<Grudge>()
         };
         match action {
-            Action::Link(trouble, grudge) => self.links.strike(*trouble, &both(grudge)),
+            Action::Link(fault, grudge) => self.links.strike(*fault, &bidirectional(grudge)),
             Action::Heal => {
                 self.links.heal();
                 Ok(())
@@ -543,7 +551,8 @@ impl Sides {
     }
 }
 
-/// Who leads by the nodes' own word: of two that claim to, the later.
+/// Returns the leader according to the nodes' own statuses. If several claim to lead, the one with
+/// the highest term wins.
 fn leader(statuses: &[(Node, Option<Status>)]) -> Option<Leader> {
     let leads = |(node, status): &(Node, Option<Status>)| {
         let status = status.as_ref().filter(|status| status.role == Role::Leader)?;
@@ -552,40 +561,41 @@ fn leader(statuses: &[(Node, Option<Status>)]) -> Option<Leader> {
     statuses.iter().filter_map(leads).max_by_key(|leader| leader.term)
 }
 
-/// Whether somebody leads, or all are there and nobody is to.
+/// Whether a leader is elected or, in a leaderless store, all nodes respond.
 fn serves(statuses: &[(Node, Option<Status>)]) -> bool {
     let is_peer = |status: &Status| status.role == Role::Peer;
     leader(statuses).is_some()
         || statuses.iter().all(|(_, status)| status.as_ref().is_some_and(is_peer))
 }
 
-/// Where a node with this directory writes down the address it listens on.
-pub fn address_file(place: &Path) -> PathBuf {
-    place.join("address")
+/// Returns the path of the file to which the node with the directory `node_dir` writes its listening
+/// address.
+pub fn address_file(node_dir: &Path) -> PathBuf {
+    node_dir.join("address")
 }
 
-fn forget_address(place: &Path) -> Result<(), SystemError> {
-    match fs::remove_file(address_file(place)) {
+fn remove_address_file(node_dir: &Path) -> Result<(), SystemError> {
+    match fs::remove_file(address_file(node_dir)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(SystemError::Io {
-            what: format!("cannot remove {}", address_file(place).display()),
+            what: format!("cannot remove {}", address_file(node_dir).display()),
             source: error,
         }),
         _ => Ok(()),
     }
 }
 
-/// The time-outs of a live node. Leaders are heard as often as usual, or five times within the least
-/// election time-out if that is more often.
+/// Returns the timing of a live node. With a custom election timeout, the heartbeat interval is at
+/// most a fifth of its minimum.
 fn timing(store: Store) -> Timing {
-    let usual = Timing::default();
+    let default = Timing::default();
     match store {
         Store::Raft(Settings { election: Some(Election { min_ms, max_ms }), .. }) => Timing {
-            heartbeat_ms: usual.heartbeat_ms.min(min_ms / 5),
+            heartbeat_ms: default.heartbeat_ms.min(min_ms / 5),
             election_min_ms: min_ms,
             election_max_ms: max_ms,
-            ..usual
+            ..default
         },
-        _ => usual,
+        _ => default,
     }
 }
 
@@ -596,7 +606,7 @@ fn reads(store: Store) -> ReadMode {
     }
 }
 
-/// Lays out a node's directory with its configuration, and says how to start it.
+/// Creates a node's directory and configuration file, and returns the command that starts the node.
 fn prepare(
     core: &Core,
     plan: &Plan,
@@ -605,12 +615,14 @@ fn prepare(
     node: Node,
     links: &Links,
 ) -> Result<Launch, SystemError> {
-    let place = directory.node(&node.to_string());
-    let io =
-        |source| SystemError::Io { what: format!("cannot lay out {}", place.display()), source };
-    fs::create_dir_all(&place).map_err(io)?;
-    // Nodes are started in the directory they were planned in, wherever the harness was started.
-    let place = fs::canonicalize(&place).map_err(io)?;
+    let node_dir = directory.node(&node.to_string());
+    let io = |source| SystemError::Io {
+        what: format!("cannot set up the node directory {}", node_dir.display()),
+        source,
+    };
+    fs::create_dir_all(&node_dir).map_err(io)?;
+    // Use an absolute path, so that the node does not depend on the working directory.
+    let node_dir = fs::canonicalize(&node_dir).map_err(io)?;
     let peers = links.peers(node).map(|(peer, proxy)| (NodeId(peer.0), format!("http://{proxy}")));
     let trace = plan.trace_nodes.then(|| std::path::absolute(directory.trace(&node.to_string())));
     let config = Config {
@@ -618,7 +630,7 @@ fn prepare(
         listen: ([127, 0, 0, 1], 0).into(),
         peers: peers.collect(),
         members: Some(Node::first(plan.nodes).map(|node| NodeId(node.0)).collect()),
-        data_dir: place.join("data"),
+        data_dir: node_dir.join("data"),
         store: core.name.clone(),
         bug: plan.bug.clone(),
         seed: plan.seed,
@@ -629,24 +641,24 @@ fn prepare(
         snapshots: SNAPSHOTS,
         trace: trace.transpose().map_err(io)?,
     };
-    let file = place.join("config.json");
+    let file = node_dir.join("config.json");
     let text = serde_json::to_string_pretty(&config).map_err(io::Error::from).map_err(io)?;
     fs::write(&file, text).map_err(io)?;
     Ok(Launch {
         program: program.to_owned(),
         args: vec!["node".into(), "--config".into(), file.into()],
-        data: place.join("data"),
-        log: place.join("log"),
+        data: node_dir.join("data"),
+        log: node_dir.join("log"),
     })
 }
 
-/// What a run's cluster is called, while this process lives, by no other: ports go from hand to hand between
-/// clusters on one machine.
+/// Returns a cluster name that is unique on this machine while this process runs. Nodes use it to
+/// reject requests meant for another cluster that had the same port.
 fn cluster_name(directory: &RunDir) -> String {
     format!("{}-{}", directory.name(), std::process::id())
 }
 
-/// Nodes count from 1, addresses from 0.
+/// Returns the zero-based index of `node`; node numbers start at 1.
 fn index(node: Node) -> usize {
     usize::from(node.0) - 1
 }

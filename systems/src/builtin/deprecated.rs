@@ -1,5 +1,5 @@
-//! The HTTP client and snapshots as release 0.1.0 (commit 92e839f) had them. The crate `rashomon` exports them under
-//! their old paths. See `docs/upgrading.md`.
+//! The HTTP client and snapshot API of release 0.1.0 (commit 92e839f). The crate `rashomon` exports
+//! them under their old paths. See `docs/upgrading.md`.
 #![allow(deprecated)]
 
 #[deprecated(note = "use `rashomon_harness::system::{Client, Cluster}`")]
@@ -17,7 +17,7 @@ pub mod client {
     #[derive(Clone, Debug, PartialEq)]
     pub struct Answer {
         pub outcome: Outcome,
-        /// The index of the last node asked, from 0.
+        /// Zero-based index of the last node that was contacted.
         pub node: usize,
     }
 
@@ -55,7 +55,7 @@ pub mod client {
         }
 
         pub fn leave(&self, node: usize, leaves: bool) {
-            self.0.leave(node, leaves);
+            self.0.set_removed(node, leaves);
         }
 
         pub fn add(&self, address: SocketAddr) {
@@ -123,14 +123,15 @@ pub mod snapshot {
     #[derive(Debug)]
     pub struct Snapshot {
         pub cut: Cut<Status, Told>,
-        /// The URLs at which no node answered.
+        /// The URLs at which no node responded.
         pub left_out: Vec<String>,
     }
 
-    /// Takes a snapshot of the nodes that answer at `urls`, allowing `timeout` for each attempt.
+    /// Takes a snapshot of the nodes that respond at `urls`, allowing `timeout` for each attempt.
     pub async fn take(urls: &[String], timeout: Duration) -> Result<Snapshot, SnapshotError> {
-        let client = reqwest::Client::builder().no_proxy().timeout(snapshot::ANSWER_LIMIT).build();
-        let nodes = snapshot::find(&client.map_err(SnapshotError::Client)?, urls).await?;
+        let client =
+            reqwest::Client::builder().no_proxy().timeout(snapshot::REQUEST_TIMEOUT).build();
+        let nodes = snapshot::discover_nodes(&client.map_err(SnapshotError::Client)?, urls).await?;
         let answered: Vec<String> = nodes.values().cloned().collect();
         let cut = snapshot::take(&answered, timeout).await?;
         let is_in_cut =

@@ -1,5 +1,4 @@
-//! The client of the built-in stores: HTTP with reqwest. What it does after each answer is in
-//! [`rashomon_harness::pursuit`].
+//! The HTTP client of the built-in stores. The retry logic is in [`rashomon_harness::pursuit`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -25,29 +24,30 @@ use super::transactions;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Where the nodes listen, and which of them clients ask; a node that restarts may come back elsewhere.
+/// The shared table of node addresses and removed nodes. A node may listen on another port after a
+/// restart.
 #[derive(Clone, Debug)]
 pub(super) struct Addresses {
     cluster: Arc<str>,
-    book: Arc<RwLock<Book>>,
+    table: Arc<RwLock<AddressTable>>,
 }
 
 #[derive(Debug)]
-struct Book {
+struct AddressTable {
     addresses: Vec<SocketAddr>,
-    /// Members no longer.
-    gone: BTreeSet<usize>,
+    /// Indices of nodes that were removed from the cluster.
+    removed: BTreeSet<usize>,
 }
 
 impl Addresses {
-    /// The addresses of all nodes of a cluster, in their order.
+    /// Creates the table from the addresses of all nodes, in node order.
     pub(super) fn new(cluster: &str, addresses: Vec<SocketAddr>) -> Self {
-        let book = Book { addresses, gone: BTreeSet::new() };
-        Addresses { cluster: cluster.into(), book: Arc::new(RwLock::new(book)) }
+        let table = AddressTable { addresses, removed: BTreeSet::new() };
+        Addresses { cluster: cluster.into(), table: Arc::new(RwLock::new(table)) }
     }
 
-    /// Where a node is asked for a path, and what to tell it of whom is meant: a port that it has left may
-    /// be another's by now.
+    /// Builds a request for `path` at `node`. A header names the intended recipient, because
+    /// another process may have taken over the port.
     pub(super) fn request(
         &self,
         http: &reqwest::Client,
@@ -59,57 +59,59 @@ impl Addresses {
         http.request(method, format!("http://{}{path}", self.get(node))).header(TO_HEADER, to)
     }
 
-    /// Where a node listens now; an index from 0.
+    /// Returns the current address of the node with the zero-based index `node`.
     pub(super) fn get(&self, node: usize) -> SocketAddr {
-        self.book().addresses[node]
+        self.table().addresses[node]
     }
 
-    /// Notes that a node listens elsewhere.
+    /// Updates the address of `node`.
     pub(super) fn set(&self, node: usize, address: SocketAddr) {
-        self.book_mut().addresses[node] = address;
+        self.table_mut().addresses[node] = address;
     }
 
-    /// Notes that a node is a member no longer, so that clients do not begin with it, or is one again.
-    pub(super) fn leave(&self, node: usize, leaves: bool) {
-        let mut book = self.book_mut();
-        if leaves {
-            book.gone.insert(node);
+    /// Marks `node` as removed from the cluster, or as a member again. Clients do not start
+    /// operations at removed nodes.
+    pub(super) fn set_removed(&self, node: usize, is_removed: bool) {
+        let mut table = self.table_mut();
+        if is_removed {
+            table.removed.insert(node);
         } else {
-            book.gone.remove(&node);
+            table.removed.remove(&node);
         }
     }
 
-    /// This node, or if it is gone another, not the same for all.
-    fn instead_of(&self, node: usize) -> usize {
-        let book = self.book();
-        let present = |node: &usize| !book.gone.contains(node);
-        if present(&node) {
+    /// Returns `node` if it is a member, and otherwise a substitute. Different removed nodes are
+    /// spread over the remaining members.
+    fn member_or_substitute(&self, node: usize) -> usize {
+        let table = self.table();
+        let is_member = |node: &usize| !table.removed.contains(node);
+        if is_member(&node) {
             return node;
         }
-        let members: Vec<usize> = (0..book.addresses.len()).filter(present).collect();
+        let members: Vec<usize> = (0..table.addresses.len()).filter(is_member).collect();
         members.get(node % members.len().max(1)).copied().unwrap_or(node)
     }
 
-    fn book(&self) -> RwLockReadGuard<'_, Book> {
-        self.book.read().expect("no code panics with the lock held")
+    fn table(&self) -> RwLockReadGuard<'_, AddressTable> {
+        self.table.read().expect("no code panics with the lock held")
     }
 
-    fn book_mut(&self) -> RwLockWriteGuard<'_, Book> {
-        self.book.write().expect("no code panics with the lock held")
+    fn table_mut(&self) -> RwLockWriteGuard<'_, AddressTable> {
+        self.table.write().expect("no code panics with the lock held")
     }
 
-    /// Notes that there is one more node, and where it listens.
+    /// Appends the address of a new node.
     pub(super) fn add(&self, address: SocketAddr) {
-        self.book_mut().addresses.push(address);
+        self.table_mut().addresses.push(address);
     }
 
-    /// How many nodes there are.
+    /// Returns the number of nodes, including removed ones.
     pub(super) fn count(&self) -> usize {
-        self.book().addresses.len()
+        self.table().addresses.len()
     }
 }
 
-/// One client process.
+/// The HTTP client of one logical process in the history.
 #[derive(Debug)]
 pub(super) struct HttpClient {
     http: reqwest::Client,
@@ -118,27 +120,28 @@ pub(super) struct HttpClient {
     session: u64,
     sequence: u64,
     timeout: Duration,
-    /// What it has seen, by key, where the store tells it.
+    /// The causal context of each key, if the store returns contexts.
     contexts: BTreeMap<Value, Context>,
-    /// Whether what it cannot be sure of may be sent again.
+    /// Whether indeterminate requests may be retried.
     repeats: bool,
-    /// Whether each operation begins at another node than the one before.
+    /// Whether each operation starts at the next node, in round-robin order.
     roams: bool,
 }
 
-/// The body of every error the stores answer with.
+/// The body of an error response from a built-in store.
 #[derive(Deserialize)]
 struct StoreError {
     error: String,
     #[serde(default)]
     message: String,
-    /// Nodes count from 1.
+    /// The leader's node number, starting at 1.
     leader: Option<u16>,
     definite: bool,
 }
 
 impl HttpClient {
-    /// A client for process number `session`, which begins every operation at node `home`.
+    /// Creates a client for the process number `session`, which starts every operation at the node
+    /// `home`.
     ///
     /// # Errors
     /// When the HTTP client cannot be built.
@@ -164,21 +167,22 @@ impl HttpClient {
         })
     }
 
-    /// The same of a store that may not know again what is sent again.
+    /// Sets whether indeterminate requests are retried. That is safe only if the store deduplicates
+    /// them.
     pub(super) fn repeating(self, repeats: bool) -> Self {
         HttpClient { repeats, ..self }
     }
 
-    /// The same, going from node to node or not.
+    /// Sets whether each operation starts at the next node.
     pub(super) fn roaming(self, roams: bool) -> Self {
         HttpClient { roams, ..self }
     }
 
-    async fn attempt(&mut self, node: usize, operation: &Operation, within: Duration) -> Attempt {
+    async fn attempt(&mut self, node: usize, operation: &Operation, timeout: Duration) -> Attempt {
         let Some(request) = self.request(node, operation) else {
             return Attempt::Refused(format!("the store has no operation `{}`", operation.f));
         };
-        let sent = request.timeout(within).send().await;
+        let sent = request.timeout(timeout).send().await;
         match sent {
             Ok(response) => {
                 let (attempt, context) = read_response(response, operation).await;
@@ -187,7 +191,7 @@ impl HttpClient {
                 }
                 attempt
             }
-            // Without a connection nothing can have arrived.
+            // Without a connection, the request cannot have reached the node.
             Err(error) if error.is_connect() => {
                 Attempt::Elsewhere { leader: None, why: "no connection".into() }
             }
@@ -196,10 +200,11 @@ impl HttpClient {
         }
     }
 
-    /// The request for an operation; `None` if stores have none for it.
+    /// Builds the HTTP request for `operation`. Returns `None` if the built-in stores do not
+    /// support it.
     fn request(&self, node: usize, operation: &Operation) -> Option<RequestBuilder> {
         let key = format!("/kv/{}", operation.key_name());
-        let post = |what: &str, body| (Method::POST, format!("{key}/{what}"), Some(body));
+        let post = |action: &str, body| (Method::POST, format!("{key}/{action}"), Some(body));
         let (method, path, body) = match request(operation, None)? {
             Request::Write(Command { op, .. }) => match op {
                 Op::Delete { .. } => (Method::DELETE, key, None),
@@ -233,23 +238,23 @@ impl HttpClient {
 }
 
 impl HttpClient {
-    async fn pursue(&mut self, operation: &Operation) -> Answer {
+    async fn perform_with_retries(&mut self, operation: &Operation) -> Answer {
         self.sequence += 1;
         let deadline = Instant::now() + self.timeout;
-        let left = || deadline.saturating_duration_since(Instant::now());
+        let remaining = || deadline.saturating_duration_since(Instant::now());
         let nodes = self.addresses.count();
-        let home = node(self.addresses.instead_of(self.home));
-        let pursuit = Pursuit::new(home, node(nodes - 1).0, operation.is_read());
-        let mut pursuit = pursuit.repeating(self.repeats);
+        let home = node(self.addresses.member_or_substitute(self.home));
+        let retry = Pursuit::new(home, node(nodes - 1).0, operation.is_read());
+        let mut retry = retry.repeating(self.repeats);
         if self.roams {
             self.home = (self.home + 1) % nodes;
         }
         loop {
-            let attempt = self.attempt(index(pursuit.node), operation, left()).await;
-            match pursuit.after(attempt, left()) {
+            let attempt = self.attempt(index(retry.node), operation, remaining()).await;
+            match retry.after(attempt, remaining()) {
                 Next::Ask => {}
                 Next::AskLater => {
-                    pursuit.node = node(self.addresses.instead_of(index(pursuit.node)));
+                    retry.node = node(self.addresses.member_or_substitute(index(retry.node)));
                     tokio::time::sleep(PAUSE).await;
                 }
                 Next::End(answer) => return answer,
@@ -270,11 +275,11 @@ impl Client for HttpClient {
     }
 
     fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
-        Box::pin(self.pursue(operation))
+        Box::pin(self.perform_with_retries(operation))
     }
 }
 
-/// Nodes count from 1, addresses from 0.
+/// Returns the node with the zero-based `index`; node numbers start at 1.
 fn node(index: usize) -> Node {
     Node(u16::try_from(index + 1).unwrap_or(u16::MAX))
 }
@@ -283,7 +288,7 @@ fn index(node: Node) -> usize {
     usize::from(node.0) - 1
 }
 
-/// What an answer comes to, and what its client has seen by it, if the store tells.
+/// Parses a response into the attempt's outcome and the causal context, if the store returned one.
 async fn read_response(response: Response, operation: &Operation) -> (Attempt, Option<Context>) {
     let status = response.status();
     let body: Json = match response.json().await {
@@ -323,7 +328,7 @@ fn read_success(body: &Json, operation: &Operation) -> Attempt {
         };
     }
     if operation.is_read() {
-        // Several values that were written without knowing of each other are seen together.
+        // `values` holds the siblings left by concurrent writes, which are read together.
         return match body.get("value").or_else(|| body.get("values")) {
             Some(value) => match Value::deserialize(value) {
                 Ok(value) => Attempt::Done(value),
@@ -345,7 +350,8 @@ fn read_success(body: &Json, operation: &Operation) -> Attempt {
     }
 }
 
-/// The innermost reason of an error: `reqwest` wraps what matters in two layers of what was tried.
+/// Returns the message of the innermost source of `error`. `reqwest` wraps the real cause in two
+/// generic layers.
 fn root_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(inner) = cause.source() {
@@ -359,21 +365,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_of_nodes_that_are_gone_go_to_members() {
-        let nowhere: SocketAddr = ([127, 0, 0, 1], 0).into();
-        let addresses = Addresses::new("c", vec![nowhere; 5]);
-        let homes = || (0..5).map(|node| addresses.instead_of(node)).collect::<Vec<_>>();
+    fn clients_of_removed_nodes_move_to_members() {
+        let unbound: SocketAddr = ([127, 0, 0, 1], 0).into();
+        let addresses = Addresses::new("c", vec![unbound; 5]);
+        let homes = || (0..5).map(|node| addresses.member_or_substitute(node)).collect::<Vec<_>>();
         assert_eq!(homes(), [0, 1, 2, 3, 4]);
         for node in 0..3 {
-            addresses.leave(node, true);
+            addresses.set_removed(node, true);
         }
-        addresses.add(nowhere);
-        assert_eq!(homes(), [3, 4, 5, 3, 4], "spread over those that are left");
-        addresses.leave(1, false);
-        assert_eq!(addresses.instead_of(1), 1);
+        addresses.add(unbound);
+        assert_eq!(homes(), [3, 4, 5, 3, 4], "spread over the remaining members");
+        addresses.set_removed(1, false);
+        assert_eq!(addresses.member_or_substitute(1), 1);
         for node in 0..6 {
-            addresses.leave(node, true);
+            addresses.set_removed(node, true);
         }
-        assert_eq!(addresses.instead_of(2), 2, "there is nobody else");
+        assert_eq!(addresses.member_or_substitute(2), 2, "no member is left");
     }
 }

@@ -1,6 +1,6 @@
-//! The project's own stores as systems: one process a node, on this machine.
+//! The built-in stores as systems under test, with one local process per node.
 //!
-//! This is the only place above the crate `stores` that knows them by name.
+//! This is the only module above the crate `stores` that refers to them by name.
 
 pub mod agree;
 mod cluster;
@@ -32,7 +32,7 @@ use crate::Listed;
 pub use cluster::address_file;
 pub use own::OwnCore;
 
-/// Raft.
+/// The built-in Raft store.
 pub const RAFT: Listed = Listed {
     name: "raft",
     summary: "one leader, a replicated log, linearizable reads and writes",
@@ -40,20 +40,20 @@ pub const RAFT: Listed = Listed {
                isolation=read-committed|snapshot|serializable",
     make,
 };
-/// CASPaxos.
+/// The built-in CASPaxos store.
 pub const PAXOS: Listed = Listed {
     name: "paxos",
     summary: "CASPaxos: a register for every key, any node proposes, linearizable",
     settings: "prepare=N, accept=N",
     make,
 };
-/// A single node.
+/// The built-in single-node store.
 pub const SINGLE: Listed =
     Listed { name: "single", summary: "one node: the baseline", settings: "", make };
-/// The eventual store.
+/// The built-in eventually consistent store.
 pub const EVENTUAL: Listed = Listed {
     name: "eventual",
-    summary: "no leader: every node takes every request, and tells the others",
+    summary: "no leader: any node accepts any request and replicates it",
     settings: "siblings, r=N, w=N, sessions, handoff=off",
     make,
 };
@@ -65,26 +65,26 @@ fn make(text: &str) -> Result<Arc<dyn System>, String> {
     }
 }
 
-/// The most nodes that can be asked for.
+/// Maximum cluster size.
 const NODES_MAX: u16 = 15;
 
-/// One of the project's own stores.
+/// A built-in store as a system under test.
 #[derive(Clone, Copy, Debug)]
 pub struct Builtin(pub Store);
 
-/// What stores with one order of commands for all keys can do.
+/// Operations of stores that totally order the commands of all keys.
 const TRANSACTIONAL: &[&str] =
     &["read", "write", "cas", "get", "append", "add", "increment", "txn", "transfer"];
-/// What stores can do that order the writes of each key separately.
-const KEY_BY_KEY: &[&str] = &["read", "write", "cas", "get", "append", "add", "increment"];
-/// What stores without one order of writes can do: there is nothing that they could append to.
+/// Operations of stores that order the writes of each key separately.
+const PER_KEY: &[&str] = &["read", "write", "cas", "get", "append", "add", "increment"];
+/// Operations of stores that do not order writes, and therefore cannot append.
 const UNORDERED: &[&str] = &["read", "write", "cas", "add", "increment"];
 
-/// The functions of a store.
+/// Returns the names of the operations that `store` supports.
 fn functions(store: Store) -> &'static [&'static str] {
     match store {
         _ if store.transacts() => TRANSACTIONAL,
-        _ if store.appends() => KEY_BY_KEY,
+        _ if store.appends() => PER_KEY,
         _ => UNORDERED,
     }
 }
@@ -115,10 +115,10 @@ impl System for Builtin {
     }
 }
 
-/// What a store can do on so many nodes.
+/// Returns the capabilities of `store` in a cluster of `nodes` nodes.
 ///
 /// # Errors
-/// When its settings do not allow that number.
+/// When the store's settings do not allow that cluster size.
 pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
     store
         .check_nodes(usize::from(nodes))
@@ -127,7 +127,7 @@ pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
         Store::Raft(settings) => settings.reads,
         _ => ReadMode::default(),
     };
-    let can_have = |kind: &FaultKind| match kind {
+    let is_supported = |kind: &FaultKind| match kind {
         FaultKind::Partition | FaultKind::Link => !store.is_alone(),
         FaultKind::Membership => store.changes_members(),
         _ => true,
@@ -135,7 +135,7 @@ pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
     Ok(Profile {
         name: store.to_string(),
         functions: functions(store),
-        faults: FaultKinds(FaultKind::ALL.into_iter().filter(can_have).collect()),
+        faults: FaultKinds(FaultKind::ALL.into_iter().filter(is_supported).collect()),
         guarantees: match store {
             Store::Eventual(settings) => eventual(settings, nodes),
             Store::Raft(settings) => raft(settings),
@@ -150,12 +150,12 @@ pub fn profile(store: Store, nodes: u16) -> Result<Profile, Unsuitable> {
     })
 }
 
-/// What Raft guarantees with these settings. Transactions never read from followers.
+/// Returns the guarantees that Raft claims with `settings`. Transactions never read from followers.
 fn raft(settings: raft::Settings) -> Guarantees {
     let local = settings.reads == ReadMode::Local;
     let keys = if local { Guarantees::lasting() } else { Guarantees::linearizable() };
     let isolation = match settings.isolation {
-        // Being linearizable implies it.
+        // Linearizability already implies strict serializability.
         None if !local => return keys,
         Some(raft::Isolation::ReadCommitted) => Isolation::ReadCommitted,
         Some(raft::Isolation::Snapshot) => Isolation::SnapshotIsolation,
@@ -164,17 +164,18 @@ fn raft(settings: raft::Settings) -> Guarantees {
     Guarantees { isolation: Some(Level::new(isolation, Order::RealTime)), ..keys }
 }
 
-/// What an eventual store guarantees; `docs/eventual.md` says why.
+/// Returns the guarantees that the eventual store claims with `settings`. `docs/eventual.md` gives
+/// the reasons.
 fn eventual(settings: Settings, nodes: u16) -> Guarantees {
     let mut others = Guarantees::lasting().others;
-    let keeps_all = settings.conflicts == Conflicts::Siblings;
-    // What is read by a quorum has every acknowledged write in it; where the last writer wins, that may
-    // be one of the same client's before.
-    let overlap = settings.reads + settings.writes > nodes && keeps_all;
-    if keeps_all {
+    let keeps_siblings = settings.conflicts == Conflicts::Siblings;
+    // With overlapping quorums, a read sees every acknowledged write. That gives read-your-writes
+    // only with siblings: under last-writer-wins, an earlier write of the same client may win.
+    let reads_own_writes = settings.reads + settings.writes > nodes && keeps_siblings;
+    if keeps_siblings {
         others.push(Guarantee::NoFalseConcurrency);
     }
-    if settings.sessions || overlap {
+    if settings.sessions || reads_own_writes {
         others.push(Guarantee::ReadYourWrites);
     }
     if settings.sessions {
@@ -184,8 +185,9 @@ fn eventual(settings: Settings, nodes: u16) -> Guarantees {
             Guarantee::WritesFollowReads,
         ]);
     }
-    // Where all are kept no clock decides, and a write replaces only what its client had seen.
-    let clocks = if keeps_all { Clocks::Unknown } else { Clocks::Hybrid };
+    // With siblings, no clock orders the writes: a write replaces only the values that its client
+    // had seen.
+    let clocks = if keeps_siblings { Clocks::Unknown } else { Clocks::Hybrid };
     Guarantees::these(others, clocks)
 }
 
@@ -193,18 +195,18 @@ fn eventual(settings: Settings, nodes: u16) -> Guarantees {
 mod tests {
     use super::*;
 
-    fn of(store: &str) -> Profile {
+    fn profile_of(store: &str) -> Profile {
         crate::find(store).expect(store).profile(3).expect("it runs on three nodes")
     }
 
     #[test]
-    fn every_store_gives_the_guarantees_of_its_settings() {
+    fn every_store_claims_the_guarantees_of_its_settings() {
         for store in ["raft", "raft:reads=lease", "paxos"] {
-            assert_eq!(of(store).guarantees, Guarantees::linearizable(), "{store}");
+            assert_eq!(profile_of(store).guarantees, Guarantees::linearizable(), "{store}");
         }
         let base = "convergence, no-lost-writes, no-resurrection, no-values-from-nowhere";
         let sessions = "read-your-writes, monotonic-reads, monotonic-writes, writes-follow-reads";
-        for (store, beside) in [
+        for (store, extra) in [
             ("raft:reads=local", ", strict-serializable".into()),
             ("eventual", " by hybrid clocks".into()),
             ("eventual:r=2,w=2", " by hybrid clocks".into()),
@@ -219,7 +221,11 @@ mod tests {
                 format!(", no-false-concurrency, {sessions} by unknown clocks"),
             ),
         ] {
-            assert_eq!(of(store).guarantees.to_string(), format!("{base}{beside}"), "{store}");
+            assert_eq!(
+                profile_of(store).guarantees.to_string(),
+                format!("{base}{extra}"),
+                "{store}"
+            );
         }
     }
 
@@ -232,28 +238,28 @@ mod tests {
             ("raft:isolation=serializable", "strict-serializable"),
             ("raft:reads=local", "strict-serializable"),
         ] {
-            let given = of(store).guarantees.level().map(|level| level.to_string());
-            assert_eq!(given.as_deref(), Some(level), "{store}");
+            let claimed = profile_of(store).guarantees.level().map(|level| level.to_string());
+            assert_eq!(claimed.as_deref(), Some(level), "{store}");
             for workload in ["list-append", "bank"] {
                 let workload = workload.parse().expect("a workload");
-                assert_eq!(of(store).check_workload(workload), Ok(()));
-                assert!(of("paxos").check_workload(workload).is_err());
-                assert!(of("eventual").check_workload(workload).is_err());
+                assert_eq!(profile_of(store).check_workload(workload), Ok(()));
+                assert!(profile_of("paxos").check_workload(workload).is_err());
+                assert!(profile_of("eventual").check_workload(workload).is_err());
             }
         }
     }
 
     #[test]
-    fn stores_say_what_they_cannot_do() {
-        let single = crate::find("single").expect("there is one").profile(1).expect("one node");
+    fn stores_reject_unsupported_sizes_workloads_and_settings() {
+        let single = crate::find("single").expect("a known store").profile(1).expect("one node");
         assert!(!single.faults.0.contains(&FaultKind::Partition));
-        assert!(crate::find("single").expect("there is one").profile(3).is_err());
-        assert!(crate::find("eventual:r=4").expect("there is one").profile(3).is_err());
+        assert!(crate::find("single").expect("a known store").profile(3).is_err());
+        assert!(crate::find("eventual:r=4").expect("a known store").profile(3).is_err());
         let append = "append".parse().expect("a workload");
-        assert!(of("eventual").check_workload(append).is_err());
-        assert_eq!(of("raft").check_workload(append), Ok(()));
-        assert!(of("raft:reads=lease").trusts_clocks && !of("raft").trusts_clocks);
-        let error = crate::find("rafts").err().expect("there is none").to_string();
+        assert!(profile_of("eventual").check_workload(append).is_err());
+        assert_eq!(profile_of("raft").check_workload(append), Ok(()));
+        assert!(profile_of("raft:reads=lease").trusts_clocks && !profile_of("raft").trusts_clocks);
+        let error = crate::find("rafts").err().expect("an unknown store").to_string();
         assert!(error.contains("raft, paxos, single, eventual"), "{error}");
         assert!(crate::find("raft:reads=never").is_err());
     }

@@ -1,5 +1,5 @@
-//! The process of one node of a live run: `rashomon node --config FILE`, or a program that has a core of its
-//! own and starts with [`requested`].
+//! The node process of a live run: `rashomon node --config FILE`, or a user's binary that has a
+//! custom protocol core and calls [`requested`] at startup.
 
 use std::fs;
 use std::io;
@@ -12,10 +12,10 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::address_file;
 
-/// The exit code of a node whose power was cut.
+/// The exit code of a node after an injected power loss.
 const POWER_CUT: i32 = 4;
 
-/// The configuration, if this process was started as a node.
+/// Returns the path of the configuration file if this process was started as a node.
 pub fn requested() -> Option<PathBuf> {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
     match arguments.as_slice() {
@@ -24,40 +24,40 @@ pub fn requested() -> Option<PathBuf> {
     }
 }
 
-/// Runs a node until standard input ends, which the harness holds. `start` starts it:
-/// [`Node::start`] for a store of the catalogue, [`Node::start_core`] for any other core.
+/// Runs a node until the harness closes its standard input. `start` creates the node:
+/// [`Node::start`] for a built-in store, [`Node::start_core`] for a custom core.
 ///
 /// # Errors
-/// When the node does not start, or fails.
+/// When the node cannot start, or fails while running.
 pub fn serve(
     file: &Path,
     start: impl AsyncFnOnce(Config) -> Result<Node, NodeError>,
 ) -> Result<(), SystemError> {
-    end_with_the_harness();
+    exit_with_parent();
     let io = |source| SystemError::Io { what: format!("cannot read {}", file.display()), source };
     let config = serde_json::from_slice(&fs::read(file).map_err(io)?);
     let config: Config = config.map_err(io::Error::from).map_err(io)?;
-    let place = file.parent().unwrap_or(Path::new("."));
+    let node_dir = file.parent().unwrap_or(Path::new("."));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io)?;
-    let ended = runtime.block_on(async {
+    let result = runtime.block_on(async {
         let node = start(config).await?;
-        if let Err(error) = announce(place, node.address()) {
+        if let Err(error) = publish_address(node_dir, node.address()) {
             tracing::error!("cannot write the address to a file: {error}");
         }
-        node.run(follow_input).await
+        node.run(inject_faults_from_stdin).await
     });
-    // A node that ends by itself must not wait for the thread that reads standard input.
+    // A node that exits early must not wait for the thread that is blocked reading standard input.
     runtime.shutdown_background();
-    ended.map_err(|error| SystemError::Other {
+    result.map_err(|error| SystemError::Other {
         what: "the node failed".into(),
         source: error.into(),
     })
 }
 
-/// A node that is paused does not notice that the harness has ended; so Linux kills it. Elsewhere it outlives
-/// a harness that is killed.
+/// Makes Linux kill this process when the harness exits, because a paused node would not notice. On
+/// other platforms, a paused node outlives a killed harness.
 #[cfg(target_os = "linux")]
-fn end_with_the_harness() {
+fn exit_with_parent() {
     use rustix::process::{Signal, set_parent_process_death_signal};
     if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
         tracing::warn!("a node that is paused will outlive a harness that is killed: {error}");
@@ -65,10 +65,10 @@ fn end_with_the_harness() {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn end_with_the_harness() {}
+fn exit_with_parent() {}
 
-/// Injects the faults that the harness writes to standard input, until it ends.
-async fn follow_input(faults: NodeFaults) {
+/// Injects the faults that the harness writes to standard input, until end of file.
+async fn inject_faults_from_stdin(faults: NodeFaults) {
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         match line.parse() {
@@ -76,7 +76,7 @@ async fn follow_input(faults: NodeFaults) {
                 tracing::info!("fault: {line}");
                 faults.inject(fault);
                 if let NodeFault::Unplug(_) = fault {
-                    // A power cut leaves no time for an orderly end.
+                    // A power loss leaves no time for a clean shutdown.
                     std::process::exit(POWER_CUT);
                 }
             }
@@ -85,9 +85,10 @@ async fn follow_input(faults: NodeFaults) {
     }
 }
 
-/// Writes where the node listens; by a rename, so that nobody reads half an address.
-fn announce(place: &Path, address: SocketAddr) -> io::Result<()> {
-    let fresh = place.join("address.new");
-    fs::write(&fresh, address.to_string())?;
-    fs::rename(fresh, address_file(place))
+/// Writes the node's address to its address file. The rename is atomic, so readers never see a
+/// partial address.
+fn publish_address(node_dir: &Path, address: SocketAddr) -> io::Result<()> {
+    let temporary = node_dir.join("address.new");
+    fs::write(&temporary, address.to_string())?;
+    fs::rename(temporary, address_file(node_dir))
 }

@@ -1,6 +1,7 @@
-//! A core that is not in the catalogue, tested live.
+//! Live testing of a custom protocol core.
 //!
-//! Its nodes are processes of the program that has the core. So `main` begins like this:
+//! The nodes are child processes of the binary that contains the core, so its `main` must start
+//! like this:
 //!
 //! ```no_run
 //! # use rashomon_stores::{node::Node, raft::Raft};
@@ -23,12 +24,12 @@ use rashomon_stores::raft::ReadMode;
 
 use super::cluster::{Core, start};
 
-/// A core of the running program's own.
+/// A custom protocol core that is compiled into the running binary.
 #[derive(Clone, Debug)]
 pub struct OwnCore {
-    /// What it can do.
+    /// The core's operations, faults and guarantees.
     pub profile: Profile,
-    /// How many nodes it may have.
+    /// The supported cluster sizes.
     pub nodes: RangeInclusive<u16>,
 }
 
@@ -42,9 +43,9 @@ impl System for OwnCore {
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
-        let (name, can) = (&self.profile.name, &self.nodes);
-        if !can.contains(&nodes) {
-            let range = format!("{} to {}", can.start(), can.end());
+        let (name, sizes) = (&self.profile.name, &self.nodes);
+        if !sizes.contains(&nodes) {
+            let range = format!("{} to {}", sizes.start(), sizes.end());
             return Err(Unsuitable(format!("{name} runs on {range} nodes, not on {nodes}")));
         }
         Ok(self.profile.clone())

@@ -1,5 +1,5 @@
-//! What a built-in store is asked for an operation, and what its values are in a history: for clients over HTTP
-//! and for simulated ones alike.
+//! Converts operations to requests of the built-in stores, and values between stores and histories.
+//! Used by both HTTP and simulated clients.
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
@@ -8,7 +8,7 @@ use rashomon_stores::replica::Request;
 
 use super::transactions;
 
-/// The request for an operation; `None` if the stores have none for it.
+/// Returns the request for `operation`, or `None` if the built-in stores do not support it.
 pub fn request(operation: &Operation, session: Option<Session>) -> Option<Request> {
     if let Some(steps) = transactions::steps(operation) {
         return Some(Request::Transaction(Transaction { session, steps, view: None }));
@@ -30,7 +30,7 @@ pub fn request(operation: &Operation, session: Option<Session>) -> Option<Reques
     Some(Request::Write(Command { session, op }))
 }
 
-/// The key of an operation in a store.
+/// Returns the store key that `operation` accesses.
 pub fn key(operation: &Operation) -> kv::Key {
     match &operation.key {
         Some(Value::Text(name)) => name.clone(),
@@ -38,11 +38,11 @@ pub fn key(operation: &Operation) -> kv::Key {
     }
 }
 
-/// A value of a history in a store.
+/// Converts a history value to a store value.
 pub fn store_value(value: &Value) -> kv::Value {
     match value {
         Value::Nil => kv::Value::Null,
-        Value::Bool(truth) => kv::Value::Bool(*truth),
+        Value::Bool(flag) => kv::Value::Bool(*flag),
         Value::Int(int) => kv::Value::Int(*int),
         Value::Text(text) => kv::Value::Text(text.clone()),
         Value::List(items) => kv::Value::list(items.iter().map(store_value)),
@@ -50,11 +50,11 @@ pub fn store_value(value: &Value) -> kv::Value {
     }
 }
 
-/// A value of a store in a history.
+/// Converts a store value to a history value.
 pub fn history_value(value: &kv::Value) -> Value {
     match value {
         kv::Value::Null => Value::Nil,
-        kv::Value::Bool(truth) => Value::Bool(*truth),
+        kv::Value::Bool(flag) => Value::Bool(*flag),
         kv::Value::Int(int) => Value::Int(*int),
         kv::Value::Text(text) => Value::Text(text.clone()),
         kv::Value::List(items) => Value::list(items.iter().map(history_value)),

@@ -1,10 +1,11 @@
-//! Operations on several keys as transactions of the built-in stores, and what their answers mean.
+//! Converts multi-key operations to transactions of the built-in stores, and their results back to
+//! history values.
 //!
-//! | operation | its steps |
+//! | operation | transaction steps |
 //! |---|---|
-//! | `txn` | those in its value |
-//! | `transfer` | an account is decremented, another incremented |
-//! | `read` without a key | reads of all accounts |
+//! | `txn` | the steps in its value |
+//! | `transfer` | decrement one account, increment another |
+//! | `read` without a key | read all accounts |
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{self, Operation, TRANSACTION, field};
@@ -13,7 +14,8 @@ use rashomon_stores::kv::{self, Step};
 
 use super::request::{history_value, store_value};
 
-/// The steps of an operation; `None` if it is on one key, or a step is none that the stores have.
+/// Returns the transaction steps of `operation`, or `None` if it is a single-key operation or has
+/// an unsupported step.
 pub(super) fn steps(operation: &Operation) -> Option<Vec<Step>> {
     match (&*operation.f, &operation.key) {
         (TRANSACTION, _) => operation.steps().iter().map(step).collect(),
@@ -39,7 +41,8 @@ fn step(step: &operation::Step) -> Option<Step> {
     }
 }
 
-/// The value of an operation that was done, with what its steps have read, in order.
+/// Returns the history value of a successful `operation`. `reads` holds the results of its read
+/// steps, in order.
 pub fn done(operation: &Operation, reads: &[kv::Value]) -> Value {
     let mut reads = reads.iter().map(history_value);
     match (&*operation.f, &operation.key) {
@@ -50,7 +53,7 @@ pub fn done(operation: &Operation, reads: &[kv::Value]) -> Value {
             Value::from(step)
         })),
         ("read", None) => {
-            // An account that was never used holds nothing.
+            // An unused account has a balance of 0.
             let balance = |value: Value| if value.is_nil() { Value::Int(0) } else { value };
             Value::map(ACCOUNTS.iter().map(Value::text).zip(reads.map(balance)))
         }
@@ -67,9 +70,10 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_stands_where_it_was_asked_for() {
-        let transaction: Operation = "txn r x, append x 7, r x, w y 2, r z".parse().expect("one");
-        let steps = steps(&transaction).expect("the stores have all of them");
+    fn read_results_are_filled_into_their_steps() {
+        let transaction: Operation =
+            "txn r x, append x 7, r x, w y 2, r z".parse().expect("a valid operation");
+        let steps = steps(&transaction).expect("all steps are supported");
         assert_eq!(steps.iter().filter(|step| step.is_read()).count(), 3);
         let read = [kv::Value::Null, kv::Value::list([int(7)]), int(3)];
         let expected = r#"[["r","x",null],["append","x",7],["r","x",[7]],["w","y",2],["r","z",3]]"#;
@@ -79,20 +83,20 @@ mod tests {
 
     #[test]
     fn a_transfer_keeps_the_total_and_a_read_shows_every_account() {
-        let transfer: Operation = "transfer a0 a3 5".parse().expect("one");
+        let transfer: Operation = "transfer a0 a3 5".parse().expect("a valid operation");
         let change = |key: &str, by| Step::Increment { key: key.into(), by };
         assert_eq!(steps(&transfer), Some(vec![change("a0", -5), change("a3", 5)]));
         assert_eq!(done(&transfer, &[]), transfer.value);
-        let read: Operation = "read".parse().expect("one");
+        let read: Operation = "read".parse().expect("a valid operation");
         let mut balances = vec![kv::Value::Null; ACCOUNTS.len()];
         balances[3] = int(5);
-        let Value::Map(pairs) = done(&read, &balances) else { panic!("it is a map") };
+        let Value::Map(pairs) = done(&read, &balances) else { panic!("expected a map") };
         let total = pairs.iter().filter_map(|(_, balance)| balance.as_int()).sum::<i64>();
         assert_eq!((pairs.len(), total), (ACCOUNTS.len(), 5));
     }
 
     #[test]
-    fn operations_on_one_key_are_no_transactions() {
+    fn single_key_operations_are_not_transactions() {
         for text in ["read x", "write x 5", "append x 7"] {
             assert_eq!(steps(&text.parse().expect(text)), None, "{text}");
         }

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::{Action, FileFault, Node, NodeFault, Part, Shutdown};
 use serde::Deserialize;
 
-/// How long a healed fault still explains an exit. A node may notice a failed write or an expired lease late.
-const AFTERMATH: Duration = Duration::from_secs(10);
+/// Grace period during which a healed fault still explains an exit. A node may notice a failed
+/// write or an expired lease late.
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// A situation in which a node may exit by design.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -27,7 +28,8 @@ pub(crate) enum Circumstance {
     DamagedFiles,
     /// The node is not a member yet, or its removal was requested.
     Membership,
-    /// The node was asked to stop, or sees I/O errors because its power is cut. Some databases panic then.
+    /// The node was asked to stop, or sees I/O errors because of a power loss. Some databases panic
+    /// then.
     #[serde(skip)]
     Stopping,
     /// A disk call of the current process was made to fail.
@@ -35,12 +37,13 @@ pub(crate) enum Circumstance {
     FailedCall,
 }
 
-/// The circumstances of all nodes. The value is the time at which one stops counting, if it was healed.
+/// The circumstances of all nodes. Each value is the end of the grace period, or `None` while the
+/// fault is active.
 #[derive(Debug, Default)]
 pub(crate) struct Circumstances(BTreeMap<(Node, Circumstance), Option<Instant>>);
 
 impl Circumstances {
-    /// Records an action that was carried out.
+    /// Records an action that was applied.
     pub(crate) fn note(&mut self, action: &Action) {
         use Circumstance::*;
         let (circumstance, nodes) = match action {
@@ -78,10 +81,10 @@ impl Circumstances {
         self.0.insert((node, circumstance), None);
     }
 
-    /// Starts the aftermath of the selected circumstances.
+    /// Starts the grace period of the selected circumstances.
     pub(crate) fn end(&mut self, is_selected: impl Fn(Node, Circumstance) -> bool) {
         for (_, until) in self.0.iter_mut().filter(|((node, it), _)| is_selected(*node, *it)) {
-            until.get_or_insert_with(|| Instant::now() + AFTERMATH);
+            until.get_or_insert_with(|| Instant::now() + GRACE_PERIOD);
         }
     }
 
@@ -90,10 +93,10 @@ impl Circumstances {
         self.0.get(&(node, Circumstance::Partition)) == Some(&None)
     }
 
-    /// Returns the circumstances of `node` that are active or in their aftermath at `now`.
+    /// Returns the circumstances of `node` that are active or in their grace period at `now`.
     pub(crate) fn of(&self, node: Node, now: Instant) -> Vec<Circumstance> {
-        let counts = |until: &Option<Instant>| until.is_none_or(|until| now < until);
-        let current = self.0.iter().filter(|((of, _), until)| *of == node && counts(until));
+        let applies = |until: &Option<Instant>| until.is_none_or(|until| now < until);
+        let current = self.0.iter().filter(|((of, _), until)| *of == node && applies(until));
         current.map(|((_, circumstance), _)| *circumstance).collect()
     }
 }
@@ -110,7 +113,7 @@ mod tests {
             actions.split(';').for_each(|it| circumstances.note(&it.trim().parse().expect(it)));
             circumstances.of(Node(1), Instant::now() + delay)
         };
-        let (soon, later) = (Duration::ZERO, AFTERMATH * 2);
+        let (soon, later) = (Duration::ZERO, GRACE_PERIOD * 2);
         assert_eq!(after("fill n1; cut n2 -> n1", later), [Partition, FullDisk]);
         assert_eq!(after("fill n1; clear", soon), [FullDisk]);
         assert_eq!(after("fill n1; clear", later), []);

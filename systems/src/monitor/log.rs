@@ -7,15 +7,15 @@ use std::time::Instant;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 
-/// The most bytes that one call reads. Older output is skipped.
+/// Maximum number of bytes that one call reads. Older output is skipped.
 const READ_LIMIT: u64 = 4 << 20;
-/// The length of a log's end, in bytes, in which the reason for an exit is looked for.
+/// Number of bytes at the end of a log that are searched for the reason for an exit.
 const TAIL_BYTES: u64 = 32 << 10;
-/// The most lines that a finding quotes, and the most characters of each.
+/// Maximum number of lines that a finding quotes, and maximum number of characters per line.
 const QUOTED_LINES: usize = 10;
 const QUOTED_WIDTH: usize = 300;
 
-/// The size that any log may reach, in bytes, and how much that grows with each second of the run.
+/// The initial size limit of a log, in bytes, and its increase per second of the run.
 const SIZE_MAX: u64 = 1 << 30;
 const SIZE_PER_SECOND: u64 = 1 << 20;
 
@@ -56,8 +56,8 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    /// Returns the lines written since the last call, and the number of bytes skipped before them. A line
-    /// without an end is returned once the log has stopped growing.
+    /// Returns the lines written since the last call, and the number of bytes skipped before them.
+    /// An unterminated line is returned once the log has stopped growing.
     pub(super) fn read_new(&mut self, log: &Path) -> (Vec<u8>, u64) {
         let length = length_of(log);
         if length < self.length {
@@ -91,7 +91,7 @@ pub(crate) fn tail(log: &Path, since: u64) -> Vec<u8> {
     read(log, since.max(length.saturating_sub(TAIL_BYTES)), length)
 }
 
-/// Returns as much of the end of a log as one call may read.
+/// Returns the last [`READ_LIMIT`] bytes of a log.
 #[cfg(target_os = "linux")]
 pub(super) fn read_end(log: &Path) -> Vec<u8> {
     let length = length_of(log);

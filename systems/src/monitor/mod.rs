@@ -1,5 +1,5 @@
-//! Finds failures of nodes that clients cannot see: exits that no fault caused, log lines that mean a bug,
-//! terms that go back, and replicas that differ.
+//! Detects node failures that clients cannot see: unexpected exits, log lines that indicate a bug,
+//! decreasing terms and diverged replicas.
 //!
 //! The monitor only reports. It never restarts a node or ends a run.
 
@@ -35,8 +35,8 @@ pub(crate) use rules::{ExpectedExit, Pattern, Rules};
 #[cfg(target_os = "linux")]
 pub(crate) use startup::failure_lines;
 
-/// How long a connection to a node on this machine may take. A closed port refuses it at once.
-const CONNECT_LIMIT: Duration = Duration::from_millis(20);
+/// Timeout for connecting to a local node. A closed port refuses the connection immediately.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A fault that can destroy data which a node has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,31 +53,31 @@ pub(crate) struct Monitor(Arc<Mutex<State>>);
 struct State {
     rules: Rules,
     circumstances: Circumstances,
-    nodes: BTreeMap<Node, Watched>,
+    nodes: BTreeMap<Node, WatchedNode>,
     /// Nodes whose state is unknown, because an action on them failed or was cancelled.
     ignored: BTreeSet<Node>,
     terms: terms::Terms,
     #[cfg(target_os = "linux")]
     replicas: replicas::Replicas,
-    /// The kinds of data loss that any node has had.
+    /// The kinds of data-destroying fault that were injected into any node.
     losses: BTreeSet<DataLoss>,
     findings: Vec<Finding>,
 }
 
 #[derive(Debug, Default)]
-struct Watched {
+struct WatchedNode {
     log: PathBuf,
     address: Option<SocketAddr>,
     cursor: log::Cursor,
     size_limit: log::SizeLimit,
     /// The length of the log when the current process was started.
-    started_at: u64,
+    start_offset: u64,
     /// The indices of the patterns that were reported. Each is reported once per node.
     matched: BTreeSet<usize>,
     has_flooded: bool,
     /// The exit of a start command whose server kept running.
     detached: Option<ExitStatus>,
-    /// Whether the node made a declared exit, after which an operator would start it again.
+    /// Whether the node made an expected exit, after which an operator would restart it.
     needs_restart: bool,
 }
 
@@ -92,7 +92,7 @@ impl Monitor {
 
     /// Starts watching a node. `address` is where it serves clients, if that is fixed.
     pub(crate) fn watch(&self, node: Node, log: PathBuf, address: Option<SocketAddr>) {
-        self.state().nodes.insert(node, Watched { log, address, ..Watched::default() });
+        self.state().nodes.insert(node, WatchedNode { log, address, ..WatchedNode::default() });
     }
 
     /// Stops watching a node that was retired, or whose failed start is reported as an error.
@@ -125,7 +125,7 @@ impl Monitor {
         }
         if let Action::Restart(nodes) = action {
             for (_, watched) in state.nodes.iter_mut().filter(|(node, _)| nodes.contains(node)) {
-                watched.started_at = log::length_of(&watched.log);
+                watched.start_offset = log::length_of(&watched.log);
             }
         }
     }
@@ -134,7 +134,7 @@ impl Monitor {
     pub(crate) fn after(&self, outcome: &Outcome) {
         let mut state = self.state();
         state.ignored.clear();
-        let done = match &outcome.action {
+        let applied = match &outcome.action {
             Some(Action::Node(fault, _)) => {
                 Action::Node(*fault, outcome.ailing.iter().copied().collect())
             }
@@ -144,21 +144,21 @@ impl Monitor {
             Some(action) => action.clone(),
             None => return,
         };
-        state.circumstances.note(&done);
+        state.circumstances.note(&applied);
         for node in &outcome.restarted {
             state.terms.note_restart(*node, Instant::now());
         }
-        if matches!(&done, Action::File(fault, nodes) if *fault != FileFault::Save && !nodes.is_empty())
+        if matches!(&applied, Action::File(fault, nodes) if *fault != FileFault::Save && !nodes.is_empty())
         {
             state.terms.disable();
             state.losses.insert(DataLoss::DamagedFiles);
         }
-        if matches!(&done, Action::Shutdown(Shutdown::Unplug, _)) {
+        if matches!(&applied, Action::Shutdown(Shutdown::Unplug, _)) {
             state.losses.insert(DataLoss::PowerLoss);
         }
     }
 
-    /// Whether any node has had this kind of data loss.
+    /// Whether this kind of fault was injected into any node.
     #[cfg(target_os = "linux")]
     pub(crate) fn has_had(&self, loss: DataLoss) -> bool {
         self.state().losses.contains(&loss)
@@ -198,11 +198,11 @@ impl Monitor {
         Ok(())
     }
 
-    /// Examines the term of `leader`, the answer to a query that was sent at `asked`.
-    pub(crate) fn observe_leader(&self, leader: Leader, asked: Instant) {
+    /// Checks the term of `leader`, which was returned by a query sent at `sent_at`.
+    pub(crate) fn observe_leader(&self, leader: Leader, sent_at: Instant) {
         let State { circumstances, terms, findings, .. } = &mut *self.state();
         let is_partitioned = circumstances.is_partitioned(leader.node);
-        findings.extend(terms.observe(leader, is_partitioned, (asked, Instant::now())));
+        findings.extend(terms.observe(leader, is_partitioned, (sent_at, Instant::now())));
     }
 
     /// Examines the exits that no kill, stop or power loss caused, and the new lines of all logs.
@@ -221,9 +221,9 @@ impl Monitor {
         }
     }
 
-    /// Returns the nodes that made a declared exit since the last call.
+    /// Returns the nodes that made an expected exit since the last call, and need a restart.
     pub(crate) fn take_restartable(&self) -> BTreeSet<Node> {
-        let take = |(node, watched): (&Node, &mut Watched)| {
+        let take = |(node, watched): (&Node, &mut WatchedNode)| {
             std::mem::take(&mut watched.needs_restart).then_some(*node)
         };
         self.state().nodes.iter_mut().filter_map(take).collect()
@@ -241,7 +241,7 @@ impl Monitor {
     }
 }
 
-impl Watched {
+impl WatchedNode {
     fn search_log(&mut self, node: Node, patterns: &[Pattern]) -> Vec<Finding> {
         let (text, skipped) = self.cursor.read_new(&self.log);
         let mut findings = Vec::new();
@@ -275,7 +275,7 @@ impl Watched {
     ) -> Option<Finding> {
         let status = exit.or(self.detached)?;
         if let Some(address) = self.address.filter(|_| rules.may_detach) {
-            let connected = TcpStream::connect_timeout(&address, CONNECT_LIMIT);
+            let connected = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
             let is_closed = connected.is_err_and(|it| it.kind() == ErrorKind::ConnectionRefused);
             if !is_closed {
                 self.detached = Some(status);
@@ -283,9 +283,10 @@ impl Watched {
             }
         }
         self.detached = None;
-        let tail = log::tail(&self.log, self.started_at);
+        let tail = log::tail(&self.log, self.start_offset);
         if rules.expect(status, circumstances, &tail) {
-            // After the other faults, the injector restarts the node, or it is meant to stay down.
+            // In the `FATAL` circumstances, the injector restarts the node, or it is meant to stay
+            // down.
             self.needs_restart = !circumstances.iter().any(|it| rules::FATAL.contains(it));
             return None;
         }
@@ -300,8 +301,8 @@ impl Watched {
 
 /// Returns the finding for an exit that no fault caused. `log` is the end of the node's log.
 ///
-/// SIGINT, SIGTERM and SIGHUP come from outside, as when a job scheduler signals every process of a job.
-/// They spoil the run, but prove nothing about the store.
+/// SIGINT, SIGTERM and SIGHUP come from outside, as when a job scheduler signals every process of a
+/// job. They invalidate the run, but prove nothing about the store.
 pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Finding {
     let external = [Signal::INT, Signal::TERM, Signal::HUP].map(|signal| Some(signal.as_raw()));
     let (kind, message) = match status.code() {

@@ -1,7 +1,7 @@
 //! Compares the state that replicas report of themselves, once they have applied the same log.
 //!
 //! Nodes answer at different moments, and may still be installing a snapshot. A difference therefore counts only
-//! if no value changes for [`STABLE`].
+//! if no value changes for [`STABLE_FOR`].
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 
-/// How long a difference must stay the same.
-const STABLE: Duration = Duration::from_secs(3);
-/// How often it must be seen, so that a stall of the whole machine does not count as stability.
-const OBSERVATIONS: u32 = 5;
+/// Time for which a difference must stay unchanged before it is reported.
+const STABLE_FOR: Duration = Duration::from_secs(3);
+/// Number of times that a difference must be observed, so that a stall of the whole machine does
+/// not count as stability.
+const MIN_OBSERVATIONS: u32 = 5;
 
 /// A replica's properties by name, such as its revision. Only properties of the same name are compared, so a name
 /// includes whatever else the value depends on.
@@ -28,10 +29,10 @@ pub(super) enum Comparison {
     Diverged(Finding),
 }
 
-/// The comparisons of one cluster.
+/// The state of the replica comparison for one cluster.
 #[derive(Debug, Default)]
 pub(super) struct Replicas {
-    /// The current difference, when it was first seen, and how often.
+    /// The current difference, the time of its first observation, and the number of observations.
     suspect: Option<(String, Instant, u32)>,
     has_reported: bool,
 }
@@ -51,7 +52,7 @@ impl Replicas {
             _ => (now, 1),
         };
         let message = format!("replicas differ after applying the same log: {difference}");
-        if now < since + STABLE || count < OBSERVATIONS {
+        if now < since + STABLE_FOR || count < MIN_OBSERVATIONS {
             self.suspect = Some((difference, since, count));
             return Comparison::Pending(message);
         }

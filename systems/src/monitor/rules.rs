@@ -1,4 +1,4 @@
-//! What a store declares about its nodes: log lines that are bugs, and exits that are expected.
+//! Monitoring rules of a store: log lines that indicate bugs, and exits that are expected.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -22,12 +22,12 @@ pub(super) const FATAL: [Circumstance; 5] = [
     Circumstance::Stopping,
 ];
 
-/// The declarations of one store.
+/// The monitoring rules of one store.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
-    /// Log lines that are findings.
+    /// Patterns of log lines that are reported as findings.
     pub(crate) log_patterns: Vec<Pattern>,
-    /// Exits that are not findings.
+    /// Exits that are not reported as crashes.
     pub(crate) expected_exits: Vec<ExpectedExit>,
     /// Whether the server can outlive the process that was started, as with a wrapper script.
     pub(crate) may_detach: bool,
@@ -76,7 +76,7 @@ impl Rules {
     }
 }
 
-/// An exit that is not a finding. All conditions that are present must hold.
+/// A rule for exits that are not reported as crashes. All conditions that are present must hold.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ExpectedExit {
@@ -84,7 +84,7 @@ pub(crate) struct ExpectedExit {
     #[serde(default, deserialize_with = "signal")]
     pub(crate) signal: Option<i32>,
     pub(crate) during: Option<Circumstance>,
-    /// A line near the end of the log.
+    /// A pattern that a line near the end of the log must match.
     pub(crate) log: Option<Pattern>,
 }
 
@@ -106,7 +106,7 @@ impl ExpectedExit {
     }
 }
 
-/// Reads a signal by its name, with or without `SIG`.
+/// Deserializes a signal name, with or without `SIG`.
 fn signal<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i32>, D::Error> {
     const SIGNALS: [(&str, Signal); 14] = [
         ("ABRT", Signal::ABORT),
@@ -198,7 +198,7 @@ mod tests {
             ("during = 'partition'", abort, &[Clock], false),
             ("log = '^lease lost$'", code(1), &[], true),
             ("log = 'starting\\slease'", code(1), &[], false),
-            // A full disk explains any exit, unless a rule says which.
+            // A full disk explains any exit, unless a rule for full disks is more specific.
             ("status = 3", abort, &[FullDisk], true),
             ("during = 'full-disk'\nstatus = 28", code(28), &[FullDisk], true),
             ("during = 'full-disk'\nstatus = 28", abort, &[FullDisk], false),

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use super::{Pattern, log};
 
-/// How many error lines are quoted, and how many lines from the end of the log.
+/// Maximum number of error lines to quote, and number of lines to quote from the end of the log.
 const QUOTED: usize = 3;
 
 const ERROR: &str = r"(?i)\b(error|fatal|panic|ftl|boot failed)\b|Exception\b| [CE] \| ";
-/// Lines of a lower level, which may mention errors that are harmless.
+/// Matches lines below the error level, which may mention harmless errors.
 const HARMLESS: &str =
     r#"(?i)[\[ "](debug|info|inf|note|notice|warn|warning|wrn)[\]: "]| [DINW] \| "#;
 /// The first line of a usage text, which programs print after the line that names the bad argument.

@@ -10,19 +10,21 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::system::Leader;
 use rashomon_nemesis::Node;
 
-/// How long a lower term must persist. Some stores report the term of their last applied entry, which lags.
+/// Time for which a lower term must persist. Some stores report the term of their last applied
+/// entry, which lags.
 const PERSISTENCE: Duration = Duration::from_secs(1);
 
 /// The terms that the leaders of one cluster have reported.
 #[derive(Debug, Default)]
 pub(super) struct Terms {
-    /// The leader with the highest term, and when its first answer arrived.
+    /// The leader with the highest term, and the time of its first response.
     highest: Option<(Leader, Instant)>,
     restarts: BTreeMap<Node, Instant>,
-    /// The leader with a lower term, and when its first answer arrived.
+    /// The leader with a lower term, and the time of its first response.
     suspect: Option<(Leader, Instant)>,
-    /// Whether the check has ended, because it has reported or because data was damaged on purpose.
-    is_off: bool,
+    /// Whether the check is disabled, because it has reported a finding or because data was damaged
+    /// on purpose.
+    is_disabled: bool,
 }
 
 impl Terms {
@@ -30,25 +32,26 @@ impl Terms {
         self.restarts.insert(node, now);
     }
 
-    /// Ends the check. Once any node has lost its data, a majority may have forgotten a term.
+    /// Disables the check. Once any node has lost its data, a majority may have forgotten a term.
     pub(super) fn disable(&mut self) {
-        self.is_off = true;
+        self.is_disabled = true;
     }
 
-    /// Examines the answer to a query that was sent at `asked` and answered at `now`. Returns a waived finding:
-    /// a store need not promise growing terms, so the verdict is left to the history.
+    /// Checks the response to a leader query that was sent at `sent_at` and returned at `now`. Any
+    /// finding is waived: a store need not guarantee increasing terms, so the verdict is left to
+    /// the history.
     pub(super) fn observe(
         &mut self,
         leader: Leader,
         is_partitioned: bool,
-        (asked, now): (Instant, Instant),
+        (sent_at, now): (Instant, Instant),
     ) -> Option<Finding> {
         let Some((highest, seen)) = self.highest.filter(|(known, _)| known.term >= leader.term)
         else {
             (self.highest, self.suspect) = (Some((leader, now)), None);
             return None;
         };
-        if self.is_off || asked < seen {
+        if self.is_disabled || sent_at < seen {
             return None;
         }
         let was_restarted = self.restarts.get(&leader.node).is_some_and(|at| *at > seen);
@@ -59,10 +62,10 @@ impl Terms {
         }
         let first = self.suspect.filter(|(suspect, _)| *suspect == leader);
         let (_, since) = *self.suspect.insert(first.unwrap_or((leader, now)));
-        if asked < since + PERSISTENCE {
+        if sent_at < since + PERSISTENCE {
             return None;
         }
-        self.is_off = true;
+        self.is_disabled = true;
         let message = format!(
             "the term went back: {} leads in term {}, although {} had led in term {}; check that terms are \
              stored durably",
@@ -89,8 +92,8 @@ mod tests {
                 [node, term, ref marks @ ..] => {
                     let leader =
                         Leader { node: Node(node.parse().unwrap()), term: term.parse().unwrap() };
-                    let asked = if marks == ["late"] { start } else { now };
-                    return terms.observe(leader, marks == ["cut"], (asked, now));
+                    let sent_at = if marks == ["late"] { start } else { now };
+                    return terms.observe(leader, marks == ["cut"], (sent_at, now));
                 }
                 _ => terms.disable(),
             }

@@ -1,13 +1,13 @@
-//! The traces of several nodes, put together: which of two events came first, and whether the clocks
-//! that say so are right.
+//! Merges the traces of several nodes, orders their events by happened-before, and verifies their
+//! vector clocks.
 //!
 //! | module | what it does |
 //! |---|---|
 //! | [`mod@self`] | reads traces and merges them |
-//! | [`verify`] | works every clock out again from who sent what to whom |
-//! | [`shiviz`] | writes them down for a program that draws them |
+//! | [`verify`] | recomputes every clock from the send and receive events |
+//! | [`shiviz`] | exports traces for the ShiViz visualiser |
 //!
-//! What a node writes is described in [`rashomon_stores::observe::trace`].
+//! The trace format is described in [`rashomon_stores::observe::trace`].
 
 pub mod shiviz;
 pub mod verify;
@@ -23,47 +23,47 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_stores::observe::trace::{Event, NoEvent, read};
 use rashomon_stores::replica::NodeId;
 
-/// The directory of a run that holds the traces of its nodes.
+/// The subdirectory of a run that holds the node traces.
 pub use rashomon_harness::run::run_dir::TRACES as DIRECTORY;
 
-/// Why traces cannot be read, or do not make sense together.
+/// An error for traces that are unreadable or inconsistent.
 #[derive(Debug, thiserror::Error)]
 pub enum TraceError {
     /// A file or directory cannot be read.
     #[error("cannot read {}", .0.display())]
     Unreadable(PathBuf, #[source] io::Error),
-    /// A directory without traces.
-    #[error("there is no trace (*.jsonl) in {}", .0.display())]
+    /// The directory contains no traces.
+    #[error("no trace files (*.jsonl) in {}", .0.display())]
     Empty(PathBuf),
-    /// The directory of a run whose nodes were not traced.
+    /// The run was made without node tracing.
     #[error("the run {} has no traces; run it with --trace-nodes", .0.display())]
     Untraced(PathBuf),
-    /// A file that is no trace.
-    #[error("{} is no node trace", .0.display())]
+    /// The file is not a valid trace.
+    #[error("{} is not a node trace", .0.display())]
     NoTrace(PathBuf, #[source] NoEvent),
-    /// The events of a node do not follow one another.
+    /// The events of a node are not numbered consecutively.
     #[error(
-        "{found} follows {expected} in the trace of its node: events are missing, or there twice"
+        "{found} follows {expected} in the trace of its node: events are missing or duplicated"
     )]
     OutOfOrder {
-        /// The event that is there.
+        /// The event that is out of sequence.
         found: Name,
-        /// The one after which it stands, as a number from 0.
+        /// The preceding event; its number is 0 at the start of the trace.
         expected: Name,
     },
 }
 
-/// The name of an event: `n1:57` is the 57th of node 1.
+/// The identifier of an event: `n1:57` is the 57th event of node 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
-    /// The node.
+    /// The node at which the event occurred.
     pub node: NodeId,
-    /// The number among its events, from 1.
+    /// The event's position in the node's trace, starting at 1.
     pub number: u64,
 }
 
 impl Name {
-    /// The name of an event.
+    /// Returns the identifier of `event`.
     pub fn of(event: &Event) -> Self {
         Name { node: event.node, number: event.number() }
     }
@@ -88,20 +88,20 @@ impl FromStr for Name {
     }
 }
 
-/// How two events stand to each other.
+/// The causal order of two events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// They are the same.
+    /// Both are the same event.
     Same,
-    /// The first could have influenced the second.
+    /// The first event happened before the second.
     Before,
-    /// The second could have influenced the first.
+    /// The second event happened before the first.
     After,
-    /// Neither could have influenced the other.
+    /// Neither event happened before the other.
     Concurrent,
 }
 
-/// How two events stand to each other, by their clocks.
+/// Returns the causal order of two events, according to their vector clocks.
 pub fn order(one: &Event, other: &Event) -> Order {
     match (one.happened_before(other), other.happened_before(one)) {
         (true, _) => Order::Before,
@@ -115,27 +115,27 @@ pub fn order(one: &Event, other: &Event) -> Order {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Traces {
     nodes: BTreeMap<NodeId, Vec<Event>>,
-    /// Files whose last line was cut off, by a crash of their node or because it still runs.
+    /// Files whose last line is truncated, because the node crashed or is still running.
     pub cut_off: Vec<PathBuf>,
 }
 
 impl Traces {
-    /// Reads traces from files, and from all `*.jsonl` of directories; of the directory of a run
-    /// that is its `trace/`.
+    /// Reads traces from files, and from the `*.jsonl` files in directories. For a run directory,
+    /// reads its `trace/` subdirectory.
     ///
     /// # Errors
-    /// When something cannot be read or is no trace.
+    /// When a path cannot be read or is not a valid trace.
     pub fn read(paths: &[PathBuf]) -> Result<Self, TraceError> {
         let mut traces = Traces::default();
         for path in paths {
-            let path = if path.is_dir() { directory(path)? } else { path.clone() };
-            let files = if path.is_dir() { listed(&path)? } else { vec![path] };
+            let path = if path.is_dir() { trace_directory(path)? } else { path.clone() };
+            let files = if path.is_dir() { trace_files(&path)? } else { vec![path] };
             for file in files {
                 let bytes =
-                    fs::read(&file).map_err(|why| TraceError::Unreadable(file.clone(), why))?;
-                let whole =
-                    traces.add(&bytes).map_err(|why| TraceError::NoTrace(file.clone(), why))?;
-                if whole < bytes.len() {
+                    fs::read(&file).map_err(|error| TraceError::Unreadable(file.clone(), error))?;
+                let complete_bytes =
+                    traces.add(&bytes).map_err(|error| TraceError::NoTrace(file.clone(), error))?;
+                if complete_bytes < bytes.len() {
                     traces.cut_off.push(file);
                 }
             }
@@ -143,10 +143,10 @@ impl Traces {
         Ok(traces)
     }
 
-    /// Adds a trace as it was written, and says how many of its bytes were whole lines.
+    /// Parses a trace and adds its events. Returns the number of bytes in complete lines.
     ///
     /// # Errors
-    /// When it is no trace.
+    /// When `bytes` is not a valid trace.
     pub fn add(&mut self, bytes: &[u8]) -> Result<usize, NoEvent> {
         let found = read(bytes)?;
         for event in found.events {
@@ -155,39 +155,39 @@ impl Traces {
         Ok(found.whole)
     }
 
-    /// The events of each node, in the order of its trace.
+    /// Returns the events of each node, in trace order.
     pub fn nodes(&self) -> &BTreeMap<NodeId, Vec<Event>> {
         &self.nodes
     }
 
-    /// The event of a name, if it is there.
+    /// Returns the event `name`, if the traces contain it.
     pub fn get(&self, name: Name) -> Option<&Event> {
-        let place = usize::try_from(name.number.checked_sub(1)?).ok()?;
-        // Where none is missing, it stands in its place.
+        let index = usize::try_from(name.number.checked_sub(1)?).ok()?;
+        // Fast path: if no event is missing, the number gives the index.
         let events = self.nodes.get(&name.node)?;
-        let there = events.get(place).filter(|event| event.number() == name.number);
-        there.or_else(|| events.iter().find(|event| event.number() == name.number))
+        let at_index = events.get(index).filter(|event| event.number() == name.number);
+        at_index.or_else(|| events.iter().find(|event| event.number() == name.number))
     }
 
-    /// All events in an order that never contradicts what happened before what: by how much they
-    /// know, and then by node.
+    /// Returns all events in an order that is consistent with happened-before: by the sum of their
+    /// vector clock, then by node.
     pub fn merged(&self) -> Vec<&Event> {
         let mut events: Vec<&Event> = self.nodes.values().flatten().collect();
-        // What happened before something else knows less than it.
-        events.sort_by_key(|event| (known(event), event.node));
+        // If one event happened before another, its clock has a smaller sum.
+        events.sort_by_key(|event| (clock_sum(event), event.node));
         events
     }
 }
 
-fn known(event: &Event) -> u64 {
+fn clock_sum(event: &Event) -> u64 {
     event.clock.iter().map(|(_, count)| count).sum()
 }
 
-/// Where the traces are in a directory.
-fn directory(path: &Path) -> Result<PathBuf, TraceError> {
-    let below = path.join(DIRECTORY);
-    if below.is_dir() {
-        return Ok(below);
+/// Returns the directory that holds the traces: `path` or its `trace/` subdirectory.
+fn trace_directory(path: &Path) -> Result<PathBuf, TraceError> {
+    let subdirectory = path.join(DIRECTORY);
+    if subdirectory.is_dir() {
+        return Ok(subdirectory);
     }
     match RunDir::open(path).history().is_file() {
         true => Err(TraceError::Untraced(path.to_owned())),
@@ -195,9 +195,9 @@ fn directory(path: &Path) -> Result<PathBuf, TraceError> {
     }
 }
 
-/// The traces in a directory, in the order of their names.
-fn listed(directory: &Path) -> Result<Vec<PathBuf>, TraceError> {
-    let unreadable = |why| TraceError::Unreadable(directory.to_owned(), why);
+/// Returns the trace files in `directory`, sorted by name.
+fn trace_files(directory: &Path) -> Result<Vec<PathBuf>, TraceError> {
+    let unreadable = |error| TraceError::Unreadable(directory.to_owned(), error);
     let mut files = Vec::new();
     for entry in fs::read_dir(directory).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();

@@ -1,10 +1,10 @@
-//! The form in which ShiViz takes traces, a program that draws them as space-time diagrams (Beschastnikh
-//! et al., "Visualizing Distributed System Executions", TOSEM 2020).
+//! Exports traces for ShiViz, which draws them as space-time diagrams (Beschastnikh et al.,
+//! "Visualizing Distributed System Executions", TOSEM 2020).
 //!
-//! The first line of its input is a regular expression with the groups `event`, `host` and `clock`,
-//! by which it takes the rest apart; the second may separate several executions, and is empty for
-//! one. Clocks are JSON objects. Every event of a host has to be there, and count by one from 1: the
-//! numbers of our events do.
+//! The first line of the format is a regular expression with the groups `event`, `host` and
+//! `clock`, which parses the rest. The second line is the delimiter between executions, and is
+//! empty for a single one. Clocks are JSON objects. ShiViz requires each host's events to be
+//! numbered consecutively from 1, as they are in node traces.
 
 use std::fmt::Write;
 
@@ -12,10 +12,10 @@ use serde_json::{Map, Value};
 
 use super::Traces;
 
-/// How the lines are to be taken apart: two for each event.
+/// The regular expression with which ShiViz parses the two lines of each event.
 pub const PATTERN: &str = r"(?<event>.*)\n(?<host>\S*) (?<clock>{.*})";
 
-/// Writes traces down for ShiViz.
+/// Returns `traces` in ShiViz's input format.
 pub fn export(traces: &Traces) -> String {
     let mut text = format!("{PATTERN}\n\n");
     for event in traces.merged() {

@@ -1,9 +1,10 @@
-//! Works every clock out again, from what each node did in which order and from who sent what to whom,
-//! and compares.
+//! Recomputes every vector clock from each node's event order and from the messages, and compares
+//! it with the recorded clock.
 //!
-//! *Happened before* (Lamport 1978, §2) is the graph whose edges lead from each event of a node to its
-//! next, and from the sending of a message to each of its receipts. Its nodes are visited in an order
-//! that respects it, and each clock must be what Fidge's and Mattern's rules make of those before it.
+//! *Happened before* (Lamport 1978, §2) is the graph with an edge from each event of a node to the
+//! next, and from the send event of a message to each of its receive events. Events are visited in
+//! topological order, and each clock must follow from its predecessors' clocks by Fidge's and
+//! Mattern's rules.
 
 use std::collections::BTreeMap;
 
@@ -15,60 +16,60 @@ use rashomon_stores::replica::NodeId;
 
 use super::{Name, TraceError, Traces};
 
-/// A message by who sent it in which incarnation, to whom, and its number there.
-type Message = (NodeId, u64, NodeId, u64);
+/// The identity of a message: sender, sender's incarnation, receiver and sequence number.
+type MessageId = (NodeId, u64, NodeId, u64);
 
-/// What was verified.
+/// Counts of the verified events and messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Verified {
-    /// Events whose clocks are right.
+    /// Number of events whose clocks are correct.
     pub events: usize,
-    /// Messages that were sent.
+    /// Number of send events.
     pub sent: usize,
-    /// Receipts of which the sending is there, too.
+    /// Number of receive events with a matching send event.
     pub received: usize,
-    /// Receipts of messages of nodes of which there is no trace; what they brought is believed.
+    /// Number of receive events whose sender was not traced. Their clocks are trusted.
     pub believed: usize,
 }
 
-/// What is wrong with the clocks.
+/// An inconsistency in the vector clocks.
 #[derive(Debug, thiserror::Error)]
 pub enum Wrong {
-    /// The traces do not make sense.
+    /// The traces are malformed.
     #[error(transparent)]
     Trace(#[from] TraceError),
-    /// A message was received that nobody sent.
+    /// A message was received but never sent.
     #[error("{0} receives a message that is not in the trace of its sender")]
     NeverSent(Name),
-    /// Some event happened before itself.
+    /// The happened-before relation has a cycle.
     #[error("{0} happened before itself")]
     Cycle(Name),
-    /// A clock does not say what happened before.
-    #[error("the clock of {name} is {found} and has to be {expected}")]
+    /// A recorded clock differs from the recomputed one.
+    #[error("the clock of {name} is {found}, but should be {expected}")]
     Clock {
-        /// The event.
+        /// The event with the wrong clock.
         name: Name,
-        /// Its clock.
+        /// The recorded clock.
         found: Vector,
-        /// The clock that it has to have.
+        /// The recomputed clock.
         expected: Vector,
     },
 }
 
-/// The graph of what happened directly before what.
+/// The happened-before graph, with direct edges only.
 pub type Graph<'a> = DiGraph<&'a Event, ()>;
 
 /// Verifies the clock of every event.
 ///
 /// # Errors
-/// What is wrong, first.
+/// Returns the first inconsistency.
 pub fn verify(traces: &Traces) -> Result<Verified, Wrong> {
     let (graph, mut verified) = graph(traces)?;
     let sorted = toposort(&graph, None);
     let sorted = sorted.map_err(|cycle| Wrong::Cycle(Name::of(graph[cycle.node_id()])))?;
-    for place in sorted {
-        let event = graph[place];
-        let expected = expected(&graph, place);
+    for index in sorted {
+        let event = graph[index];
+        let expected = expected(&graph, index);
         if event.clock != expected {
             let (name, found) = (Name::of(event), event.clock.clone());
             return Err(Wrong::Clock { name, found, expected });
@@ -78,31 +79,31 @@ pub fn verify(traces: &Traces) -> Result<Verified, Wrong> {
     Ok(verified)
 }
 
-/// What the clock of an event has to be, if those before it are right.
-fn expected(graph: &Graph, place: NodeIndex) -> Vector {
-    let event = graph[place];
+/// Computes the clock of the event at `index` from the clocks of its direct predecessors.
+fn expected(graph: &Graph, index: NodeIndex) -> Vector {
+    let event = graph[index];
     let mut clock = Vector::new();
-    let mut before = 0;
-    for direct in graph.neighbors_directed(place, petgraph::Incoming) {
-        clock.merge(&graph[direct].clock);
-        before += usize::from(graph[direct].node != event.node);
+    let mut remote_predecessors = 0;
+    for predecessor in graph.neighbors_directed(index, petgraph::Incoming) {
+        clock.merge(&graph[predecessor].clock);
+        remote_predecessors += usize::from(graph[predecessor].node != event.node);
     }
-    if before == 0 && matches!(event.kind, Kind::Receive { .. }) {
-        // Nobody knows what its sender knew; but nobody else knows of this event.
-        let brought = event.clock.iter().filter(|(node, _)| *node != event.node);
-        brought.for_each(|(node, count)| clock.learn(node, count));
+    if remote_predecessors == 0 && matches!(event.kind, Kind::Receive { .. }) {
+        // The sender's clock is unknown, so trust the recorded entries of all other nodes.
+        let remote_entries = event.clock.iter().filter(|(node, _)| *node != event.node);
+        remote_entries.for_each(|(node, count)| clock.learn(node, count));
     }
     clock.tick(event.node);
     clock
 }
 
-/// The graph of these traces, and how many messages there are in it.
+/// Builds the happened-before graph of `traces`, and counts their messages.
 ///
 /// # Errors
-/// When events are missing, or a message is received that nobody sent.
+/// When events are missing, or a message was received but never sent.
 pub fn graph(traces: &Traces) -> Result<(Graph<'_>, Verified), Wrong> {
     let (mut graph, mut verified) = (Graph::new(), Verified::default());
-    let mut sendings: BTreeMap<Message, NodeIndex> = BTreeMap::new();
+    let mut sends: BTreeMap<MessageId, NodeIndex> = BTreeMap::new();
     for (node, events) in traces.nodes() {
         let mut last = None;
         for (number, event) in (1..).zip(events) {
@@ -110,20 +111,20 @@ pub fn graph(traces: &Traces) -> Result<(Graph<'_>, Verified), Wrong> {
                 let expected = Name { node: *node, number: number - 1 };
                 return Err(TraceError::OutOfOrder { found: Name::of(event), expected }.into());
             }
-            let place = graph.add_node(event);
-            last.replace(place).map(|last| graph.add_edge(last, place, ()));
+            let index = graph.add_node(event);
+            last.replace(index).map(|last| graph.add_edge(last, index, ()));
             if let Kind::Send { to, number } = event.kind {
-                sendings.insert((*node, event.incarnation, to, number), place);
+                sends.insert((*node, event.incarnation, to, number), index);
                 verified.sent += 1;
             }
         }
     }
-    for place in graph.node_indices() {
-        let event = graph[place];
+    for index in graph.node_indices() {
+        let event = graph[index];
         let Kind::Receive { from, sent_in, number } = event.kind else { continue };
-        match sendings.get(&(from, sent_in, event.node, number)) {
-            Some(sending) => {
-                graph.add_edge(*sending, place, ());
+        match sends.get(&(from, sent_in, event.node, number)) {
+            Some(send) => {
+                graph.add_edge(*send, index, ());
                 verified.received += 1;
             }
             None if number > 0 && traces.nodes().contains_key(&from) => {
