@@ -1,28 +1,28 @@
-//! Exit codes, in one place, so that scripts can rely on them.
+//! The exit codes of all commands. Scripts can rely on them.
 //!
 //! | code | meaning |
 //! |-----:|---------|
-//! | 0 | everything was checked and nothing was violated |
-//! | 1 | at least one violation; nothing masks it |
-//! | 2 | usage, configuration, or a history that cannot be read |
-//! | 3 | unknown: a bound was hit, or nothing was really tested |
-//! | 4 | infrastructure: a node would not start, a fault could not be applied |
+//! | 0 | valid: everything was checked and no violation was found |
+//! | 1 | at least one violation; takes precedence over every other code |
+//! | 2 | invalid usage or configuration, or an unreadable history |
+//! | 3 | unknown: a check hit a limit, or the run tested nothing |
+//! | 4 | infrastructure failure: a node did not start, or a fault could not be injected |
 //! | 70 | a bug in Rashomon itself |
-//! | 130, 143 | stopped by Ctrl-C, by SIGTERM |
+//! | 130, 143 | stopped by Ctrl-C (130) or SIGTERM (143) |
 
 use rashomon_harness::campaign::Ending;
 use rashomon_harness::results::VerdictWord;
 
-/// How a command ended.
+/// The outcome of a command, which determines its exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// Everything was checked and nothing was violated.
+    /// Everything was checked and no violation was found.
     Valid,
     /// At least one violation.
     Violation,
-    /// Wrong arguments, configuration or input.
+    /// Invalid arguments, configuration or input.
     Usage,
-    /// A bound was hit, or nothing was really tested.
+    /// A check hit a limit, or the run tested nothing.
     Unknown,
     /// The cluster or the faults could not be set up.
     Infrastructure,
@@ -69,7 +69,7 @@ impl From<Ending> for Exit {
 }
 
 impl Exit {
-    /// The number given to the operating system.
+    /// Returns the process exit code.
     pub fn code(self) -> u8 {
         match self {
             Exit::Valid => 0,
@@ -83,13 +83,13 @@ impl Exit {
         }
     }
 
-    /// The outcome that this number stands for.
+    /// Returns the outcome whose exit code is `code`, if any.
     pub fn of_code(code: i32) -> Option<Exit> {
         ALL.into_iter().find(|exit| i32::from(exit.code()) == code)
     }
 
-    /// The more important of two outcomes of the same command: a violation is never masked, and
-    /// what went wrong in the tool or its surroundings comes before what is merely not known.
+    /// Returns the more severe of two outcomes. A violation outranks everything, and errors outrank
+    /// an unknown verdict.
     pub fn worst(self, other: Exit) -> Exit {
         if self.rank() >= other.rank() { self } else { other }
     }

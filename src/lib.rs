@@ -1,16 +1,17 @@
-//! `rashomon`, the command: tests replicated stores the way Jepsen does. It runs a cluster, lets clients work
-//! while faults strike, records what every client saw, and decides whether that is consistent.
+//! The `rashomon` command, which tests replicated stores the way Jepsen does. It runs a cluster and
+//! its clients, injects faults, records the history of client operations, and checks that history
+//! for consistency.
 //!
-//! What it is made of can be used by itself: `rashomon-checker`, `rashomon-nemesis`, `rashomon-harness` and
-//! the others.
+//! Its components can be used separately: `rashomon-checker`, `rashomon-nemesis`,
+//! `rashomon-harness` and the other crates of the workspace.
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | [`cli`] | the command line |
+//! | [`cli`] | the command-line interface |
 //! | [`compare`] | simulated comparisons |
-//! | [`doctor`] | which faults this machine can do |
-//! | [`home`] | what runs there are, and the page of them |
-//! | [`zoo`] | every planted bug, hunted in the simulator |
+//! | [`doctor`] | probes for the faults that work on this machine |
+//! | [`home`] | the index of saved runs, and its web page |
+//! | [`zoo`] | the search for every planted bug in the simulator |
 
 pub mod cli;
 pub mod compare;
@@ -25,12 +26,12 @@ pub mod zoo;
 #[allow(deprecated)]
 pub use deprecated::{campaign, client, contract, report, sim, snapshot, target, trace, workload};
 
-/// The former home of [`rashomon_checker::verdict::stream`].
+/// Re-exports [`rashomon_checker::verdict::stream`] under its former path.
 pub mod growing {
     pub use rashomon_checker::verdict::stream::{Growing, GrowingError, INTERVAL, Repeated, Tail};
 }
 
-/// The former home of [`rashomon_harness::run::monitor`].
+/// Re-exports [`rashomon_harness::run::monitor`] under its former path.
 pub mod monitor {
     pub use rashomon_harness::run::monitor::Monitor;
 }

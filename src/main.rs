@@ -6,6 +6,6 @@ use std::process::ExitCode;
 use rashomon::exit::Exit;
 
 fn main() -> ExitCode {
-    // A panic has printed its message; what is left is to say it by the exit code.
+    // The panic hook has already printed the message, so only the exit code remains to be set.
     panic::catch_unwind(rashomon::cli::run).unwrap_or(Exit::Bug).into()
 }

@@ -1,5 +1,5 @@
-//! Keeps an output from replacing a file that Rashomon did not write, such as the history it was made from, and
-//! from being written through a link.
+//! Prevents output files from overwriting files that Rashomon did not write, such as the input
+//! history, and from being written through symlinks.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -11,8 +11,8 @@ use rashomon_systems::builtin::trace::shiviz;
 /// The first line of a scenario that `shrink` wrote.
 pub(crate) const SHRUNK: &str = "# Written by `rashomon shrink`.\n";
 
-/// How many bytes of a file are enough to recognise its kind.
-const HEAD: u64 = 256;
+/// Number of leading bytes read to recognise the kind of a file.
+const HEAD_BYTES: u64 = 256;
 
 /// A kind of file that a command writes.
 #[derive(Clone, Copy, Debug)]
@@ -32,11 +32,12 @@ impl Output {
     /// Returns the name of this kind, and the text that every such file begins with, apart from digits.
     fn description(self) -> (&'static str, &'static str) {
         match self {
-            Output::Page => {
-                ("a page of Rashomon's", "<!doctype html>\n<html lang=\"en\"><head><meta charset=")
-            }
+            Output::Page => (
+                "a Rashomon HTML report",
+                "<!doctype html>\n<html lang=\"en\"><head><meta charset=",
+            ),
             Output::Junit => (
-                "a JUnit report of Rashomon's",
+                "a Rashomon JUnit report",
                 "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites tests=",
             ),
             Output::Dot => ("a Graphviz graph", "digraph"),
@@ -49,12 +50,12 @@ impl Output {
         }
     }
 
-    /// Whether writing to `path` loses at most an earlier output of this kind.
+    /// Returns `true` if writing to `path` would overwrite at most an earlier output of this kind.
     pub(crate) fn may_replace(self, path: &Path) -> bool {
         self.refusal(path).is_none()
     }
 
-    /// Returns the message that refuses `path`, unless it may be replaced.
+    /// Returns an error message if `path` must not be overwritten.
     pub(crate) fn refusal(self, path: &Path) -> Option<String> {
         let (kind, signature) = self.description();
         let without_digits = |bytes: &[u8]| -> Vec<u8> {
@@ -62,19 +63,21 @@ impl Output {
         };
         refusal(path, kind, || {
             let mut head = Vec::new();
-            let read = File::open(path).and_then(|file| file.take(HEAD).read_to_end(&mut head));
+            let read =
+                File::open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
             read.is_ok() && without_digits(&head).starts_with(&without_digits(signature.as_bytes()))
         })
     }
 
-    /// Returns the refusal of `path` as an error.
+    /// Fails if `path` must not be overwritten.
     pub(crate) fn check(self, path: &Path) -> io::Result<()> {
         self.refusal(path).map_or(Ok(()), |refusal| Err(refused(refusal)))
     }
 }
 
-/// Returns the message that refuses `path` if it is a link, or a file with contents that are not of this `kind`.
-/// Devices and pipes lose nothing, and `/dev/stdout` is a link by design.
+/// Returns an error message if `path` is a symlink, or a non-empty file that is not of this `kind`.
+/// Devices and pipes are allowed, as are standard streams such as `/dev/stdout`, which are
+/// symlinks.
 pub(crate) fn refusal(
     path: &Path,
     kind: &str,
@@ -92,26 +95,26 @@ pub(crate) fn refusal(
         .then(|| format!("{shown} exists and is not {kind}; name another file, or remove it"))
 }
 
-/// Wraps a refusal in an error.
-pub(crate) fn refused(refusal: String) -> io::Error {
-    io::Error::new(io::ErrorKind::AlreadyExists, refusal)
+/// Wraps `message` in an `AlreadyExists` error.
+pub(crate) fn refused(message: String) -> io::Error {
+    io::Error::new(io::ErrorKind::AlreadyExists, message)
 }
 
-/// Whether `name` leads to something inside `place`, without `..` and without links.
-pub(crate) fn is_below(place: &Path, name: &str) -> bool {
-    let mut path = place.to_owned();
+/// Returns `true` if the relative path `name` stays inside `root`, with no `..` and no symlinks.
+pub(crate) fn is_below(root: &Path, name: &str) -> bool {
+    let mut path = root.to_owned();
     Path::new(name).components().all(|part| {
         path.push(part);
         matches!(part, Component::Normal(_)) && !path.is_symlink()
     })
 }
 
-/// Creates the directory `name` inside `place`. Fails if a link leads to it or is in it, so that files written
-/// there stay inside `place`.
-pub(crate) fn create_below(place: &Path, name: &str) -> io::Result<()> {
-    let path = place.join(name);
+/// Creates the directory `name` inside `root`. Fails if its path or its entries include a symlink,
+/// so that files written there stay inside `root`.
+pub(crate) fn create_below(root: &Path, name: &str) -> io::Result<()> {
+    let path = root.join(name);
     let mut entries = fs::read_dir(&path).into_iter().flatten().flatten();
-    if !is_below(place, name) || entries.any(|entry| entry.path().is_symlink()) {
+    if !is_below(root, name) || entries.any(|entry| entry.path().is_symlink()) {
         let shown = one_line(path.display());
         return Err(refused(format!("{shown} is or contains a link; remove it")));
     }

@@ -13,20 +13,21 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::replay::Stored;
 use rashomon_systems::UnknownSystem;
 
-use super::live::{Output, carry_out};
+use super::live::{Output, execute_plan};
 use super::system::Chosen;
 use super::{complain, one_line, printable, sim};
 use crate::exit::Exit;
 
-/// The file from which a simulated run is repeated.
+/// Name of the file from which a simulated run is replayed.
 const SCENARIO: &str = "scenario.toml";
-/// The file that marks the directory of a comparison.
+/// Name of the file that marks a directory as a comparison.
 const COMPARISON: &str = "comparison.json";
 
-/// Repeat a run with every choice that it was made with
+/// Repeat an earlier run with the same settings and seed
 #[derive(Debug, Args)]
 pub(super) struct AgainArguments {
-    /// The run's directory, such as runs/latest; or a plan.toml, which always runs on real processes
+    /// Directory of the run, such as runs/latest, or a plan.toml file. A plan.toml always runs on
+    /// real processes
     #[arg(value_name = "RUN")]
     run: PathBuf,
     #[command(flatten)]
@@ -35,7 +36,7 @@ pub(super) struct AgainArguments {
 
 pub(super) fn run(arguments: &AgainArguments) -> Exit {
     let run = &arguments.run;
-    if let Some(error) = comparison(run) {
+    if let Some(error) = comparison_error(run) {
         complain(&*error, None);
         return Exit::Usage;
     }
@@ -50,7 +51,10 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         return match Stored::of_run(&directory) {
             Ok(stored) => sim::again(&scenario, json, sim::Again { stored, is_compared, out }),
             Err(error) => {
-                complain(&error, Some("`rashomon sim --scenario` runs the scenario alone"));
+                complain(
+                    &error,
+                    Some("to run only the scenario file, use `rashomon sim --scenario`"),
+                );
                 Exit::Usage
             }
         };
@@ -66,7 +70,8 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         }
     };
     let plan = &stored.plan;
-    // In a sandbox the command begins again, so nothing is printed before.
+    // Entering the sandbox re-executes the command, so anything printed earlier would appear
+    // twice.
     store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
         warnings.iter().for_each(|warning| tell!("warning: {}", printable(warning)));
         if was_simulated(&directory) {
@@ -79,7 +84,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         output.recovery.timeout = output.recovery.timeout.or(stored.recovery_timeout());
         let profile = store.0.profile(plan.nodes).ok().filter(|_| is_compared);
         let waiver = profile.and_then(|profile| Round::waiver(plan, &profile));
-        carry_out(&*store.0, plan, &output, |runner| runner.waive(waiver))
+        execute_plan(&*store.0, plan, &output, |runner| runner.waive(waiver))
     })
 }
 
@@ -89,7 +94,8 @@ fn was_simulated(run: &RunDir) -> bool {
         || results().is_some_and(|it| it.reproduce.starts_with("rashomon sim "))
 }
 
-/// Prints the commands or programs that the run is about to execute: its directory may be someone else's.
+/// Prints the commands or binaries that the run is about to execute, because the run directory may
+/// come from someone else.
 pub(super) fn announce_commands(store: &Chosen) {
     let inputs = store.0.inputs();
     let mut commands = inputs.commands;
@@ -102,18 +108,19 @@ pub(super) fn announce_commands(store: &Chosen) {
     }
 }
 
-/// Says why the directory of a comparison cannot be repeated, if it is one.
-fn comparison(directory: &Path) -> Option<Box<dyn Error>> {
+/// Returns an error if `directory` holds a comparison, which cannot be repeated as a whole.
+fn comparison_error(directory: &Path) -> Option<Box<dyn Error>> {
     directory.join(COMPARISON).is_file().then_some(())?;
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let is_run = |run: &PathBuf| run.join(SCENARIO).is_file() || RunDir::open(run).plan().is_file();
     let first = entries.map(|entry| entry.path()).filter(is_run).min();
-    let one = first.map_or(String::new(), |run| format!(", such as {}", run.display()));
-    Some(format!("{} is a comparison; repeat one of its runs{one}", directory.display()).into())
+    let example = first.map_or(String::new(), |run| format!(", such as {}", run.display()));
+    Some(format!("{} is a comparison; repeat one of its runs{example}", directory.display()).into())
 }
 
-/// Reads and validates a plan, and makes it use the inputs that its `run` saved. Returns its system, the plan, and
-/// warnings. If the system needs the run's working directory, changes to it, and makes `out` absolute first.
+/// Reads and validates the plan in `file`, and points it at the input files saved in `run`. Returns
+/// the store, the plan and any warnings. If the store needs the original working directory, makes
+/// `out` absolute and changes to that directory.
 pub(super) fn read_plan(
     file: &Path,
     run: Option<&RunDir>,

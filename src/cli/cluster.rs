@@ -1,4 +1,4 @@
-//! `rashomon cluster up`: a cluster of a built-in store, to use by hand.
+//! `rashomon cluster up`: starts a cluster of a built-in store for manual use.
 
 use std::fs;
 use std::time::{Duration, SystemTime};
@@ -16,7 +16,7 @@ use super::system::{self, Chosen};
 use super::{complain, print_text};
 use crate::exit::Exit;
 
-/// Start a cluster of a built-in store and use it by hand
+/// Start a cluster of a built-in store for manual use
 #[derive(Debug, Args)]
 pub(super) struct ClusterArguments {
     #[command(subcommand)]
@@ -31,13 +31,13 @@ enum ClusterCommand {
 /// Start the nodes, print their addresses, and run until Ctrl-C
 #[derive(Debug, Args)]
 struct UpArguments {
-    /// The store, with its settings, as in eventual:r=2,w=2; see `rashomon list stores`
+    /// Built-in store with optional settings, such as eventual:r=2,w=2. See `rashomon list stores`
     #[arg(long, default_value = "raft")]
     store: Store,
-    /// Number of nodes; if not given, the store's usual number
-    #[arg(long, value_parser = system::count)]
+    /// Number of nodes. Default: depends on the store
+    #[arg(long, value_name = "N", value_parser = system::count)]
     nodes: Option<u16>,
-    /// A bug to plant, such as stale-read; see `rashomon list bugs`
+    /// Bug to plant in the store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
 }
@@ -52,8 +52,8 @@ pub(super) fn run(arguments: &ClusterArguments) -> Exit {
         }
     };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let ran = runtime.map_err(Into::into).and_then(|it| it.block_on(up(&store, &plan)));
-    match ran {
+    let result = runtime.map_err(Into::into).and_then(|it| it.block_on(up(&store, &plan)));
+    match result {
         Ok(()) => Exit::Valid,
         Err(error) => {
             complain(&*error, None);
@@ -72,12 +72,12 @@ fn plan(arguments: &UpArguments) -> Result<(Chosen, Plan), String> {
     Ok((store, Plan { bug: arguments.bug.clone(), faults, ..plan }))
 }
 
-/// Runs the cluster. Its data are gone when it ends.
+/// Runs the cluster until a signal arrives, then deletes its data.
 async fn up(store: &Chosen, plan: &Plan) -> Result<(), Box<dyn std::error::Error>> {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
     let parent =
         std::env::temp_dir().join(format!("rashomon-cluster-{}-{now}", std::process::id()));
-    // It is removed afterwards, so it must be new.
+    // The directory is deleted afterwards, so it must not already exist.
     fs::create_dir(&parent)?;
     let directory = RunDir::create(&parent, &plan.store, SystemTime::now())?;
     let started = tokio::select! {
@@ -87,12 +87,12 @@ async fn up(store: &Chosen, plan: &Plan) -> Result<(), Box<dyn std::error::Error
     let result = match started {
         Some(Ok(cluster)) => {
             let leader = cluster.leader().await.map(|leader| leader.node);
-            let told = tell(plan, &directory, leader);
-            if told.is_ok() {
+            let printed = print_addresses(plan, &directory, leader);
+            if printed.is_ok() {
                 next_signal().await;
             }
             cluster.stop().await;
-            told
+            printed
         }
         Some(Err(error)) => Err(error.into()),
         None => Ok(()),
@@ -101,24 +101,24 @@ async fn up(store: &Chosen, plan: &Plan) -> Result<(), Box<dyn std::error::Error
     result
 }
 
-/// Prints where the nodes are, and how to ask them.
-fn tell(
+/// Prints the node addresses and example `curl` commands.
+fn print_addresses(
     plan: &Plan,
     directory: &RunDir,
     leader: Option<Node>,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut text = format!("{} on {} nodes, until Ctrl-C\n\n", plan.store, plan.nodes);
-    let mut asked = String::new();
+    let mut example_url = String::new();
     for node in Node::first(plan.nodes) {
         let address = fs::read_to_string(address_file(&directory.node(&node.to_string())))?;
-        let (url, leads) = (format!("http://{}", address.trim()), leader == Some(node));
-        text += &format!("{node}  {url}{}\n", if leads { "  leads" } else { "" });
-        if leads || asked.is_empty() {
-            asked = url;
+        let (url, is_leader) = (format!("http://{}", address.trim()), leader == Some(node));
+        text += &format!("{node}  {url}{}\n", if is_leader { "  leads" } else { "" });
+        if is_leader || example_url.is_empty() {
+            example_url = url;
         }
     }
     text += &format!(
-        "\ncurl -X PUT -d '{{\"value\": 5}}' {asked}/kv/x\ncurl {asked}/kv/x\ncurl {asked}/status\n"
+        "\ncurl -X PUT -d '{{\"value\": 5}}' {example_url}/kv/x\ncurl {example_url}/kv/x\ncurl {example_url}/status\n"
     );
     print_text(&text);
     Ok(())

@@ -1,4 +1,4 @@
-//! `rashomon convert`: a history in another format, and what the format could not hold.
+//! `rashomon convert`: converts a history to another format, and reports any information lost.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -16,37 +16,38 @@ use rashomon_harness::run::run_dir::RunDir;
 use super::{complain, one_line, print_text};
 use crate::exit::Exit;
 
-/// Write a history in another format, and read it back to see that nothing was lost
+/// Convert a history to another format, and warn if information is lost
 #[derive(Debug, Args)]
 pub(super) struct ConvertArguments {
-    /// The history, in any format that `rashomon check` reads
+    /// Input history, in any format that `rashomon check` reads
     #[arg(value_name = "IN")]
     input: PathBuf,
-    /// Where to write it; its name tells the format (.jsonl, .json, .edn, .rash)
+    /// Output file. Its extension selects the format: .jsonl, .json, .edn or .rash
     #[arg(value_name = "OUT")]
     output: PathBuf,
-    /// The format of OUT: jsonl, json, edn or rash; if not given, its name tells
+    /// Output format: jsonl, json, edn or rash. Default: taken from the extension of OUT
     #[arg(long)]
     format: Option<Format>,
-    /// The format of IN; recognised by the content if not given
-    #[arg(long)]
+    /// Input format. Default: detected from the content
+    #[arg(long, value_name = "FORMAT")]
     from: Option<Format>,
-    /// Whether values of IN are `[key value]` pairs of jepsen.independent; recognised if not given
+    /// Whether input values are `[key value]` pairs, as written by jepsen.independent. Default:
+    /// detected from the history
     #[arg(long, value_name = "BOOL")]
     keyed: Option<bool>,
 }
 
-/// Why a history was not converted.
+/// An error that prevents a conversion.
 #[derive(Debug, thiserror::Error)]
 enum ConvertError {
     #[error(transparent)]
     Read(#[from] ReadError),
-    #[error("the name of {0} tells no format; give one with --format")]
+    #[error("cannot infer the format from the name {0}; specify it with --format")]
     Format(PathBuf),
     #[error("{0} would be overwritten with itself; choose another name")]
     SameFile(PathBuf),
     #[error("{0}")]
-    Refused(String),
+    WouldOverwrite(String),
     #[error("cannot write {0}")]
     Write(PathBuf, #[source] io::Error),
 }
@@ -76,14 +77,14 @@ fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
     }
     let kind = "a history that `convert` wrote";
     if let Some(refusal) = crate::output::refusal(output, kind, || is_converted(output, format)) {
-        return Err(ConvertError::Refused(refusal));
+        return Err(ConvertError::WouldOverwrite(refusal));
     }
-    // Whoever looks at OUT finds all of it or nothing.
+    // Write to a temporary file and rename it, so that the output appears atomically.
     let partial =
-        Partial::beside(output).map_err(|error| ConvertError::Write(output.clone(), error))?;
+        TempOutput::next_to(output).map_err(|error| ConvertError::Write(output.clone(), error))?;
     let options =
         ReadOptions { format: arguments.from, keyed: arguments.keyed, ..ReadOptions::default() };
-    let (marks, nil_reads, visited) = write(input, options, &partial.path, format)?;
+    let (hashes, nil_reads, visited) = write(input, options, &partial.path, format)?;
     for warning in &visited.warnings {
         tell!("warning: {}: {warning}", one_line(input.display()));
     }
@@ -96,7 +97,7 @@ fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
             one_line(output.display())
         );
     }
-    if let Some(loss) = loss(input, options, &partial.path, format, &marks)? {
+    if let Some(loss) = describe_loss(input, options, &partial.path, format, &hashes)? {
         tell!("warning: {}: {loss}", one_line(output.display()));
     }
     let size = |path: &Path| fs::metadata(path).map_or(0, |file| file.len());
@@ -107,46 +108,48 @@ fn convert(arguments: &ConvertArguments) -> Result<String, ConvertError> {
         size(input),
         one_line(output.display()),
         size(&partial.path),
-        marks.len(),
+        hashes.len(),
     );
     fs::rename(&partial.path, output)
         .map_err(|error| ConvertError::Write(output.clone(), error))?;
     Ok(text)
 }
 
-/// Whether `file` looks like an earlier output: converting it changes no byte, and it is not the history of a run.
+/// Returns `true` if `file` looks like an earlier output of `convert`: converting it again changes
+/// no byte, and it is not the history of a run.
 fn is_converted(file: &Path, format: Format) -> bool {
     let run = RunDir::open(file.parent().unwrap_or(Path::new("")));
     let is_recorded = run.plan().exists() && run.history().file_name() == file.file_name();
     !is_recorded
-        && Partial::beside(file).is_ok_and(|copy| {
+        && TempOutput::next_to(file).is_ok_and(|copy| {
             write(file, ReadOptions::default(), &copy.path, format).is_ok()
                 && fs::read(file).ok() == fs::read(&copy.path).ok()
         })
 }
 
-/// A file that is being written, gone unless it was renamed.
-struct Partial {
+/// A temporary output file, deleted on drop unless it has been renamed.
+struct TempOutput {
     path: PathBuf,
 }
 
-impl Partial {
-    /// Creates the file, under a name that no other file or link has.
-    fn beside(output: &Path) -> io::Result<Self> {
+impl TempOutput {
+    /// Creates a temporary file next to `output`. Fails if a file or symlink of that name exists.
+    fn next_to(output: &Path) -> io::Result<Self> {
         let mut name = OsString::from(output);
         name.push(format!(".partial.{}", std::process::id()));
-        File::create_new(&name).map(|_| Partial { path: name.into() })
+        File::create_new(&name).map(|_| TempOutput { path: name.into() })
     }
 }
 
-impl Drop for Partial {
+impl Drop for TempOutput {
     fn drop(&mut self) {
-        // It is not there any more if all went well.
+        // After a successful rename there is nothing to remove.
         let _ = fs::remove_file(&self.path);
     }
 }
 
-/// Writes a history, and returns a mark of each event and the number of reads of `nil`.
+/// Converts `input` to `output`. Returns a hash of each event, the number of reads that returned
+/// `nil`, and the reader's summary.
 fn write(
     input: &Path,
     options: ReadOptions,
@@ -155,7 +158,7 @@ fn write(
 ) -> Result<(Vec<u64>, usize, Visited), ConvertError> {
     let failed = |error: io::Error| ConvertError::Write(output.to_owned(), error);
     let mut writer: Option<Writer<BufWriter<File>>> = None;
-    let (mut marks, mut nil_reads) = (Vec::new(), 0);
+    let (mut hashes, mut nil_reads) = (Vec::new(), 0);
     let visited = visit_file(input, options, |events| {
         if writer.is_none() {
             let out = BufWriter::new(File::create(output).map_err(failed)?);
@@ -163,7 +166,7 @@ fn write(
         }
         for event in events {
             writer.as_mut().map_or(Ok(()), |writer| writer.write_event(event)).map_err(failed)?;
-            marks.push(mark(event));
+            hashes.push(hash_event(event));
             let is_read = event.kind == EventType::Ok && matches!(&*event.f, "read" | "r");
             nil_reads += usize::from(is_read && event.value.is_nil());
         }
@@ -172,31 +175,33 @@ fn write(
     if let Some(writer) = writer {
         writer.finish().and_then(|mut out| out.flush()).map_err(failed)?;
     }
-    Ok((marks, nil_reads, visited))
+    Ok((hashes, nil_reads, visited))
 }
 
-/// A number for everything that an event says.
-fn mark(event: &Event) -> u64 {
+/// Hashes the fields of `event`.
+fn hash_event(event: &Event) -> u64 {
     let mut hasher = DefaultHasher::new();
     (event.index, event.time, &event.process, event.kind).hash(&mut hasher);
     (&event.f, &event.key, &event.value, &event.node, &event.error).hash(&mut hasher);
     hasher.finish()
 }
 
-/// Reads back what was written, and says what became of events that are not the same any more.
-fn loss(
+/// Reads `output` back and compares its events with `hashes`. Returns a description of the
+/// differences, if any.
+fn describe_loss(
     input: &Path,
     options: ReadOptions,
     output: &Path,
     format: Format,
-    marks: &[u64],
+    hashes: &[u64],
 ) -> Result<Option<String>, ConvertError> {
-    let told = ReadOptions { format: Some(format), keyed: Some(false), ..ReadOptions::default() };
-    let (mut position, mut others, mut first) = (0, 0u64, None);
-    visit_file(output, told, |events| {
+    let read_back =
+        ReadOptions { format: Some(format), keyed: Some(false), ..ReadOptions::default() };
+    let (mut position, mut changed, mut first) = (0, 0u64, None);
+    visit_file(output, read_back, |events| {
         for event in events {
-            if marks.get(position) != Some(&mark(event)) {
-                others += 1;
+            if hashes.get(position) != Some(&hash_event(event)) {
+                changed += 1;
                 first.get_or_insert_with(|| (position, event.clone()));
             }
             position += 1;
@@ -212,9 +217,9 @@ fn loss(
         Ok::<_, ConvertError>(())
     })?;
     let json = |event| serde_json::to_string(event).expect("events have string keys only");
-    let all = marks.len();
+    let all = hashes.len();
     Ok(Some(format!(
-        "{others} of {all} events are not read back as they were; the first was\n  {}\nand is now\n  {}",
+        "{changed} of {all} events changed in the conversion; the first was\n  {}\nand is now\n  {}",
         before.as_ref().map(json).unwrap_or_default(),
         json(&now),
     )))

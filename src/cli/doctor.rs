@@ -1,4 +1,4 @@
-//! `rashomon doctor`: which faults this machine can do.
+//! `rashomon doctor`: reports which faults can be injected on this machine.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -12,29 +12,29 @@ use super::{complain, heal, print_json, print_text, tell_text};
 use crate::doctor::{Diagnosis, apparmor_profile, concerns, examine, find_program, prevents_runs};
 use crate::exit::Exit;
 
-/// Try every fault on this machine: which work, and what the others need
+/// Test which faults work on this machine, and show what is missing
 #[derive(Debug, Args)]
 pub(super) struct DoctorArguments {
-    /// Look only for what tests of this system need, its program first
+    /// Report only what this store needs, starting with its binary
     #[arg(long, value_name = "NAME")]
     store: Option<Chosen>,
-    /// Print the findings as JSON on standard output
+    /// Print the results as JSON on standard output
     #[arg(long)]
     json: bool,
     /// Print an AppArmor profile that allows this binary to create user namespaces, as Ubuntu 24.04 requires
     #[arg(long, conflicts_with_all = ["store", "json"])]
     apparmor_profile: bool,
-    /// Where the command runs itself again, to try faults of hosts
+    /// Internal: run the network fault probes inside the sandbox
     #[arg(long, hide = true, value_enum)]
     inside: Option<Inside>,
 }
 
-/// Where the command runs itself again.
+/// The sandbox in which `rashomon doctor` re-executes itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Inside {
-    /// In a sandbox.
+    /// An unprivileged sandbox.
     Hosts,
-    /// In a sandbox, as root.
+    /// A sandbox with root privileges.
     HostsAsRoot,
 }
 
@@ -81,9 +81,9 @@ pub(super) fn run(arguments: &DoctorArguments) -> Exit {
 }
 
 fn diagnose(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> Exit {
-    heal::after_doctors(|account| tell_text(&format!("left by an earlier run: {account}")));
+    heal::after_killed_doctors(|actions| tell_text(&format!("left by an earlier run: {actions}")));
     let stop = Arc::new(AtomicBool::new(false));
-    let signals = match Signals::listen_beside(stop.clone()) {
+    let signals = match Signals::listen_on_thread(stop.clone()) {
         Ok(signals) => signals,
         Err(error) => {
             complain(&error, None);
@@ -93,7 +93,7 @@ fn diagnose(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> E
     let mut diagnosis = match runtime.block_on(examine(&stop)) {
         Ok(diagnosis) => diagnosis,
         Err(error) => {
-            complain(&*error, Some("TMPDIR names the folder for temporary files"));
+            complain(&*error, Some("set TMPDIR to a writable directory for temporary files"));
             return Exit::Infrastructure;
         }
     };
@@ -108,16 +108,20 @@ fn diagnose(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) -> E
     } else {
         print_text(&text(&diagnosis, arguments.store.as_ref()));
     }
-    let ending = if is_missing { Exit::Infrastructure } else { Exit::Valid };
-    signals.exit().unwrap_or(ending)
+    let result = if is_missing { Exit::Infrastructure } else { Exit::Valid };
+    signals.exit().unwrap_or(result)
 }
 
 fn text(diagnosis: &Diagnosis, store: Option<&Chosen>) -> String {
     let Diagnosis { system, architecture, kernel, root, complete, findings, .. } = diagnosis;
     let kernel = kernel.as_ref().map(|kernel| format!(" {kernel}")).unwrap_or_default();
-    let who = if *root { "root" } else { "an ordinary user" };
-    let tried = if *complete { "everything was tried" } else { "stopped before all was tried" };
-    let mut text = format!("{system}{kernel} on {architecture}, as {who}; {tried}\n");
+    let user = if *root { "root" } else { "an ordinary user" };
+    let tried = if *complete {
+        "all faults were tried"
+    } else {
+        "interrupted before all faults were tried"
+    };
+    let mut text = format!("{system}{kernel} on {architecture}, as {user}; {tried}\n");
     let widest = findings.iter().map(|finding| finding.faults.chars().count()).max().unwrap_or(0);
     let mut area = None;
     for finding in findings {
@@ -127,18 +131,21 @@ fn text(diagnosis: &Diagnosis, store: Option<&Chosen>) -> String {
         let can = if finding.can { "yes" } else { "no " };
         let _ = writeln!(text, "  {can}  {:widest$}  {}", finding.faults, finding.said);
     }
-    let cannot = findings.iter().filter(|finding| !finding.can).count();
-    let _ = match cannot {
+    let failed = findings.iter().filter(|finding| !finding.can).count();
+    let _ = match failed {
         0 if !complete => Ok(()),
         0 => match store {
             Some(store) => {
                 writeln!(text, "\n{store} can be tested here, with all of these faults.")
             }
-            None => writeln!(text, "\nAll of them work here."),
+            None => writeln!(text, "\nAll faults work on this machine."),
         },
-        1 => writeln!(text, "\nOne of them does not work here; what it needs is on its line."),
+        1 => writeln!(text, "\n1 probe failed; the line marked \"no\" shows what is missing."),
         _ => {
-            writeln!(text, "\n{cannot} of them do not work here; what they need is on their lines.")
+            writeln!(
+                text,
+                "\n{failed} probes failed; the lines marked \"no\" show what is missing."
+            )
         }
     };
     text

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-/// Parses a duration.
+/// Parses a duration such as `30s`. A number without a unit means seconds.
 ///
 /// # Errors
-/// A sentence that says what is accepted.
+/// Returns a message that describes the accepted syntax.
 pub(super) fn parse(text: &str) -> Result<Duration, String> {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
@@ -18,7 +18,7 @@ pub(super) fn parse(text: &str) -> Result<Duration, String> {
         _ => return Err(format!("unknown unit `{unit}`; write 30s, 500ms, 2m or 1h")),
     };
     Duration::try_from_secs_f64(number * seconds_per_unit)
-        .map_err(|_| "too long to wait for".to_owned())
+        .map_err(|_| "the duration is too long".to_owned())
 }
 
 #[cfg(test)]
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn units_are_understood() {
+    fn parses_units() {
         assert_eq!(parse("30s"), Ok(Duration::from_secs(30)));
         assert_eq!(parse("30"), Ok(Duration::from_secs(30)));
         assert_eq!(parse("1.5m"), Ok(Duration::from_secs(90)));
@@ -34,7 +34,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused() {
+    fn rejects_invalid_durations() {
         for text in ["", "s", "-1s", "1 day", "1..2s", "99999999999999999999h", "NaN"] {
             assert!(parse(text).is_err(), "{text}");
         }

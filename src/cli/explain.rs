@@ -1,4 +1,4 @@
-//! `rashomon explain`: what the words of a verdict mean.
+//! `rashomon explain`: prints the definitions of the terms used in verdicts.
 
 use clap::Args;
 use rashomon_report::terminal::{Ink, printable};
@@ -8,10 +8,10 @@ use rashomon_stores::catalogue::UnknownName;
 use super::{complain, look, print, print_json};
 use crate::exit::Exit;
 
-/// Explain a word of a verdict: a guarantee, a kind of violation, a fault; without a word, all of them
+/// Explain a term used in verdicts: a guarantee, an anomaly or a fault
 #[derive(Debug, Args)]
 pub(super) struct ExplainArguments {
-    /// The word, such as linearizable, stale-read or refused
+    /// Term to explain, such as linearizable, stale-read or partition. Default: all terms
     #[arg(value_name = "TOPIC", num_args = 0..)]
     topic: Vec<String>,
     /// Print as JSON on standard output
@@ -38,10 +38,10 @@ pub(super) fn run(arguments: &ExplainArguments) -> Exit {
         return Exit::Valid;
     }
     let look = look();
-    let told = |topic: &Topic| {
+    let render = |topic: &Topic| {
         let name = look.paint(Ink::Name, topic.name);
         format!("{name}\n{}", look.paragraph(&printable(topic.text)))
     };
-    print(&found.iter().map(told).collect::<Vec<_>>().join("\n"));
+    print(&found.iter().map(render).collect::<Vec<_>>().join("\n"));
     Exit::Valid
 }

@@ -1,4 +1,4 @@
-//! `rashomon heal`: cleans up after runs and doctors that were killed.
+//! `rashomon heal`: cleans up after runs and `rashomon doctor` processes that were killed.
 
 use std::path::{Path, PathBuf};
 
@@ -7,16 +7,17 @@ use rashomon_harness::run::run_dir::{RunDir, left_below};
 use rashomon_nemesis::{HealError, heal};
 
 use super::{complain, print_text, tell_text};
-use crate::doctor::heal_left;
+use crate::doctor::heal_abandoned;
 use crate::exit::Exit;
 
-/// Clean up after killed runs: end their processes, unmount their disks, remove their networks
+/// Clean up the processes, mounts and networks left by killed runs
 #[derive(Debug, Args)]
 pub(super) struct HealArguments {
-    /// The directory of one run; all below --out if not given, and what `rashomon doctor` left
+    /// Directory of the run to clean up. Default: every run in --out, and anything left by
+    /// `rashomon doctor`
     #[arg(value_name = "RUN")]
     run: Option<PathBuf>,
-    /// Directory for runs
+    /// Directory that contains the runs
     #[arg(long, default_value = "runs", value_name = "DIR", conflicts_with = "run")]
     out: PathBuf,
 }
@@ -24,15 +25,15 @@ pub(super) struct HealArguments {
 pub(super) fn run(arguments: &HealArguments) -> Exit {
     let Some(run) = &arguments.run else {
         let runs = heal_all(&arguments.out, print_text);
-        let doctors = after_doctors(print_text);
-        let (exit, any) = (runs.0.worst(doctors.0), runs.1 || doctors.1);
-        if !any && exit == Exit::Valid {
+        let doctors = after_killed_doctors(print_text);
+        let (exit, any_cleaned) = (runs.0.worst(doctors.0), runs.1 || doctors.1);
+        if !any_cleaned && exit == Exit::Valid {
             print_text(&format!("nothing to clean up in {}\n", arguments.out.display()));
         }
         return exit;
     };
     if !run.is_dir() {
-        complain(&NoRun(run.clone()), None);
+        complain(&NotARunDirectory(run.clone()), None);
         return Exit::Usage;
     }
     let directory = RunDir::open(run);
@@ -40,7 +41,7 @@ pub(super) fn run(arguments: &HealArguments) -> Exit {
         Ok(done) if done.is_empty() => {
             print_text(&format!("{}: nothing to clean up\n", run.display()));
         }
-        Ok(done) => print_text(&account(&directory, &done)),
+        Ok(done) => print_text(&describe(&directory, &done)),
         Err(error) => {
             complain(&error, None);
             return exit(&error);
@@ -50,19 +51,19 @@ pub(super) fn run(arguments: &HealArguments) -> Exit {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("there is no run {}: it is a directory, such as runs/latest", .0.display())]
-struct NoRun(PathBuf);
+#[error("{} is not a run directory; name one, such as runs/latest", .0.display())]
+struct NotARunDirectory(PathBuf);
 
-/// Heals what is left of the runs in a directory, but for those that still go on, and tells it; says how
-/// that ended, and whether there was anything.
-fn heal_all(parent: &Path, tell: impl Fn(&str)) -> (Exit, bool) {
-    let (mut worst, mut any) = (Exit::Valid, false);
+/// Cleans up after every run in `parent` that is not still running, and passes a description of
+/// each cleanup to `print`. Returns the exit code, and whether anything was cleaned up.
+fn heal_all(parent: &Path, print: impl Fn(&str)) -> (Exit, bool) {
+    let (mut worst, mut any_cleaned) = (Exit::Valid, false);
     for directory in left_below(parent) {
         match heal(&directory.leases()) {
             Ok(done) if done.is_empty() => {}
             Ok(done) => {
-                any = true;
-                tell(&account(&directory, &done));
+                any_cleaned = true;
+                print(&describe(&directory, &done));
             }
             Err(HealError::Alive { .. }) => {}
             Err(error) => {
@@ -71,18 +72,18 @@ fn heal_all(parent: &Path, tell: impl Fn(&str)) -> (Exit, bool) {
             }
         }
     }
-    (worst, any)
+    (worst, any_cleaned)
 }
 
-/// Cleans up after doctors that were killed, and tells what was done; returns the exit code, and whether
-/// there was anything to do.
-pub(super) fn after_doctors(tell: impl Fn(&str)) -> (Exit, bool) {
-    let (mut worst, mut any) = (Exit::Valid, false);
-    for healed in heal_left() {
+/// Cleans up after killed `rashomon doctor` processes, and passes a description of each cleanup to
+/// `print`. Returns the exit code, and whether anything was cleaned up.
+pub(super) fn after_killed_doctors(print: impl Fn(&str)) -> (Exit, bool) {
+    let (mut worst, mut any_cleaned) = (Exit::Valid, false);
+    for healed in heal_abandoned() {
         match healed {
             Ok(done) => {
-                any = true;
-                tell(&done.iter().map(|what| format!("doctor: {what}\n")).collect::<String>());
+                any_cleaned = true;
+                print(&done.iter().map(|action| format!("doctor: {action}\n")).collect::<String>());
             }
             Err(error) => {
                 complain(&error, None);
@@ -90,17 +91,17 @@ pub(super) fn after_doctors(tell: impl Fn(&str)) -> (Exit, bool) {
             }
         }
     }
-    (worst, any)
+    (worst, any_cleaned)
 }
 
-/// Heals what is left of earlier runs before another begins. What cannot be healed is told, and is no
-/// reason not to begin.
+/// Cleans up after earlier runs in `parent` before a new run starts. Failures are printed, but do
+/// not prevent the new run.
 pub(super) fn before_a_run(parent: &Path) {
-    heal_all(parent, |account| tell_text(&format!("left by an earlier run: {account}")));
+    heal_all(parent, |actions| tell_text(&format!("left by an earlier run: {actions}")));
 }
 
-fn account(directory: &RunDir, done: &[String]) -> String {
-    done.iter().map(|what| format!("{}: {what}\n", directory.path().display())).collect()
+fn describe(directory: &RunDir, done: &[String]) -> String {
+    done.iter().map(|action| format!("{}: {action}\n", directory.path().display())).collect()
 }
 
 fn exit(error: &HealError) -> Exit {

@@ -1,4 +1,4 @@
-//! `rashomon init`: writes a file to begin with, for a store of one's own.
+//! `rashomon init`: writes template files for testing your own store.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -9,11 +9,11 @@ use clap::Args;
 use super::{complain, print_text};
 use crate::exit::Exit;
 
-/// What can be written: the name of the file, what it is, and its text.
-const STARTS: &[(&str, &str, &str)] = &[
+/// The templates, as file name, description and contents.
+const TEMPLATES: &[(&str, &str, &str)] = &[
     (
         "store.toml",
-        "describes a store: how its nodes are started, and how clients speak to it",
+        "describes a store: how to start its nodes, and how clients connect to them",
         include_str!("../../examples/your-store/store.toml"),
     ),
     (
@@ -21,38 +21,38 @@ const STARTS: &[(&str, &str, &str)] = &[
         "a client in Python, for stores that do not speak HTTP",
         include_str!("../../examples/your-store/client.py"),
     ),
-    ("client.js", "the same in JavaScript", include_str!("../../examples/your-store/client.js")),
+    ("client.js", "a client in JavaScript", include_str!("../../examples/your-store/client.js")),
     (
         "store.py",
-        "a small store in Python, to try the others with",
+        "a small store in Python, for trying out the other templates",
         include_str!("../../examples/your-store/store.py"),
     ),
     (
         "workload.py",
-        "a workload in Python: it generates the operations of a lock service",
+        "a workload in Python that generates operations for a lock service",
         include_str!("../../examples/lock/workload.py"),
     ),
     (
         "model.py",
-        "a model in Python: it says which results of those are legal",
+        "a model in Python that defines the legal results of lock operations",
         include_str!("../../examples/lock/model.py"),
     ),
     (
         "lock_client.py",
-        "a typed client in Python for those operations",
+        "a typed Python client for the lock service",
         include_str!("../../examples/lock/lock_client.py"),
     ),
-    ("workload.go", "the workload in Go", include_str!("../../examples/lock/workload.go")),
-    ("model.go", "the model in Go", include_str!("../../examples/lock/model.go")),
-    ("client.go", "the client in Go", include_str!("../../examples/lock/client.go")),
+    ("workload.go", "the lock workload in Go", include_str!("../../examples/lock/workload.go")),
+    ("model.go", "the lock model in Go", include_str!("../../examples/lock/model.go")),
+    ("client.go", "the lock client in Go", include_str!("../../examples/lock/client.go")),
     (
         "system.rs",
-        "a system in Rust, tested by a program of your own",
+        "a Rust program that defines a store and tests it",
         include_str!("../../examples/system.rs"),
     ),
 ];
 
-/// The name that stands for a whole example, and its files.
+/// Name of the complete lock service example, which consists of [`LOCK_FILES`].
 const LOCK: &str = "lock";
 const LOCK_FILES: [(&str, &str, &str); 4] = [
     (
@@ -62,18 +62,19 @@ const LOCK_FILES: [(&str, &str, &str); 4] = [
     ),
     (
         "service.py",
-        "that service, with leases and fencing tokens",
+        "the lock service, with leases and fencing tokens",
         include_str!("../../examples/lock/service.py"),
     ),
-    STARTS[4],
-    STARTS[5],
+    TEMPLATES[4],
+    TEMPLATES[5],
 ];
 
-/// Write files to begin with: store.toml, a client, a workload, a model, or lock for a whole example
+/// Write template files for testing your own store
 #[derive(Debug, Args)]
 pub(super) struct InitArguments {
-    /// store.toml, store.py, client.py, client.js, client.go, lock_client.py, workload.py, workload.go, model.py,
-    /// model.go, system.rs or lock; a directory may stand before the name
+    /// Templates to write: store.toml, store.py, client.py, client.js, client.go, lock_client.py,
+    /// workload.py, workload.go, model.py, model.go, system.rs, or `lock` for a complete example.
+    /// Prefix the name with a directory to write it there
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
 }
@@ -88,23 +89,24 @@ pub(super) fn run(arguments: &InitArguments) -> Exit {
     }
 }
 
-/// Writes all files, or none if a name is unknown or a file exists. An error has a message and a hint.
+/// Writes the requested templates. Writes nothing if a name is unknown or a file exists. An error
+/// consists of a message and an optional hint.
 fn write(paths: &[PathBuf]) -> Result<(), (String, Option<&'static str>)> {
     let mut files = Vec::new();
     for path in paths {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let chosen = match STARTS.iter().find(|(known, ..)| *known == name) {
-            Some(start) => std::slice::from_ref(start),
+        let chosen = match TEMPLATES.iter().find(|(known, ..)| *known == name) {
+            Some(template) => std::slice::from_ref(template),
             None if name == LOCK => &LOCK_FILES,
             None => {
                 let lock = (LOCK, "a lock service with its store file, workload and model", "");
-                let known = STARTS
+                let known = TEMPLATES
                     .iter()
                     .chain([&lock])
                     .map(|(name, summary, _)| format!("\n  {name:15} {summary}"));
                 return Err((
                     format!(
-                        "{} cannot be written; there are{}",
+                        "unknown template {}; the templates are{}",
                         path.display(),
                         known.collect::<String>()
                     ),

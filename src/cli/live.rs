@@ -1,4 +1,5 @@
-//! What the commands that run real processes share: their flags, progress, saving the report, and the exit code.
+//! Code shared by the commands that run real processes: flags, progress, saving the report, and the
+//! exit code.
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -19,16 +20,16 @@ use super::signals::Signals;
 use super::{complain, duration, heal, look, print, print_results, tell_text};
 use crate::exit::Exit;
 
-/// Where a run goes, and when it ends.
+/// Options for the output of a live run, and for when it ends.
 #[derive(Clone, Debug, Args)]
 pub(super) struct Output {
-    /// Directory for runs
+    /// Directory in which to create the run's directory
     #[arg(long, default_value = "runs", value_name = "DIR", help_heading = "Output")]
     pub(super) out: PathBuf,
     /// Print the results as JSON on standard output
     #[arg(long, help_heading = "Output")]
     pub(super) json: bool,
-    /// End the run at the first violation
+    /// Stop the run at the first violation
     #[arg(long)]
     until_violation: bool,
     #[command(flatten)]
@@ -37,8 +38,8 @@ pub(super) struct Output {
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct RecoveryTimeout {
-    /// How long the store may take to recover after all faults are healed, such as 10s; by default the run
-    /// gives up after about 30s without a change of state
+    /// Time allowed for the store to recover after all faults are healed, such as 10s. Default:
+    /// give up after about 30s without a change of state
     #[arg(long = "recovery-timeout", value_name = "TIME", value_parser = recovery_timeout)]
     pub(super) timeout: Option<Duration>,
 }
@@ -49,9 +50,9 @@ fn recovery_timeout(text: &str) -> Result<Duration, String> {
     is_long_enough.then_some(timeout).ok_or_else(|| "it must be at least a second".to_owned())
 }
 
-/// Runs a plan in a fresh directory, prints its results, and returns the exit code. `adjust` sets options of the
-/// runner that are not flags.
-pub(super) fn carry_out(
+/// Executes `plan` in a new run directory, prints the results, and returns the exit code. `adjust`
+/// sets runner options that have no flag.
+pub(super) fn execute_plan(
     system: &dyn System,
     plan: &Plan,
     output: &Output,
@@ -60,7 +61,7 @@ pub(super) fn carry_out(
     heal::before_a_run(&output.out);
     let prepared = RunDir::create_for(plan, &output.out).map_err(|error| {
         let out = output.out.display();
-        format!("cannot make a run's directory in {out}: {error}; choose another with --out").into()
+        format!("cannot create a run directory in {out}: {error}; choose another with --out").into()
     });
     let runtime = || tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let prepared: Result<_, Box<dyn Error>> = prepared.and_then(|it| Ok((it, runtime()?)));
@@ -88,13 +89,13 @@ pub(super) fn carry_out(
         }
         signals.exit().map_or(exit, |signal| signal.worst(exit))
     });
-    // A command of the store that hangs must not delay the exit.
+    // A store command that hangs must not delay the exit.
     runtime.shutdown_timeout(Duration::from_millis(500));
     exit
 }
 
-/// Runs with progress on standard error, and saves the report. Reports every error there too, and returns the
-/// results, if there are any, with the exit code.
+/// Executes the run and saves its report. Progress and errors go to standard error. Returns the
+/// results, if any, and the exit code.
 pub(super) async fn run_and_save(
     runner: Runner<'_>,
     plan: &Plan,
@@ -128,7 +129,7 @@ pub(super) async fn run_and_save(
     }
     if let Err(error) = save(&finished.judged, directory) {
         complain(&error, None);
-        // There is no report to point to.
+        // Do not print the path of a report that was not saved.
         finished.judged.results.run.clear();
         exit = exit.worst(Exit::Infrastructure);
     }

@@ -1,4 +1,4 @@
-//! `rashomon merge`: what the shards of a campaign, of simulated seeds or of a history came to together.
+//! `rashomon merge`: combines the shard results of a campaign, a hunt, a seed range or a history.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,18 +8,22 @@ use rashomon_harness::campaign::{Loaded, LogError, Summary, runs_of};
 use rashomon_harness::hunt::is_hunt;
 use rashomon_report::campaign::link;
 
-use super::campaign::Telling;
+use super::campaign::SummaryOptions;
 use super::{check, complain, hunt, sim};
 use crate::exit::Exit;
 
-/// Merge the shards of a campaign, of simulated seeds or of a history: one summary and one exit code, and which shards are missing
+/// Combine the results of --shard runs into one summary
+///
+/// Reads the output of `campaign`, `hunt`, `sim` or `check` with --shard, prints one summary with
+/// one exit code, and lists any missing shards.
 #[derive(Debug, Args)]
 pub(super) struct MergeArguments {
-    /// The directory that the shards shared, or one that has a directory of each, or each of them
+    /// The output directory that the shards shared, a parent of their separate directories, or each
+    /// of those directories
     #[arg(required = true, value_name = "DIR")]
     directories: Vec<PathBuf>,
     #[command(flatten)]
-    telling: Telling,
+    summary_options: SummaryOptions,
 }
 
 type Failure = Box<dyn std::error::Error>;
@@ -32,11 +36,11 @@ pub(super) fn run(arguments: &MergeArguments) -> Exit {
 }
 
 fn merge(arguments: &MergeArguments) -> Result<Exit, Failure> {
-    let before = arguments.telling.before()?;
-    let mut places = Vec::new();
+    let baseline = arguments.summary_options.baseline()?;
+    let mut paths = Vec::new();
     let mut merged: Option<Loaded> = None;
-    for (place, loaded) in load(&arguments.directories)? {
-        places.push(place);
+    for (path, loaded) in load(&arguments.directories)? {
+        paths.push(path);
         let Some(all) = &mut merged else {
             merged = Some(loaded);
             continue;
@@ -45,57 +49,58 @@ fn merge(arguments: &MergeArguments) -> Result<Exit, Failure> {
             format!("these are shards of different campaigns:\n  {one}\n  {other}")
         })?;
     }
-    let (Some(merged), Some(place)) = (merged, places.first()) else {
-        return others(arguments);
+    let (Some(merged), Some(path)) = (merged, paths.first()) else {
+        return merge_sim_or_check(arguments);
     };
     let mut summary = Summary::merged(&merged);
-    places.iter().for_each(|place| link(&mut summary, place));
+    paths.iter().for_each(|path| link(&mut summary, path));
     let runs = runs_of(&merged.plan, &merged.records);
-    if let Some(output) = arguments.telling.of_hunt().filter(|_| is_hunt(&merged.plan)) {
-        let state = hunt::read(&merged.plan, &places)?;
-        return Ok(hunt::report(&state, &summary, &runs, &places, output));
+    if let Some(output) = arguments.summary_options.of_hunt().filter(|_| is_hunt(&merged.plan)) {
+        let state = hunt::read(&merged.plan, &paths)?;
+        return Ok(hunt::report(&state, &summary, &runs, &paths, output));
     }
-    Ok(arguments.telling.tell(summary, before.as_ref(), &runs, place))
+    Ok(arguments.summary_options.print(summary, baseline.as_ref(), &runs, path))
 }
 
-/// What `rashomon sim --shard` and `rashomon check --shard` left.
-fn others(arguments: &MergeArguments) -> Result<Exit, Failure> {
-    let places = arguments.directories.iter().flat_map(|it| [vec![it.clone()], below(it)].concat());
-    let places: Vec<PathBuf> = places.collect();
-    let json = arguments.telling.is_json();
-    if !arguments.telling.is_plain() {
-        let place = arguments.directories[0].display();
-        let what = "only a campaign has a summary in other forms than text and --json";
-        return Err(format!("{what}, and there is none in {place}").into());
+/// Merges the results of `rashomon sim --shard` or `rashomon check --shard`.
+fn merge_sim_or_check(arguments: &MergeArguments) -> Result<Exit, Failure> {
+    let paths =
+        arguments.directories.iter().flat_map(|it| [vec![it.clone()], subdirectories(it)].concat());
+    let paths: Vec<PathBuf> = paths.collect();
+    let json = arguments.summary_options.is_json();
+    if !arguments.summary_options.is_plain() {
+        let path = arguments.directories[0].display();
+        let problem = "--against, --markdown and --junit need a campaign";
+        return Err(format!("{problem}, and there is none in {path}").into());
     }
-    let told = match sim::shards::merge(&places, json)? {
-        None => check::shards::merge(&places, json)?,
-        told => told,
+    let exit = match sim::shards::merge(&paths, json)? {
+        None => check::shards::merge(&paths, json)?,
+        exit => exit,
     };
-    told.ok_or_else(|| {
-        let place = arguments.directories[0].display();
-        format!("{place} has neither a campaign nor shards of simulated seeds or a history").into()
+    exit.ok_or_else(|| {
+        let path = arguments.directories[0].display();
+        format!("{path} has neither a campaign nor shards of simulated seeds or a history").into()
     })
 }
 
-/// The directories right below one.
-fn below(directory: &Path) -> Vec<PathBuf> {
+/// Returns the immediate subdirectories of `directory`, sorted, without symlinks.
+fn subdirectories(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let mut below: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-    below.retain(|path| path.is_dir() && !path.is_symlink());
-    below.sort();
-    below
+    let mut subdirectories: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    subdirectories.retain(|path| path.is_dir() && !path.is_symlink());
+    subdirectories.sort();
+    subdirectories
 }
 
-/// The campaigns in some directories, or right below them.
+/// Loads the campaigns in `directories`, or in their immediate subdirectories.
 fn load(directories: &[PathBuf]) -> Result<Vec<(PathBuf, Loaded)>, Failure> {
     let mut found = Vec::new();
     for directory in directories {
         match read(directory)? {
             Some(loaded) => found.push((directory.clone(), loaded)),
             None => {
-                for place in below(directory) {
-                    found.extend(read(&place)?.map(|loaded| (place, loaded)));
+                for path in subdirectories(directory) {
+                    found.extend(read(&path)?.map(|loaded| (path, loaded)));
                 }
             }
         }
@@ -103,7 +108,7 @@ fn load(directories: &[PathBuf]) -> Result<Vec<(PathBuf, Loaded)>, Failure> {
     Ok(found)
 }
 
-/// The campaign in a directory, if there is one.
+/// Loads the campaign in `directory`, if there is one.
 fn read(directory: &Path) -> Result<Option<Loaded>, LogError> {
     match Loaded::read(directory) {
         Ok(loaded) => Ok(Some(loaded)),

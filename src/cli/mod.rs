@@ -1,14 +1,16 @@
-//! The command line: arguments in, exit code out. Data goes to stdout, talk to stderr.
+//! The command-line interface. Results go to standard output; progress, warnings and errors go to
+//! standard error.
 
-/// Writes a line to standard error. That nobody reads it any more, as after `2>&1 | head`, is no failure.
+/// Writes a line to standard error, with control characters escaped. Write errors, such as a closed
+/// pipe after `2>&1 | head`, are ignored.
 macro_rules! tell {
     ($($text:tt)*) => {
         $crate::cli::tell_text(&$crate::cli::printable(&format!("{}\n", format_args!($($text)*))))
     };
 }
 
-/// Tells how a command goes, unless it is to be quiet.
-macro_rules! talk {
+/// Writes a progress line to standard error, unless `--quiet` is given.
+macro_rules! status {
     ($($text:tt)*) => {
         if !$crate::cli::is_quiet() {
             tell!($($text)*);
@@ -26,6 +28,7 @@ mod doctor;
 mod duration;
 mod explain;
 mod heal;
+mod help;
 mod hunt;
 mod init;
 mod list;
@@ -70,44 +73,19 @@ pub use sim::seeds;
 /// The version and the commit, from `build.rs`.
 const VERSION: &str = env!("RASHOMON_VERSION");
 
-/// Test replicated stores: run a cluster, break it, and decide whether what its clients saw is consistent
+/// Test a replicated store: run a cluster, inject faults, and check the history for consistency
 #[derive(Debug, Parser)]
-#[command(name = "rashomon", version = VERSION, propagate_version = true, after_help = EXIT_CODES)]
+#[command(name = "rashomon", version = VERSION, propagate_version = true, after_help = help::EPILOGUE)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
-    /// Tell everything: latencies, each fault, each guarantee, the whole proof
+    /// Print all details: latencies, every fault, every guarantee and the full proof
     #[arg(short, long, global = true, conflicts_with = "quiet")]
     verbose: bool,
-    /// Print the verdict alone
+    /// Print only the verdict
     #[arg(short, long, global = true)]
     quiet: bool,
 }
-
-const EXIT_CODES: &str = "\
-Examples:
-  rashomon test                         five Raft nodes, ten clients, partitions, a verdict
-  rashomon test --bug stale-read        the same with a planted bug: exit 1 and the proof
-  rashomon test --store store.toml      your own store; `rashomon init store.toml` writes that file
-  rashomon maelstrom test -w echo --bin ./node
-                                        nodes of Maelstrom and Gossip Glomers, unchanged
-  rashomon again runs/latest            the same run once more
-  rashomon sim --seeds 1..1000          a thousand simulated runs with all faults, each replayed by its seed
-  rashomon campaign --sim --store raft,paxos --workload all --seeds 1..50
-                                        many runs, one answer, violations grouped by kind
-  rashomon hunt --store etcd            ten minutes of varied runs, and a short schedule for each bug found
-  rashomon shrink --bug stale-read      the smallest scenario that shows a violation, as a file
-  rashomon compare raft eventual        the same operations and faults for each: what it keeps, and costs
-  rashomon check runs/latest/history.jsonl
-                                        judge a recorded history
-  rashomon report history.edn           the same, and a page with the timeline of all operations
-  rashomon list stores                  what can be tested
-  rashomon explain stale-read           what a word of a verdict means
-  rashomon doctor                       which faults this machine can do, and what the others need
-  rashomon heal                         clean up after a run that was killed
-
-Exit codes: 0 valid, 1 violation, 2 usage or unreadable input, 3 unknown, 4 infrastructure,
-70 a bug in rashomon, 130 Ctrl-C, 143 SIGTERM";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -135,12 +113,14 @@ enum Command {
     List(list::ListArguments),
     Explain(explain::ExplainArguments),
     Doctor(doctor::DoctorArguments),
-    /// Print what a shell needs to complete commands, as in `rashomon completions bash`
+    /// Print a shell completion script
     Completions {
+        /// Shell to generate the script for
         shell: Shell,
     },
-    /// Write a manual page for each command to a directory, as in `rashomon man ~/.local/share/man/man1`
+    /// Write a man page for each command
     Man {
+        /// Output directory, such as ~/.local/share/man/man1
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
@@ -148,13 +128,13 @@ enum Command {
     Node(node::NodeArguments),
 }
 
-/// Runs the command that the process was started with.
+/// Parses the process's arguments, runs the command, and returns its exit code.
 pub fn run() -> Exit {
     version::set_build(VERSION);
-    let arguments = match arguments(std::env::args_os()) {
+    let arguments = match parse_arguments(std::env::args_os()) {
         Ok(arguments) => arguments,
         Err(error) => {
-            // A closed pipe while printing help is nobody's error.
+            // Ignore a closed pipe while printing help.
             let _ = error.print();
             return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
         }
@@ -190,14 +170,14 @@ pub fn run() -> Exit {
         Command::Explain(arguments) => explain::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),
         Command::Completions { shell } => completions(shell),
-        Command::Man { directory } => manual(&directory),
+        Command::Man { directory } => write_man_pages(&directory),
         Command::Node(arguments) => node::run(&arguments),
     };
-    // A violation is one even if nobody could be told what it is.
+    // Lost output is an infrastructure failure, but it never masks a violation.
     if LOST_OUTPUT.load(Ordering::Relaxed) { exit.worst(Exit::Infrastructure) } else { exit }
 }
 
-/// How much is to be told.
+/// The verbosity selected by `--quiet` or `--verbose`.
 static DETAIL: OnceLock<Detail> = OnceLock::new();
 
 fn detail() -> Detail {
@@ -208,7 +188,8 @@ fn is_quiet() -> bool {
     detail() == Detail::Quiet
 }
 
-/// How results look: with colours and folded on a terminal, and plain in files. <https://no-color.org>
+/// Returns the output style: coloured and wrapped on a terminal, plain otherwise. Honours
+/// <https://no-color.org>.
 fn look() -> Look {
     if !io::stdout().is_terminal() {
         return Look { detail: detail(), ..Look::default() };
@@ -219,25 +200,25 @@ fn look() -> Look {
     Look { colour: !is_set("NO_COLOR") && !is_dumb, width, detail: detail() }
 }
 
-/// Reads a command as if it stood on the command line.
+/// Parses `words` as a command line, without the program name.
 fn parse(words: impl IntoIterator<Item = String>) -> Result<Command, clap::Error> {
     let words = ["rashomon".to_owned()].into_iter().chain(words);
-    arguments(words.map(Into::into)).map(|arguments| arguments.command)
+    parse_arguments(words.map(Into::into)).map(|arguments| arguments.command)
 }
 
-/// What is wrong with a command, without how it is used.
+/// Returns the first line of a clap error, without the `error: ` prefix.
 fn first_line(error: &clap::Error) -> String {
     let text = error.to_string();
     let first = text.lines().next().unwrap_or_default();
     first.strip_prefix("error: ").unwrap_or(first).to_owned()
 }
 
-/// Reads which part of the work is to be done.
+/// Parses `--shard`. The value `auto` is resolved from environment variables.
 fn shard(text: &str) -> Result<Shard, ShardError> {
     Shard::read(text, |name| std::env::var(name).ok())
 }
 
-/// Prints the completions of a shell.
+/// Prints the completion script for `shell`.
 fn completions(shell: Shell) -> Exit {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "rashomon", &mut text);
@@ -245,8 +226,8 @@ fn completions(shell: Shell) -> Exit {
     Exit::Valid
 }
 
-/// Writes the manual pages.
-fn manual(directory: &Path) -> Exit {
+/// Writes the man pages to `directory`.
+fn write_man_pages(directory: &Path) -> Exit {
     let is_page =
         |name: &str| name == "rashomon.1" || name.starts_with("rashomon-") && name.ends_with(".1");
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
@@ -258,23 +239,24 @@ fn manual(directory: &Path) -> Exit {
     let written = fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(Arguments::command(), directory));
     if let Err(error) = written {
-        complain(&error, Some(&format!("{} has no manual pages", directory.display())));
+        complain(&error, Some(&format!("cannot write the man pages to {}", directory.display())));
         return Exit::Infrastructure;
     }
     Exit::Valid
 }
 
-/// Reads a command line.
-fn arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error> {
-    // `--rate -1` has a wrong rate, and not an option `-1`.
+/// Parses a full command line, including the program name.
+fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error> {
+    // Report `--rate -1` as an invalid rate, not as an unknown option `-1`.
     let numbers = ["nodes", "rate", "seed", "concurrency", "time_limit", "runs", "jobs", "tries"];
     let lenient = |argument: Arg| match numbers.contains(&argument.get_id().as_str()) {
         true => argument.allow_hyphen_values(true),
         false => argument,
     };
     let command = Arguments::command().mut_subcommands(|command| command.mut_args(lenient));
+    let command = help::with_grouped_commands(command);
     let mut words: Vec<OsString> = words.collect();
-    // With a value, `test --version` is an alias of `--binary`.
+    // `test --version PATH` is an alias of `--binary`. Without a value it prints the version.
     if let [_, test, .., last] = &mut words[..]
         && test == "test"
         && last == "--version"
@@ -284,20 +266,21 @@ fn arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::E
     Arguments::from_arg_matches(&command.try_get_matches_from(words)?)
 }
 
-/// Writes text for people to standard error.
+/// Writes `text` to standard error, ignoring write errors.
 fn tell_text(text: &str) {
     let _ = io::stderr().lock().write_all(text.as_bytes());
 }
 
-/// Whether something could not be printed.
+/// Whether a write to standard output has failed.
 static LOST_OUTPUT: AtomicBool = AtomicBool::new(false);
 
-/// Prints data for people.
+/// Writes `text` to standard output, with control characters escaped.
 fn print_text(text: &str) {
     print(&printable(text));
 }
 
-/// Prints data. A reader that has seen enough, such as `head`, is no error; a full disk is one.
+/// Writes `text` to standard output. A closed pipe, as with `head`, is ignored. Any other error,
+/// such as a full disk, is reported once.
 fn print(text: &str) {
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -311,24 +294,25 @@ fn print(text: &str) {
     }
 }
 
-/// Prints data as JSON, on a line of its own.
+/// Prints `data` as one line of JSON.
 fn print_json(data: &impl Serialize) {
     let text = serde_json::to_string(data).expect("results have string keys only");
     print(&(text + "\n"));
 }
 
-/// Like [`print_json`], for the output of runs and checks, some of whose fields have a second, older name.
+/// Like [`print_json`], for the results of runs and checks. Adds the version, and the field names
+/// of the first release.
 fn print_results(results: &impl Serialize) {
     print_json(&format1::with_old_names(&Versioned::new(results)));
 }
 
-/// Prints an error the way every command does: what failed, why, and what to do about it.
+/// Prints `error`, its causes and an optional `hint` to standard error.
 fn complain(error: &dyn std::error::Error, hint: Option<&str>) {
     complain_about("", error, hint);
 }
 
-/// Like [`complain`], and escapes the name of `file` in the error. Further lines are indented, so that no name
-/// in the message can pass for a verdict.
+/// Like [`complain`], but also escapes the file name `file` in the messages. Continuation lines are
+/// indented, so that a crafted name cannot be mistaken for a verdict line.
 fn complain_about(file: &str, error: &dyn std::error::Error, hint: Option<&str>) {
     let escaped = |text: &str| {
         let text = text.replace(file, &one_line(file));
@@ -339,14 +323,14 @@ fn complain_about(file: &str, error: &dyn std::error::Error, hint: Option<&str>)
             format!("{text}\n{indent}{line}")
         })
     };
-    let mut said = error.to_string();
-    tell!("error: {}", escaped(&said));
+    let mut message = error.to_string();
+    tell!("error: {}", escaped(&message));
     let mut cause = error.source();
     while let Some(error) = cause {
-        // Some errors speak for their cause.
-        if !said.contains(&error.to_string()) {
-            said = error.to_string();
-            tell!("  caused by: {}", escaped(&said));
+        // Skip a cause that the previous message already includes.
+        if !message.contains(&error.to_string()) {
+            message = error.to_string();
+            tell!("  caused by: {}", escaped(&message));
         }
         cause = error.source();
     }

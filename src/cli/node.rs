@@ -1,4 +1,4 @@
-//! `rashomon node`: one node of a built-in store. The harness starts it; people need not.
+//! `rashomon node`: runs one node of a built-in store. Started by the harness, not by users.
 
 use std::io;
 use std::path::PathBuf;
@@ -16,14 +16,14 @@ use crate::exit::Exit;
 /// Run one node of a built-in store until standard input ends
 #[derive(Debug, Args)]
 pub(super) struct NodeArguments {
-    /// The node's configuration, as JSON
+    /// JSON file with the node's configuration
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
 }
 
 pub(super) fn run(arguments: &NodeArguments) -> Exit {
-    let asked = std::env::var("RASHOMON_LOG").ok().and_then(|levels| levels.parse().ok());
-    let levels = asked.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
+    let configured = std::env::var("RASHOMON_LOG").ok().and_then(|levels| levels.parse().ok());
+    let levels = configured.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
     let log = tracing_subscriber::fmt::layer().with_writer(io::stderr).with_ansi(false);
     tracing_subscriber::registry().with(log.with_filter(levels)).init();
     match node::serve(&arguments.config, Node::start) {

@@ -1,4 +1,5 @@
-//! Progress of a run: a live line on a terminal, plain lines otherwise; always on stderr.
+//! Progress of a live run, on standard error: a status line on a terminal, or periodic lines
+//! otherwise.
 
 use std::io::IsTerminal;
 use std::sync::atomic::Ordering;
@@ -11,29 +12,31 @@ use rashomon_harness::run::live::{Tally, Watcher};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::FaultPlan;
 
-/// How often a plain log says how far the run is.
+/// Interval between progress lines when standard error is not a terminal.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The live line of the latest run.
-static LIVE: Mutex<Option<ProgressBar>> = Mutex::new(None);
+/// The status line of the most recent run.
+static STATUS_LINE: Mutex<Option<ProgressBar>> = Mutex::new(None);
 
-/// Prints whole lines on standard error, above the live line if there is one.
+/// Prints complete lines to standard error, above the status line if there is one.
 pub(super) fn print_above(lines: &str) {
-    let bar = LIVE.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let bar = STATUS_LINE.lock().unwrap_or_else(PoisonError::into_inner).clone();
     match bar.filter(|bar| !bar.is_hidden()) {
         Some(bar) => bar.suspend(|| super::tell_text(lines)),
         None => super::tell_text(lines),
     }
 }
 
-/// Shows how a run goes.
+/// Progress display of a live run.
 pub(super) struct Progress {
     bar: ProgressBar,
     ticker: tokio::task::JoinHandle<()>,
+    /// Duration of the workload.
+    time_limit: Duration,
 }
 
 impl Progress {
-    /// Prints what is about to be done and begins to show how it goes.
+    /// Prints the run's settings and starts the display.
     pub(super) fn begin(plan: &Plan, directory: &RunDir, tally: Arc<Tally>) -> Self {
         let nodes = match plan.nodes {
             1 => "a single node".to_owned(),
@@ -47,7 +50,7 @@ impl Progress {
             }
             faults => faults.kinds().to_string(),
         };
-        talk!(
+        status!(
             "{} on {nodes}{bug}; {} clients, {}, {} operations/s for {} s; faults: {}; seed {}",
             plan.store_title(),
             plan.concurrency,
@@ -58,21 +61,21 @@ impl Progress {
             plan.seed,
         );
         if let Some(mixture) = plan.faults.mixture() {
-            talk!("mixture: {mixture}");
+            status!("fault mix: {mixture}");
         }
-        talk!("run in {}", directory.path().display());
+        status!("run in {}", directory.path().display());
         let bar = if std::io::stderr().is_terminal() && !super::is_quiet() {
             let style = ProgressStyle::with_template("{spinner} {elapsed:>4} {msg}");
             ProgressBar::new_spinner().with_style(style.expect("the template is well-formed"))
         } else {
             ProgressBar::hidden()
         };
-        *LIVE.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.clone());
+        *STATUS_LINE.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.clone());
         let ticker = tokio::spawn(tick(bar.clone(), tally));
-        Progress { bar, ticker }
+        Progress { bar, ticker, time_limit: plan.time_limit() }
     }
 
-    /// Stops showing anything.
+    /// Stops the display and clears the status line.
     pub(super) fn end(&self) {
         self.ticker.abort();
         self.bar.finish_and_clear();
@@ -80,14 +83,21 @@ impl Progress {
 }
 
 impl Watcher for Progress {
-    fn say(&self, at: Duration, what: &str) {
-        let line = format!("{:6.1}s  {what}", at.as_secs_f64());
+    fn say(&self, at: Duration, event: &str) {
+        let line = event_line(at, self.time_limit, event);
         if self.bar.is_hidden() {
-            talk!("{line}");
+            status!("{line}");
         } else {
             self.bar.println(super::printable(&line));
         }
     }
+}
+
+/// Formats an event that happened `at` this time into the run. Events after the workload's
+/// `time_limit` are marked, because the summary does not count leader changes from then on.
+fn event_line(at: Duration, time_limit: Duration, event: &str) -> String {
+    let phase = if at > time_limit { "after the workload: " } else { "" };
+    format!("{:6.1}s  {phase}{event}", at.as_secs_f64())
 }
 
 async fn tick(bar: ProgressBar, tally: Arc<Tally>) {
@@ -100,12 +110,24 @@ async fn tick(bar: ProgressBar, tally: Arc<Tally>) {
         let Some(began) = tally.began.get() else { continue };
         let [ok, fail, info] =
             [&tally.ok, &tally.fail, &tally.info].map(|count| count.load(Ordering::Relaxed));
-        let counts = format!("{ok} done, {fail} refused, {info} unknown");
+        let counts = format!("{ok} ok, {fail} failed, {info} indeterminate");
         if plain {
-            talk!("{:6.1}s  {counts}", began.elapsed().as_secs_f64());
+            status!("{:6.1}s  {counts}", began.elapsed().as_secs_f64());
         } else {
             bar.set_message(counts);
             bar.tick();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn events_after_the_workload_are_marked() {
+        let line = |ms| event_line(Duration::from_millis(ms), Duration::from_secs(20), "n2 leads");
+        assert_eq!(line(19_900), "  19.9s  n2 leads");
+        assert_eq!(line(20_400), "  20.4s  after the workload: n2 leads");
     }
 }

@@ -1,4 +1,4 @@
-//! `rashomon runs`: which runs there are; and `rashomon prune`, which removes old ones.
+//! `rashomon runs`, which lists saved runs, and `rashomon prune`, which deletes old ones.
 
 use std::fs;
 use std::io;
@@ -14,19 +14,19 @@ use super::{complain, duration, print_json, print_text};
 use crate::exit::Exit;
 use crate::home::index::Index;
 
-/// List runs, the latest first
+/// List saved runs, newest first
 #[derive(Debug, Args)]
 pub(super) struct RunsArguments {
-    /// Only runs in whose line all of these words stand, such as violation raft
+    /// List only runs that match all of these words, such as `violation raft`
     #[arg(value_name = "WORD")]
     words: Vec<String>,
-    /// Directory of the runs
+    /// Directory that contains the runs
     #[arg(long, default_value = "runs", value_name = "DIR")]
     out: PathBuf,
-    /// How many to list
-    #[arg(long, default_value_t = 30, value_name = "NUMBER")]
-    most: usize,
-    /// Print all of them as JSON on standard output
+    /// Maximum number of runs to list
+    #[arg(long, alias = "most", default_value_t = 30, value_name = "N")]
+    limit: usize,
+    /// Print all matching runs as JSON on standard output
     #[arg(long)]
     json: bool,
 }
@@ -36,24 +36,28 @@ pub(super) fn run(arguments: &RunsArguments) -> Exit {
         return no_runs(&arguments.out);
     }
     let runs = readable_runs(&arguments.out);
-    let chosen: Vec<&Entry> = runs.iter().filter(|entry| entry.has(&arguments.words)).collect();
+    let matching: Vec<&Entry> = runs.iter().filter(|entry| entry.has(&arguments.words)).collect();
     if arguments.json {
-        print_json(&chosen);
+        print_json(&matching);
         return Exit::Valid;
     }
-    let shown = &chosen[..chosen.len().min(arguments.most)];
+    let shown = &matching[..matching.len().min(arguments.limit)];
     print_text(&table(shown, seconds(SystemTime::now())));
-    if chosen.len() > shown.len() {
-        tell!("{} in all; --most {} lists them", many(chosen.len(), "run"), chosen.len());
+    if matching.len() > shown.len() {
+        tell!(
+            "{} in all; use --limit {} to list them all",
+            many(matching.len(), "run"),
+            matching.len()
+        );
     }
     Exit::Valid
 }
 
-/// Returns the runs in `place`, and warns of those that cannot be read.
-fn readable_runs(place: &Path) -> Vec<Entry> {
-    let index = Index::open(place);
+/// Returns the runs in `directory`, and prints a warning for each one that cannot be read.
+fn readable_runs(directory: &Path) -> Vec<Entry> {
+    let index = Index::open(directory);
     for run in index.unreadable() {
-        let path = super::one_line(place.join(run).display());
+        let path = super::one_line(directory.join(run).display());
         tell!(
             "warning: {path} is skipped: its results.json or plan.toml is damaged, or from a later release"
         );
@@ -61,9 +65,9 @@ fn readable_runs(place: &Path) -> Vec<Entry> {
     index.runs()
 }
 
-fn no_runs(place: &Path) -> Exit {
+fn no_runs(directory: &Path) -> Exit {
     let error =
-        format!("there are no runs in {}: name their directory with --out", place.display());
+        format!("there are no runs in {}: name their directory with --out", directory.display());
     complain(&*Box::<dyn std::error::Error>::from(error), None);
     Exit::Usage
 }
@@ -72,22 +76,22 @@ fn seconds(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
-/// Remove old runs that were valid
+/// Delete old valid runs
 #[derive(Debug, Args)]
 pub(super) struct PruneArguments {
-    /// Only runs in whose line all of these words stand
+    /// Delete only runs that match all of these words
     #[arg(value_name = "WORD")]
     words: Vec<String>,
-    /// Directory of the runs
+    /// Directory that contains the runs
     #[arg(long, default_value = "runs", value_name = "DIR")]
     out: PathBuf,
-    /// Remove what is older, such as 48h
+    /// Delete only runs older than this, such as 48h
     #[arg(long, value_parser = duration::parse, value_name = "TIME", default_value = "168h")]
     older_than: Duration,
-    /// Remove violations too, and what has no verdict
+    /// Also delete runs with a violation, an UNKNOWN verdict, or no verdict
     #[arg(long)]
     all: bool,
-    /// Only say what would be removed
+    /// List the runs that would be deleted, without deleting them
     #[arg(long)]
     dry_run: bool,
 }
@@ -96,22 +100,23 @@ pub(super) fn prune(arguments: &PruneArguments) -> Exit {
     if !arguments.out.is_dir() {
         return no_runs(&arguments.out);
     }
-    let latest = seconds(SystemTime::now()).saturating_sub(arguments.older_than.as_secs());
-    let is_old = |entry: &Entry| {
-        let is_over = entry.state == State::Valid || arguments.all && entry.state != State::Running;
-        // What a killed run left is cleaned up by its journal.
+    let cutoff = seconds(SystemTime::now()).saturating_sub(arguments.older_than.as_secs());
+    let is_prunable = |entry: &Entry| {
+        let has_prunable_state =
+            entry.state == State::Valid || arguments.all && entry.state != State::Running;
+        // Keep a killed run while it has a cleanup journal, which `rashomon heal` needs.
         let is_clean = !RunDir::open(arguments.out.join(&entry.run)).leases().exists();
-        is_over && is_clean && entry.at <= latest && entry.has(&arguments.words)
+        has_prunable_state && is_clean && entry.at <= cutoff && entry.has(&arguments.words)
     };
     let runs = readable_runs(&arguments.out);
     let (mut bytes, mut removed) = (0, 0);
-    for entry in runs.iter().filter(|entry| is_old(entry)) {
+    for entry in runs.iter().filter(|entry| is_prunable(entry)) {
         let path = arguments.out.join(&entry.run);
         let size = size(&path);
         if !arguments.dry_run
             && let Err(error) = fs::remove_dir_all(&path)
         {
-            complain(&error, Some(&format!("{} is not removed", path.display())));
+            complain(&error, Some(&format!("{} could not be removed", path.display())));
             return Exit::Infrastructure;
         }
         print_text(&format!("{}\n", super::one_line(path.display())));
@@ -122,7 +127,7 @@ pub(super) fn prune(arguments: &PruneArguments) -> Exit {
     Exit::Valid
 }
 
-/// How many bytes the files of a directory have.
+/// Returns the total size of the files under `directory`, in bytes.
 fn size(directory: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(directory)? {

@@ -1,4 +1,4 @@
-//! `rashomon serve`: all runs and campaigns in a browser.
+//! `rashomon serve`: serves a web page of all runs and campaigns.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,46 +9,46 @@ use super::complain;
 use crate::exit::Exit;
 use crate::home::{server, site};
 
-/// Show all runs and campaigns in a browser, on this machine only
+/// Browse runs and campaigns in a web browser, served on localhost
 #[derive(Debug, Args)]
 pub(super) struct ServeArguments {
-    /// Directory of runs, or of a campaign
+    /// Directory that contains the runs, or the directory of a campaign
     #[arg(default_value = "runs", value_name = "DIR")]
-    place: PathBuf,
-    /// The port; 0 takes any that is free
+    directory: PathBuf,
+    /// Port to listen on; 0 picks a free one
     #[arg(long, default_value_t = 7070)]
     port: u16,
-    /// Write the page and its reports to this directory instead, for any web server
+    /// Write a static site to this directory instead of starting a server
     #[arg(long, value_name = "DIR", conflicts_with = "port")]
     site: Option<PathBuf>,
 }
 
-pub(super) fn run(ServeArguments { place, port, site }: &ServeArguments) -> Exit {
-    let Some(to) = site else { return listen(place, "127.0.0.1", *port) };
-    with_directory(place, || {
-        let runs = site::write(place, to)?;
+pub(super) fn run(ServeArguments { directory, port, site }: &ServeArguments) -> Exit {
+    let Some(to) = site else { return listen(directory, "127.0.0.1", *port) };
+    with_directory(directory, || {
+        let runs = site::write(directory, to)?;
         tell!("{runs} runs in {}", to.join("index.html").display());
         Ok(())
     })
 }
 
-/// Serves the runs in `place` until the process ends.
-pub(super) fn listen(place: &Path, host: &str, port: u16) -> Exit {
-    with_directory(place, || {
+/// Serves the runs in `directory` until the process exits.
+pub(super) fn listen(directory: &Path, host: &str, port: u16) -> Exit {
+    with_directory(directory, || {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        runtime.block_on(server::serve_on(place, host, port, |address| {
+        runtime.block_on(server::serve_on(directory, host, port, |address| {
             if !address.ip().is_loopback() {
-                tell!("warning: anyone who can reach {address} can read {}", place.display());
+                tell!("warning: anyone who can reach {address} can read {}", directory.display());
             }
-            tell!("{}: http://{address}  (Ctrl-C ends it)", place.display());
+            tell!("{}: http://{address}  (press Ctrl-C to stop)", directory.display());
         }))
     })
 }
 
-/// Runs `action` if `place` is a directory, and reports errors.
-fn with_directory(place: &Path, action: impl FnOnce() -> io::Result<()>) -> Exit {
-    if !place.is_dir() {
-        tell!("error: there is no directory {}", place.display());
+/// Runs `action` if `directory` exists, and prints any error.
+fn with_directory(directory: &Path, action: impl FnOnce() -> io::Result<()>) -> Exit {
+    if !directory.is_dir() {
+        tell!("error: {} is not a directory", directory.display());
         return Exit::Usage;
     }
     match action() {

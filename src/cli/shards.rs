@@ -1,7 +1,7 @@
-//! What the shards of some work leave in a directory, and what they come to together.
+//! Writes and merges the result files of shards.
 //!
-//! Campaigns have records that a killed one goes on from, and files of their own. Here is what is enough for work
-//! that is done again from the start: simulated seeds, and histories judged by key.
+//! Used for work that restarts from the beginning after an interruption: simulated seeds, and
+//! histories checked by key. Campaigns can be resumed, so they have their own log format.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,95 +14,95 @@ use serde::{Deserialize, Serialize};
 
 use crate::output::Output;
 
-/// The file of a shard that is complete.
+/// The result file of a finished shard.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Complete<W, S> {
-    /// All the work, of which the shard did a part: other work has another one.
+pub(super) struct ShardResult<W, S> {
+    /// Identifies the whole job. Only shards with equal values can be merged.
     work: W,
     shard: Shard,
     summary: S,
 }
 
-/// What some shards come to.
+/// The merged results of several shards.
 #[derive(Debug)]
 pub(super) struct Merged<W, S> {
     pub(super) work: W,
     pub(super) summary: S,
-    /// Shards that left nothing.
+    /// Shards without a result file.
     pub(super) missing: Vec<Shard>,
 }
 
 type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
-/// Leaves what came of a shard, by a rename: a file that is there is complete. `stem` begins its name.
-pub(super) fn complete<W: Serialize, S: Serialize>(
+/// Atomically writes the result file of a shard to `directory`. The file name starts with `stem`.
+pub(super) fn write_result<W: Serialize, S: Serialize>(
     directory: &Path,
     stem: &str,
     (work, shard, summary): (W, Shard, S),
 ) -> Fallible<()> {
     let Shard { index, count } = shard;
     let path = directory.join(format!("{stem}-{index}-of-{count}.json"));
-    let text = serde_json::to_vec(&Versioned::new(Complete { work, shard, summary }))?;
+    let text = serde_json::to_vec(&Versioned::new(ShardResult { work, shard, summary }))?;
     fs::create_dir_all(directory)
         .and_then(|()| Output::Shard.check(&path))
         .and_then(|()| text_file::replace(&path, &std::process::id().to_string(), &text))
         .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }
 
-/// What shards left in some directories.
+/// Reads the shard result files in `directories` whose names start with `stem`.
 pub(super) fn read<W: DeserializeOwned, S: DeserializeOwned>(
     directories: &[PathBuf],
     stem: &str,
-) -> Fallible<Vec<Complete<W, S>>> {
-    let mut complete = Vec::new();
+) -> Fallible<Vec<ShardResult<W, S>>> {
+    let mut results = Vec::new();
     for directory in directories {
         let entries = fs::read_dir(directory)
             .map_err(|error| format!("cannot read {}: {error}", directory.display()))?;
-        let is_left = |path: &PathBuf| {
+        let is_result = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             let rest = name.strip_prefix(stem).and_then(|rest| rest.strip_prefix('-'));
             rest.is_some_and(|rest| rest.ends_with(".json"))
         };
         let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-        paths.retain(is_left);
+        paths.retain(is_result);
         paths.sort();
         for path in paths {
             let failed = |error: &dyn std::fmt::Display| {
-                format!("{} is not what a shard leaves: {error}", path.display())
+                format!("{} is not a valid shard result: {error}", path.display())
             };
             let text = fs::read(&path).map_err(|error| failed(&error))?;
-            complete.push(serde_json::from_slice(&text).map_err(|error| failed(&error))?);
+            results.push(serde_json::from_slice(&text).map_err(|error| failed(&error))?);
         }
     }
-    Ok(complete)
+    Ok(results)
 }
 
-/// Adds up what shards left, in their order; `None` if there is nothing.
+/// Merges shard results in shard order, using `add`. Returns `None` if there are none.
 pub(super) fn merge<W: PartialEq + std::fmt::Display, S>(
-    mut shards: Vec<Complete<W, S>>,
+    mut shards: Vec<ShardResult<W, S>>,
     add: impl Fn(&mut S, S),
 ) -> Fallible<Option<Merged<W, S>>> {
     shards.sort_by_key(|it| it.shard);
     shards.dedup_by_key(|it| it.shard);
     let mut shards = shards.into_iter();
-    let Some(Complete { work, shard, mut summary }) = shards.next() else { return Ok(None) };
-    let mut there = vec![shard];
-    for Complete { work: other, shard: later, summary: more } in shards {
+    let Some(ShardResult { work, shard, mut summary }) = shards.next() else { return Ok(None) };
+    let mut present = vec![shard];
+    for ShardResult { work: other, shard: later, summary: more } in shards {
         if other != work || later.count != shard.count {
             let (one, other) =
                 (format!("{work} in {}", shard.count), format!("{other} in {}", later.count));
             return Err(format!("these are shards of different work:\n  {one}\n  {other}").into());
         }
-        there.push(later);
+        present.push(later);
         add(&mut summary, more);
     }
     let all = (1..=shard.count).map(|index| Shard { index, ..shard });
-    let missing = all.filter(|shard| !there.contains(shard)).collect();
+    let missing = all.filter(|shard| !present.contains(shard)).collect();
     Ok(Some(Merged { work, summary, missing }))
 }
 
-/// Which shards are missing, in words.
-pub(super) fn not_complete(missing: &[Shard]) -> String {
+/// Formats the list of missing shards.
+pub(super) fn describe_missing(missing: &[Shard]) -> String {
     let missing: Vec<String> = missing.iter().map(Shard::to_string).collect();
     format!("not complete: shard {}", missing.join(", "))
 }

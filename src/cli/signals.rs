@@ -1,4 +1,5 @@
-//! Ctrl-C and SIGTERM: the first asks a run to stop, heal and report; the second ends it at once.
+//! Handles Ctrl-C and SIGTERM. The first signal makes a run stop, heal its faults and report. The
+//! second exits immediately.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -8,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::exit::Exit;
 
-/// Listens for signals as long as the runtime lives.
+/// Handle to a signal listener that runs for as long as its runtime does.
 #[derive(Clone, Debug)]
 pub(super) struct Signals(Arc<AtomicU8>);
 
@@ -16,10 +17,10 @@ const INTERRUPTED: u8 = 1;
 const TERMINATED: u8 = 2;
 
 /// A signal within this time of the first is a duplicate: `timeout` signals both the process and its group.
-const ECHO: Duration = Duration::from_millis(250);
+const DUPLICATE_WINDOW: Duration = Duration::from_millis(250);
 
 impl Signals {
-    /// Begins to listen; the receiver turns true at the first signal.
+    /// Starts listening on the current runtime. The receiver becomes `true` at the first signal.
     pub(super) fn listen() -> (Self, watch::Receiver<bool>) {
         let signals = Signals(Arc::default());
         let (stop, stopped) = watch::channel(false);
@@ -27,11 +28,11 @@ impl Signals {
         (signals, stopped)
     }
 
-    /// Listens without a runtime of the caller's; turns `stop` true at the first signal.
+    /// Starts listening on a dedicated thread, and sets `stop` at the first signal.
     ///
     /// # Errors
-    /// When no thread or runtime can be had.
-    pub(super) fn listen_beside(stop: Arc<AtomicBool>) -> std::io::Result<Self> {
+    /// Fails if the thread or its runtime cannot be created.
+    pub(super) fn listen_on_thread(stop: Arc<AtomicBool>) -> std::io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let signals = Signals(Arc::default());
         let handle = signals.clone().handle(move || stop.store(true, Ordering::Relaxed));
@@ -42,15 +43,15 @@ impl Signals {
     /// Calls `stop` at the first signal, and exits at the second.
     async fn handle(self, stop: impl FnOnce()) {
         self.0.store(next_signal().await, Ordering::Relaxed);
-        tell!("stopping, with a verdict on what was recorded; a second signal exits at once");
+        tell!("stopping and checking the history so far; a second signal exits at once");
         stop();
-        tokio::time::sleep(ECHO).await;
+        tokio::time::sleep(DUPLICATE_WINDOW).await;
         next_signal().await;
-        // The nodes hold the other end of a pipe to this process and end with it.
+        // The nodes exit too, because their pipe to this process closes.
         std::process::exit(self.exit().unwrap_or(Exit::Interrupted).code().into());
     }
 
-    /// The name of the signal received, if any.
+    /// Returns the name of the received signal, if any.
     pub(super) fn received(&self) -> Option<&'static str> {
         match self.0.load(Ordering::Relaxed) {
             INTERRUPTED => Some("SIGINT"),
@@ -59,7 +60,7 @@ impl Signals {
         }
     }
 
-    /// The exit code of the signal received, if any.
+    /// Returns the exit code for the received signal, if any.
     pub(super) fn exit(&self) -> Option<Exit> {
         match self.0.load(Ordering::Relaxed) {
             INTERRUPTED => Some(Exit::Interrupted),
@@ -86,7 +87,7 @@ pub(super) async fn next_signal() -> u8 {
 
 async fn interrupted() -> u8 {
     if tokio::signal::ctrl_c().await.is_err() {
-        // No signal can be received; then none ever is.
+        // The handler could not be installed, so wait forever.
         std::future::pending::<()>().await;
     }
     INTERRUPTED

@@ -1,4 +1,5 @@
-//! `rashomon snapshot`: what every node of a live cluster has, and what is on its way between them.
+//! `rashomon snapshot`: captures the state of every node of a live cluster, and the messages in
+//! flight.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,26 +14,27 @@ use super::{complain, duration, print_json, print_text};
 use crate::exit::Exit;
 use rashomon_systems::builtin::snapshot::{SnapshotError, addresses, converged, left_out, take};
 
-/// Take a consistent snapshot of a running cluster: what every node has, and what is on its way
+/// Take a consistent snapshot of a running cluster's nodes and in-flight messages
 #[derive(Debug, Args)]
 pub(super) struct SnapshotArguments {
-    /// The directory of a run that is going on, such as runs/latest; or the base URLs of nodes
+    /// Directory of a run in progress, such as runs/latest, or the base URLs of the nodes
     #[arg(required = true, value_name = "RUN|URL")]
     cluster: Vec<String>,
-    /// How long to wait for a complete snapshot
-    #[arg(long, default_value = "10s", value_parser = duration::parse)]
-    patience: Duration,
+    /// Time to wait for a complete snapshot
+    #[arg(long, alias = "patience", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
+    timeout: Duration,
     /// Print the snapshot as JSON on standard output
     #[arg(long, help_heading = "Output")]
     json: bool,
 }
 
-/// What `--json` prints.
+/// The `--json` output.
 #[derive(Serialize)]
 struct Report<'a> {
     schema: u32,
     snapshot: u64,
-    /// Whether all nodes have the same and will keep it; null where somebody leads.
+    /// Whether all nodes have the same state and no in-flight message would change it. `None` for
+    /// stores with a leader.
     converged: Option<bool>,
     on_its_way: usize,
     missing: u64,
@@ -41,12 +43,12 @@ struct Report<'a> {
 }
 
 pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
-    let taken = addresses(&arguments.cluster).and_then(|urls| {
+    let result = addresses(&arguments.cluster).and_then(|urls| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(SnapshotError::Runtime)?;
-        runtime.block_on(take(&urls, arguments.patience))
+        runtime.block_on(take(&urls, arguments.timeout))
     });
-    let cut = match taken {
+    let cut = match result {
         Ok(cut) => cut,
         Err(error) => {
             complain(&error, None);
@@ -59,7 +61,7 @@ pub(super) fn run(arguments: &SnapshotArguments) -> Exit {
     };
     let left_out = left_out(&cut);
     for node in &left_out {
-        tell!("{node} is left out: no node answers as {node}");
+        tell!("{node} is omitted from the snapshot: no node responded with that ID");
     }
     if arguments.json {
         print_json(&Report {
@@ -94,19 +96,25 @@ fn text(cut: &Cut<Status, Told>) -> String {
             part.incarnation,
         );
     }
-    text += &format!("\non its way: {} messages", cut.on_its_way().count());
+    text += &format!("\nin flight: {} messages", cut.on_its_way().count());
     text += &match cut.missing() {
         0 => "\n".to_owned(),
         missing => format!(", and {missing} that are lost or late\n"),
     };
-    for (from, to, told) in cut.on_its_way() {
-        let changes = if told.changes == Some(true) { "  (would change it)" } else { "" };
-        let about = told.key.as_ref().map_or(String::new(), |key| format!(" of {key}"));
-        text += &format!("  {from} -> {to}  {}{about}{changes}\n", told.kind);
+    for (from, to, message) in cut.on_its_way() {
+        let changes = if message.changes == Some(true) {
+            "  (would change the receiver's state)"
+        } else {
+            ""
+        };
+        let about = message.key.as_ref().map_or(String::new(), |key| format!(" of {key}"));
+        text += &format!("  {from} -> {to}  {}{about}{changes}\n", message.kind);
     }
     text += match converged(cut) {
         None => "",
-        Some(true) => "\nAll nodes have the same, and nothing on its way would change that.\n",
+        Some(true) => {
+            "\nAll nodes have the same state, and no message in flight would change it.\n"
+        }
         Some(false) => "\nThe nodes have not converged.\n",
     };
     text

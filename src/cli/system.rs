@@ -1,4 +1,5 @@
-//! Which system is to be tested, on how many nodes, under which faults: what several commands ask for.
+//! Argument parsers shared by several commands: the store, the number of nodes, and the fault
+//! schedule.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,21 +15,23 @@ use rashomon_systems::UnknownSystem;
 
 use crate::exit::Exit;
 
-/// The most nodes that any system can have.
+/// Maximum number of nodes for any store.
 const NODES_MAX: u16 = 100;
 
-/// A system that was chosen by its name.
+/// A store selected by name on the command line.
 #[derive(Clone)]
 pub(super) struct Chosen(pub(super) Arc<dyn System>);
 
 impl Chosen {
-    /// What it can do on as many nodes as are asked for, or on its usual number.
-    pub(super) fn on(&self, asked: Option<u16>) -> Result<(u16, Profile), String> {
-        plan::profile(&*self.0, asked).map_err(|error| error.0)
+    /// Returns the cluster size (`requested`, or the store's default) and the store's capabilities at
+    /// that size.
+    pub(super) fn on(&self, requested: Option<u16>) -> Result<(u16, Profile), String> {
+        plan::profile(&*self.0, requested).map_err(|error| error.0)
     }
 
-    /// Goes on in a sandbox if its nodes get hosts of their own. Gives how the command ended that was run
-    /// there; `None` if this is the place to run it. Who is root stays so where nodes need disks.
+    /// Re-executes the command in a sandbox if the nodes need their own network namespaces, and
+    /// returns its exit code. Returns `None` if this process should run the command. Root keeps its
+    /// privileges if `needs_disks` is set.
     pub(super) fn enter_sandbox(&self, needs_disks: bool) -> Option<Exit> {
         #[cfg(target_os = "linux")]
         if self.0.needs_hosts() {
@@ -41,35 +44,37 @@ impl Chosen {
         None
     }
 
-    /// The same system with another client program, if a file describes it.
+    /// Returns the store with `command` as its client. Only a store defined by a TOML file supports
+    /// this.
     pub(super) fn with_client(&self, command: &str) -> Result<Self, Box<dyn std::error::Error>> {
         let name = self.0.name();
         let (file, _) = name.split_once(':').unwrap_or((&name, ""));
         if !rashomon_harness::text_file::is_toml(file) {
-            let how = "name a file with --store, such as store.toml";
-            return Err(format!("--client: {name} has clients of its own; {how}").into());
+            let hint = "name a file with --store, such as store.toml";
+            return Err(format!("--client: {name} has a built-in client; {hint}").into());
         }
         if command.contains(['"', '\'', '\\']) {
-            let how = "put the command into a script, or into the store file as `client`";
-            return Err(format!("--client cannot have quotes or backslashes; {how}").into());
+            let hint = "put the command into a script, or into the store file as `client`";
+            return Err(format!("--client cannot have quotes or backslashes; {hint}").into());
         }
         Ok(self.with(&format!("client='{command}'"))?)
     }
 
-    /// The same system with one more setting.
+    /// Returns the store with `setting` added.
     pub(super) fn with(&self, setting: &str) -> Result<Self, UnknownSystem> {
         let name = self.0.name();
-        let mark = if name.contains(':') { ',' } else { ':' };
-        format!("{name}{mark}{setting}").parse()
+        let separator = if name.contains(':') { ',' } else { ':' };
+        format!("{name}{separator}{setting}").parse()
     }
 
-    /// Returns the system with the settings that the deprecated flags `--reads` and `--election` stand for.
+    /// Returns the store with the settings equivalent to the deprecated flags `--reads` and
+    /// `--election`.
     pub(super) fn with_raft_options(
         &self,
         reads: Option<ReadMode>,
         election: Option<Election>,
     ) -> Result<Self, String> {
-        // The default was accepted for every store.
+        // Ignore the default read mode, which earlier releases accepted for every store.
         let reads = reads.filter(|mode| *mode != ReadMode::default());
         let reads = reads.map(|mode| ("reads", mode.to_string()));
         let election = election.map(|range| ("election", range.to_string()));
@@ -83,7 +88,7 @@ impl Chosen {
         })
     }
 
-    /// Checks that a bug can be planted, if one is asked for.
+    /// Checks that `bug`, if given, can be planted in this store.
     pub(super) fn check_bug(&self, bug: Option<&str>) -> Result<(), String> {
         plan::check_bug(&*self.0, bug).map_err(|error| error.0)
     }
@@ -109,26 +114,26 @@ impl FromStr for Chosen {
     }
 }
 
-/// Reads the name of a workload.
+/// Returns a parser for workload names.
 pub(super) fn workload() -> impl TypedValueParser<Value = WorkloadName> {
-    // Those that only nodes of Maelstrom have are understood, and not offered.
+    // Maelstrom-only workloads are accepted, but not listed in the help.
     let hidden = OF_MAELSTROM.iter().map(|it| PossibleValue::new(it.name).hide(true));
     let names = WorkloadName::names().into_iter().map(PossibleValue::new).chain(hidden);
     let names = PossibleValuesParser::new(names);
     names.try_map(|name| name.parse::<WorkloadName>())
 }
 
-/// Reads a number of nodes.
+/// Parses a number of nodes.
 pub(super) fn count(text: &str) -> Result<u16, String> {
     let count = text.parse().ok().filter(|count| (1..=NODES_MAX).contains(count));
     count.ok_or_else(|| format!("it must be a number from 1 to {NODES_MAX}"))
 }
 
-/// The steps of `--schedule`.
+/// The value of `--schedule`.
 #[derive(Clone, Debug)]
 pub(super) enum Steps {
-    Read(Schedule),
-    /// Their text, which names roles, and so can be read only for a store.
+    Parsed(Schedule),
+    /// Unparsed text that refers to node roles, which can only be resolved for a specific store.
     WithRoles(String),
 }
 
@@ -136,7 +141,7 @@ impl Steps {
     /// Returns the schedule for `store`.
     pub(super) fn of(&self, store: &Chosen) -> Result<Schedule, Unsuitable> {
         match self {
-            Steps::Read(schedule) => Ok(schedule.clone()),
+            Steps::Parsed(schedule) => Ok(schedule.clone()),
             Steps::WithRoles(text) => plan::expand_roles(text, &*store.0)?
                 .parse()
                 .map_err(|error: ParseError| Unsuitable(format!("--schedule: {error}"))),
@@ -144,12 +149,12 @@ impl Steps {
     }
 }
 
-/// Reads the steps of a live run, or the name of a file that has them.
+/// Parses the schedule of a live run, given inline or as a file name.
 pub(super) fn steps(text: &str) -> Result<Steps, String> {
     let steps = steps_text(text)?;
     match plan::names_roles(&steps) {
         true => Ok(Steps::WithRoles(steps)),
-        false => parse_steps(&steps, text).map(Steps::Read),
+        false => parse_steps(&steps, text).map(Steps::Parsed),
     }
 }
 
@@ -158,7 +163,7 @@ pub(super) fn schedule(text: &str) -> Result<Schedule, String> {
     parse_steps(&steps_text(text)?, text)
 }
 
-/// Returns `text` if it is a schedule, and else the contents of the file that it names.
+/// Returns `text` if it starts like a schedule, or else the contents of the file that it names.
 fn steps_text(text: &str) -> Result<String, String> {
     let words = ["at ", "every ", "list ", "seed ", "space ", "when "];
     if words.iter().any(|word| text.trim_start().starts_with(word)) {
@@ -185,15 +190,15 @@ mod tests {
     }
 
     #[test]
-    fn a_store_of_one_node_has_one_node_and_no_partitions() {
-        let nodes = |store, asked| on(store, asked).map(|(nodes, _)| nodes);
+    fn single_node_store_rejects_more_nodes_and_partitions() {
+        let nodes = |store, requested| on(store, requested).map(|(nodes, _)| nodes);
         assert_eq!(nodes("raft", None), Ok(5));
         assert_eq!(nodes("raft", Some(3)), Ok(3));
         assert_eq!(nodes("single", None), Ok(1));
         assert!(nodes("single", Some(3)).is_err() && nodes("eventual:r=4", Some(3)).is_err());
-        let kinds = |store, asked: Option<&str>| {
+        let kinds = |store, requested: Option<&str>| {
             let mut request = plan::Request::default();
-            request.nemesis = asked.map(|text| text.parse().expect("kinds of fault"));
+            request.nemesis = requested.map(|text| text.parse().expect("kinds of fault"));
             let system = rashomon_systems::find(store).expect(store);
             request.plan(&*system).map(|plan| plan.faults.kinds().to_string())
         };
@@ -206,9 +211,9 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_asks_for_nothing_that_a_system_cannot_do() {
+    fn schedule_with_unsupported_steps_is_rejected() {
         let check = |store: &str, steps: &str| {
-            let (nodes, profile) = on(store, None).expect("it can run");
+            let (nodes, profile) = on(store, None).expect("a valid store");
             let schedule = schedule(steps).expect("a schedule");
             plan::check_schedule(&schedule, &profile, nodes, Duration::from_secs(5))
                 .map_err(|error| error.0)

@@ -1,4 +1,4 @@
-//! `rashomon test`: one run against a system, from nothing to a verdict.
+//! `rashomon test`: executes one run against a store and prints the verdict.
 
 use std::error::Error;
 use std::time::Duration;
@@ -9,61 +9,65 @@ use rashomon_harness::plan::{self, Nemesis, Request};
 use rashomon_harness::system::Unsuitable;
 use rashomon_stores::raft::{Election, ReadMode};
 
-use super::live::{Output, carry_out};
+use super::live::{Output, execute_plan};
 use super::system::{self, Chosen, Steps};
 use super::{complain, duration};
 use crate::exit::Exit;
 
-/// Run a cluster, break it, and judge what its clients saw
+/// Run a cluster, inject faults, and check the client history
 #[derive(Clone, Debug, Args)]
 #[command(disable_version_flag = true)]
 pub(super) struct TestArguments {
     #[command(flatten)]
     store: StoreOptions,
-    /// Number of nodes; if not given, the store's usual number
-    #[arg(long, value_parser = system::count, help_heading = "Store")]
+    /// Number of nodes. Default: depends on the store
+    #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Store")]
     nodes: Option<u16>,
-    /// A bug to plant in a built-in store, such as stale-read; see `rashomon list bugs`
+    /// Bug to plant in a built-in store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME", help_heading = "Store")]
     bug: Option<String>,
-    /// What the clients do, with options as in list-append:keys=8; see `rashomon list workloads`. If not given, the
-    /// first that the store file defines, or the first that the store supports
+    /// Client workload with optional settings, such as list-append:keys=8. See `rashomon list
+    /// workloads`. Default: the first workload that the store file defines, or else the first that
+    /// the store supports
     #[arg(long, help_heading = "Workload")]
     workload: Option<String>,
-    /// Number of clients that work at the same time
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
+    /// Number of concurrent clients
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
     concurrency: u16,
-    /// Operations per second, all clients together
-    #[arg(long, default_value_t = 200.0, value_parser = rate, help_heading = "Workload")]
+    /// Total operations per second, across all clients
+    #[arg(long, value_name = "OPS", default_value_t = 200.0, value_parser = rate, help_heading = "Workload")]
     rate: f64,
-    /// How long the clients work, such as 30s or 2h
-    #[arg(long, default_value = "20s", value_parser = duration::parse, help_heading = "Workload")]
+    /// Duration of the workload, such as 30s or 2h
+    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = duration::parse, help_heading = "Workload")]
     time_limit: Duration,
-    /// How long a client waits for one operation; 1s unless the store file says otherwise
+    /// Client timeout for one operation. Default: 1s, unless the store sets its own
     #[arg(long, value_name = "TIME", value_parser = duration::parse, help_heading = "Workload")]
     operation_timeout: Option<Duration>,
-    /// Let clients change their node with each operation
+    /// Let clients pick a node for each operation, instead of staying with one home node
     #[arg(long, help_heading = "Workload")]
     roam: bool,
-    /// Kinds of fault, with commas; all, none, or swarm for a mixture; see `rashomon list faults`
+    /// Comma-separated fault kinds, or `all`, `none`, or `swarm` for a random mix. See `rashomon
+    /// list faults`. Default: partition, or kill if the store cannot be partitioned
     #[arg(long, value_name = "KINDS", help_heading = "Faults")]
     nemesis: Option<Nemesis>,
-    /// Faults at given times, as in 'at 2s cut leader | rest; at 4s heal', or a file with such steps
+    /// Fault schedule, such as 'at 2s cut leader | rest; at 4s heal', or a file that contains one
     #[arg(long, value_name = "STEPS", value_parser = system::steps, conflicts_with = "nemesis", help_heading = "Faults")]
     schedule: Option<Steps>,
-    /// Partition each client together with its home node
+    /// Partition clients too: each client is on the same side as its home node
     #[arg(long, help_heading = "Faults")]
     client_links: bool,
-    /// Let every node write a trace with vector clocks; see `rashomon trace`
+    /// Record a trace with vector clocks on every node. See `rashomon trace`
     #[arg(long, help_heading = "Output")]
     trace_nodes: bool,
-    /// End the run as unknown when its nodes and the test take more memory than this; if not given, 8192
+    /// Stop with an UNKNOWN verdict if the nodes and rashomon together use more memory than this,
+    /// in MiB. Default: 8192
     #[arg(long, value_name = "MIB")]
     memory_limit: Option<u32>,
-    /// Seed of operations and faults; drawn if not given
+    /// Seed for operations and faults. Default: random
     #[arg(long, value_parser = seed)]
     seed: Option<u64>,
-    /// Judge by these guarantees instead of the store's own; see `rashomon list guarantees`
+    /// Check these guarantees instead of those that the store claims. See `rashomon list
+    /// guarantees`
     #[arg(long, value_name = "GUARANTEES", help_heading = "Store")]
     expect: Option<Guarantees>,
     #[command(flatten)]
@@ -72,21 +76,22 @@ pub(super) struct TestArguments {
     version: (),
 }
 
-/// The store, and the options that stand for its settings.
+/// The `--store` option, and the options that are shorthand for store settings.
 #[derive(Clone, Debug, Args)]
 pub(super) struct StoreOptions {
-    /// The system to test, with its settings, as in eventual:r=2,w=2, or a file such as store.toml; see
-    /// `rashomon list stores`
+    /// Store to test: a name with optional settings, such as eventual:r=2,w=2, or a store file,
+    /// such as store.toml. See `rashomon list stores`
     #[arg(long, default_value = "raft", help_heading = "Store")]
     store: Chosen,
-    /// The program that is each client of such a file's store, as in './client.py {address}'
+    /// Command that starts each client of a store defined by a store file, such as './client.py
+    /// {address}'
     #[arg(long, value_name = "COMMAND", help_heading = "Store")]
     client: Option<String>,
-    /// Your own configuration of a database; the same as its setting config=FILE
+    /// Configuration file for the database. Shorthand for the store setting config=FILE
     #[arg(long, value_name = "FILE", help_heading = "Store")]
     config: Option<String>,
-    /// Path to the database binary; the same as its setting program=PATH
-    #[arg(long = "binary", visible_alias = "version", value_name = "PATH", help_heading = "Store")]
+    /// Path to the database binary. Shorthand for the store setting program=PATH
+    #[arg(long = "binary", alias = "version", value_name = "PATH", help_heading = "Store")]
     program: Option<String>,
     /// Deprecated: use --store raft:reads=MODE
     #[arg(long, hide = true)]
@@ -97,12 +102,12 @@ pub(super) struct StoreOptions {
 }
 
 impl StoreOptions {
-    /// Returns the store with those settings.
+    /// Returns the store with these options applied as settings.
     pub(super) fn chosen(&self) -> Result<Chosen, Box<dyn Error>> {
         let mut store = self.store.with_raft_options(self.reads, self.election)?;
         for (option, name, path) in [
-            ("--config takes the file of a database", "config", &self.config),
-            ("--binary takes the path of a database's program", "program", &self.program),
+            ("--config takes a database's configuration file", "config", &self.config),
+            ("--binary takes the path of a database binary", "program", &self.program),
         ] {
             if let Some(path) = path {
                 store = store
@@ -135,7 +140,8 @@ impl TestArguments {
         request.trace_nodes = self.trace_nodes;
         request.memory_limit_mib = self.memory_limit;
         request.seed = self.seed;
-        // Unlike the setting of the store, `--reads local` has always been checked for linearizability.
+        // For compatibility, `--reads local` is checked for linearizability, unlike
+        // `raft:reads=local`.
         let has_local_reads = self.store.reads == Some(ReadMode::Local);
         request.expect = self.expect.clone().or(has_local_reads.then(Guarantees::linearizable));
         Ok(request)
@@ -149,7 +155,7 @@ pub(super) fn rate(text: &str) -> Result<f64, String> {
     }
 }
 
-/// Reads a seed.
+/// Parses a seed.
 pub(super) fn seed(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("it must be a whole number from 0 to {}", u64::MAX))
 }
@@ -166,13 +172,13 @@ pub(super) fn run(arguments: &TestArguments) -> Exit {
             return Exit::Usage;
         }
     };
-    // In a sandbox the command begins again, so nothing is printed before.
+    // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
     store.enter_sandbox(plan.faults.needs_disks()).unwrap_or_else(|| {
         let skipped = request.skipped_faults(&plan);
         if !skipped.0.is_empty() {
-            tell!("--nemesis all: without {skipped}, which {store} cannot have");
+            tell!("--nemesis all: skipping {skipped}, which {store} does not support");
         }
-        carry_out(&*store.0, &plan, &arguments.output, |runner| runner)
+        execute_plan(&*store.0, &plan, &arguments.output, |runner| runner)
     })
 }
 
@@ -199,25 +205,22 @@ mod tests {
         "eventual:siblings,r=2,w=2,sessions",
     ];
 
-    /// The plan that a printed command stands for.
+    /// Parses a printed `rashomon test` command back into its plan.
     fn planned(command: &str) -> Plan {
-        // What is quoted holds no quotes.
-        let parts = command.split('\'').enumerate().flat_map(|(place, part)| {
-            if place % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
+        // Quoted arguments contain no quotes themselves.
+        let parts = command.split('\'').enumerate().flat_map(|(position, part)| {
+            if position % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
         });
         match parse(parts.skip(1).map(str::to_owned)) {
             Ok(Command::Test(arguments)) => {
                 let store = &arguments.store.store;
-                arguments
-                    .request(store)
-                    .and_then(|it| it.plan(&*store.0))
-                    .expect("it can be planned")
+                arguments.request(store).and_then(|it| it.plan(&*store.0)).expect("a valid plan")
             }
             other => panic!("{command}: {other:?}"),
         }
     }
 
-    /// The faults of a run: drawn, from a mixture or not, or given step by step.
+    /// Generates fault plans: random faults, a swarm mix, or an explicit schedule.
     fn faults(
         profile: &Profile,
         nodes: u16,
@@ -226,14 +229,14 @@ mod tests {
         let possible: Vec<FaultKind> = profile.faults.0.iter().copied().collect();
         let kinds = subsequence(possible.clone(), 0..=possible.len());
         let mixed = profile.mixed_faults();
-        (kinds, 0..3, 0u64..1_000).prop_map(move |(kinds, manner, seed)| {
+        (kinds, 0..3, 0u64..1_000).prop_map(move |(kinds, variant, seed)| {
             let kinds = FaultKinds(kinds.into_iter().collect());
-            let drawn = |kinds, swarm| FaultPlan::Drawn { kinds, swarm, seed, time, nodes };
-            match manner {
-                0 => drawn(kinds, false),
-                1 => drawn(mixed.clone(), true),
+            let random = |kinds, swarm| FaultPlan::Drawn { kinds, swarm, seed, time, nodes };
+            match variant {
+                0 => random(kinds, false),
+                1 => random(mixed.clone(), true),
                 _ => {
-                    let steps = drawn(kinds, false).steps().map(|(_, step)| step).collect();
+                    let steps = random(kinds, false).steps().map(|(_, step)| step).collect();
                     FaultPlan::Given(Schedule::new(seed, steps))
                 }
             }
@@ -244,18 +247,18 @@ mod tests {
         let store = (select(STORES), 3u16..=7, 1_000u64..100_000, any::<[bool; 5]>());
         store.prop_flat_map(
             |(store, nodes, ms, [roam, client_links, trace_nodes, has_bug, expected])| {
-                let store: Store = store.parse().expect("there is such a store");
+                let store: Store = store.parse().expect("a known store");
                 let nodes = if store.is_alone() { 1 } else { nodes };
-                let chosen: Chosen = store.to_string().parse().expect("there is such a store");
-                let (_, profile) = chosen.on(Some(nodes)).expect("it runs on so many nodes");
+                let chosen: Chosen = store.to_string().parse().expect("a known store");
+                let (_, profile) = chosen.on(Some(nodes)).expect("a supported cluster size");
                 let fits = |it: &WorkloadName| profile.check_workload(*it).is_ok();
                 let workloads = WorkloadName::names().into_iter().filter_map(|it| it.parse().ok());
                 let workloads: Vec<WorkloadName> = workloads.filter(fits).collect();
                 let bug = store.mutants().next().filter(|_| has_bug).map(|bug| bug.name.to_owned());
                 let time = Duration::from_millis(ms);
-                let drawn = (select(workloads), faults(&profile, nodes, time));
+                let random = (select(workloads), faults(&profile, nodes, time));
                 let numbers = (1u16..=1_000, 0.01..10_000.0);
-                (drawn, numbers).prop_map(move |((workload, faults), (concurrency, rate))| {
+                (random, numbers).prop_map(move |((workload, faults), (concurrency, rate))| {
                     let seed = match &faults {
                         FaultPlan::Drawn { seed, .. } => *seed,
                         FaultPlan::Given(_) => 77,
@@ -285,17 +288,18 @@ mod tests {
         )
     }
 
-    /// A fault that etcd cannot have is skipped when its time comes, also if the run is repeated.
+    /// A fault that etcd does not support is skipped at run time, so a plan that contains one must
+    /// be accepted when the run is repeated.
     #[cfg(target_os = "linux")]
     #[test]
-    fn a_plan_that_could_be_made_can_be_repeated() {
+    fn plan_with_unsupported_faults_can_be_repeated() {
         let steps = "at 1s stall leader by 120ms; at 2s throttle leader at 10%";
         let plan = planned(&format!("rashomon test --store etcd --schedule '{steps}'"));
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), toml::to_string_pretty(&plan).expect("a text"))
             .expect("written");
         let (_, read, _) = crate::cli::again::read_plan(file.path(), None, &mut "runs".into())
-            .expect("it can be repeated");
+            .expect("the plan is accepted");
         assert_eq!(read.plan, plan);
         let throttled = planned("rashomon test --store etcd --nemesis cpu");
         assert_eq!(throttled.faults.kinds().to_string(), "cpu");
@@ -303,11 +307,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_command_of_a_plan_and_its_file_give_the_same_plan(plan in any_plan()) {
+        fn plan_round_trips_through_its_command_and_its_file(plan in any_plan()) {
             let command = plan.command();
             prop_assert_eq!(&planned(&command), &plan, "{}", command);
-            let file = toml::to_string_pretty(&plan).expect("a plan has a text");
-            let read: Plan = toml::from_str(&file).expect("its text is read");
+            let file = toml::to_string_pretty(&plan).expect("the plan serialises");
+            let read: Plan = toml::from_str(&file).expect("the plan parses");
             prop_assert_eq!(&read, &plan, "{}", file);
         }
     }

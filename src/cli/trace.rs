@@ -1,4 +1,4 @@
-//! `rashomon trace`: the traces of several nodes, put together.
+//! `rashomon trace`: verifies, merges and queries node traces.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,19 +12,20 @@ use crate::output::Output;
 use rashomon_systems::builtin::trace::verify::{Verified, Wrong, verify};
 use rashomon_systems::builtin::trace::{Name, Order, Traces, order, shiviz};
 
-/// Put node traces together, verify their vector clocks, and say which of two events came first
+/// Merge node traces, verify their vector clocks, and compare events
 #[derive(Debug, Args)]
 pub(super) struct TraceArguments {
-    /// Traces of nodes, directories of them, or the directory of a run made with --trace-nodes
+    /// Node trace files, directories that contain them, or the directory of a run recorded with
+    /// --trace-nodes
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Say which of two events came first; an event is named like n1:57, the 57th of node 1
+    /// Print which of two events happened first. n1:57 means the 57th event of node n1
     #[arg(long, num_args = 2, value_names = ["EVENT", "EVENT"])]
     order: Vec<Name>,
-    /// Print the events of all nodes in one causal order
+    /// Print the events of all nodes in a causally consistent order
     #[arg(long)]
     merge: bool,
-    /// Write the traces to this file, for ShiViz
+    /// Export the traces to this file in ShiViz format
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     shiviz: Option<PathBuf>,
 }
@@ -38,7 +39,7 @@ pub(super) fn run(arguments: &TraceArguments) -> Exit {
         }
     };
     for file in &traces.cut_off {
-        tell!("{}: the last line is cut off, and left out", file.display());
+        tell!("{}: ignoring the last line, which is truncated", file.display());
     }
     let verified = match verify(&traces) {
         Ok(verified) => verified,
@@ -75,15 +76,15 @@ fn show(
         print_text(&lines.collect::<String>());
     }
     if let [one, other] = arguments.order[..] {
-        let find = |name| traces.get(name).ok_or_else(|| format!("there is no event {name}"));
+        let find = |name| traces.get(name).ok_or_else(|| format!("unknown event {name}"));
         let (one, other) = (find(one)?, find(other)?);
-        let said = match order(one, other) {
+        let relation = match order(one, other) {
             Order::Same => "they are the same event",
             Order::Before => "the first happened before the second",
             Order::After => "the second happened before the first",
             Order::Concurrent => "they are concurrent: neither could have influenced the other",
         };
-        print_text(&format!("{}\n{}\n{said}\n", line(one), line(other)));
+        print_text(&format!("{}\n{}\n{relation}\n", line(one), line(other)));
     } else if !arguments.merge {
         print_text(&summary(traces, verified));
     }
@@ -111,10 +112,12 @@ fn summary(traces: &Traces, verified: Verified) -> String {
     }
     let Verified { events, sent, received, believed } = verified;
     text += &format!(
-        "\nThe clocks of all {events} events are right: {received} receipts of {sent} messages.\n"
+        "\nThe clocks of all {events} events are right: {sent} messages sent, {received} received.\n"
     );
     if believed > 0 {
-        text += &format!("Of {believed} more receipts the sender's trace is not there.\n");
+        text += &format!(
+            "{believed} more received messages are unverified: the sender's trace is missing.\n"
+        );
     }
     text
 }

@@ -1,4 +1,5 @@
-//! `rashomon zoo`: hunts every planted bug in the simulator, and sees that no control is reported.
+//! `rashomon zoo`: searches for every planted bug in the simulator, and checks that no control is
+//! reported.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,57 +15,60 @@ use super::{complain, duration, print_json, print_text};
 use crate::exit::Exit;
 use crate::zoo::{Effort, Fate, Report, hunt_until, table};
 
-/// Test the tester: every planted bug must be found in simulated runs, and no control reported
+/// Self-test: check that the simulator finds every planted bug
+///
+/// Also runs the controls, which are harmless changes that must not be reported. Exits with 1 if a
+/// bug is missed or a control is reported.
 #[derive(Debug, Args)]
 pub(super) struct ZooArguments {
-    /// Only these bugs or controls, with commas; see `rashomon list bugs`
+    /// Comma-separated bugs or controls to run. See `rashomon list bugs`. Default: all
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     bug: Vec<String>,
-    /// Number of threads; if not given, one per processor
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    /// Number of threads. Default: one per CPU
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// The most real time to spend on one bug
-    #[arg(long, default_value = "60s", value_parser = duration::parse)]
+    /// Maximum wall-clock time to search for each bug
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration::parse)]
     time_limit: Duration,
-    /// Number of seeds to run of each control
+    /// Number of seeds to run for each control
     #[arg(long, default_value_t = 200, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     control_seeds: u64,
-    /// How long the clients work in each run, in virtual time
-    #[arg(long, default_value = "10s", value_parser = duration::parse)]
-    run: Duration,
+    /// Duration of each run's workload, in virtual time
+    #[arg(long, alias = "run", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
+    run_duration: Duration,
     /// Print the results as JSON on standard output
     #[arg(long)]
     json: bool,
 }
 
 pub(super) fn run(arguments: &ZooArguments) -> Exit {
-    let wanted = match wanted(&arguments.bug) {
-        Ok(wanted) => wanted,
+    let selected = match selected(&arguments.bug) {
+        Ok(selected) => selected,
         Err(unknown) => {
             complain(&unknown, Some("see `rashomon list bugs`"));
             return Exit::Usage;
         }
     };
-    let processors = || thread::available_parallelism().map_or(1, usize::from);
+    let cpus = || thread::available_parallelism().map_or(1, usize::from);
     let effort = Effort {
-        jobs: arguments.jobs.map_or_else(processors, usize::from),
+        jobs: arguments.jobs.map_or_else(cpus, usize::from),
         time_limit: arguments.time_limit,
         control_seeds: arguments.control_seeds,
-        run: arguments.run,
+        run: arguments.run_duration,
         ..Effort::default()
     };
     let stop = Arc::new(AtomicBool::new(false));
-    let signals = match Signals::listen_beside(stop.clone()) {
+    let signals = match Signals::listen_on_thread(stop.clone()) {
         Ok(signals) => signals,
         Err(error) => {
             complain(&error, None);
             return Exit::Infrastructure;
         }
     };
-    match visit(&wanted, effort, &stop) {
+    match hunt_all(&selected, effort, &stop) {
         Ok(reports) => {
-            let ending = finish(&reports, arguments);
-            signals.exit().map_or(ending, |signal| signal.worst(ending))
+            let exit = print_reports(&reports, arguments);
+            signals.exit().map_or(exit, |signal| signal.worst(exit))
         }
         Err(error) => {
             complain(&error, None);
@@ -73,8 +77,8 @@ pub(super) fn run(arguments: &ZooArguments) -> Exit {
     }
 }
 
-/// The entries of these names; all of them if none is given.
-fn wanted(names: &[String]) -> Result<Vec<(Store, &'static Mutant)>, UnknownName> {
+/// Looks up the catalogue entries for `names`. Returns all entries if `names` is empty.
+fn selected(names: &[String]) -> Result<Vec<(Store, &'static Mutant)>, UnknownName> {
     let all = || Store::ALL.iter().flat_map(|store| store.mutants().map(|entry| (*store, entry)));
     if names.is_empty() {
         return Ok(all().collect());
@@ -85,20 +89,20 @@ fn wanted(names: &[String]) -> Result<Vec<(Store, &'static Mutant)>, UnknownName
     names.iter().map(find).collect()
 }
 
-fn visit(
-    wanted: &[(Store, &'static Mutant)],
+fn hunt_all(
+    selected: &[(Store, &'static Mutant)],
     effort: Effort,
     stop: &AtomicBool,
 ) -> Result<Vec<Report>, rashomon_simulator::verdict::SeedError> {
     let mut reports = Vec::new();
-    for (number, (store, mutant)) in wanted.iter().enumerate() {
+    for (number, (store, mutant)) in selected.iter().enumerate() {
         let report = hunt_until(*store, mutant, effort, stop)?;
-        // Whom nobody had time to look for has not escaped.
+        // An interrupted search does not count as a missed bug.
         if stop.load(Ordering::Relaxed) && report.fate != Fate::Caught {
             break;
         }
         let Report { fate, seeds, wall_s, .. } = &report;
-        let (at, of) = (number + 1, wanted.len());
+        let (at, of) = (number + 1, selected.len());
         let plural = if *seeds == 1 { "" } else { "s" };
         let fate = fate.as_str();
         tell!("{at:3}/{of}  {}: {fate} after {seeds} seed{plural}, {wall_s:.2} s", mutant.name);
@@ -107,22 +111,22 @@ fn visit(
     Ok(reports)
 }
 
-fn finish(reports: &[Report], arguments: &ZooArguments) -> Exit {
+fn print_reports(reports: &[Report], arguments: &ZooArguments) -> Exit {
     let good = reports.iter().all(|report| report.fate.is_good());
     if arguments.json {
         let control_seeds = arguments.control_seeds;
-        print_json(&Visit { schema: 1, good, control_seeds, reports });
+        print_json(&Summary { schema: 1, good, control_seeds, reports });
     } else {
         print_text(&table::render(reports, arguments.control_seeds));
     }
     if good { Exit::Valid } else { Exit::Violation }
 }
 
-/// A visit to the zoo, for programs.
+/// The `--json` output.
 #[derive(Serialize)]
-struct Visit<'a> {
+struct Summary<'a> {
     schema: u32,
-    /// Whether every mutant was caught and no control reported.
+    /// Whether every planted bug was found and no control was reported.
     good: bool,
     control_seeds: u64,
     reports: &'a [Report],

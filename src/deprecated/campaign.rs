@@ -26,7 +26,7 @@ pub mod judge {
     use super::Recovery;
     use super::plan::Plan;
 
-    /// Checks `events`. With `all`, also checks guarantees that the store does not give.
+    /// Checks `events`. With `all`, also checks guarantees that the store does not claim.
     pub fn judge_events(
         plan: &Plan,
         events: &[Event],

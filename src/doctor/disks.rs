@@ -1,4 +1,5 @@
-//! Disk faults of any program: by file systems of their own, and by changed system calls.
+//! Probes disk faults for external stores, which use a loopback file system or intercepted system
+//! calls.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -6,19 +7,19 @@ use std::path::Path;
 
 use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, Fsyncs, Volume};
 
-use super::folder::Folder;
-use super::nodes::idler;
-use super::{Area, Failure, Finding, Trial, wrong};
+use super::nodes::start_idle_process;
+use super::scratch::ScratchDir;
+use super::{Area, Failure, Finding, ProbeResult, fail};
 
-pub(super) async fn findings(folder: &Folder) -> Vec<Finding> {
-    let (path, leases) = (folder.path().to_owned(), folder.leases().clone());
-    let volume = tokio::task::spawn_blocking(move || volume(&path, &leases)).await;
+pub(super) async fn findings(scratch: &ScratchDir) -> Vec<Finding> {
+    let (path, journal) = (scratch.path().to_owned(), scratch.journal().clone());
+    let volume = tokio::task::spawn_blocking(move || volume(&path, &journal)).await;
     let volume = volume.unwrap_or_else(|error| Err(error.into()));
     vec![
         Finding::of(
             Area::Disks,
             "power cut, hang, full, read-only",
-            needing(
+            with_requirements(
                 volume,
                 "root, permission to mount, loop devices and ext4 (BLK_DEV_LOOP, EXT4_FS)",
             ),
@@ -26,25 +27,26 @@ pub(super) async fn findings(folder: &Folder) -> Vec<Finding> {
         Finding::of(
             Area::Disks,
             "fsync late, failing or lying",
-            needing(
-                fsyncs(folder.leases()).await,
+            with_requirements(
+                fsyncs(scratch.journal()).await,
                 "permission to trace processes (ptrace), and strace 4.26 or later",
             ),
         ),
     ]
 }
 
-/// Says beside an error what is needed, unless the error says so itself.
-fn needing(trial: Trial, needs: &str) -> Trial {
-    trial.map_err(|error| match error.downcast_ref() {
+/// Appends the requirements `needs` to a failed probe's error, unless the error already names them.
+fn with_requirements(probe: ProbeResult, needs: &str) -> ProbeResult {
+    probe.map_err(|error| match error.downcast_ref() {
         Some(DiskError::Missing { .. } | DiskError::Root { .. }) => error,
         _ => format!("{error}; needs {needs}").into(),
     })
 }
 
-/// A small file system, and every fault that it can have.
-fn volume(folder: &Path, leases: &CleanupJournal) -> Trial {
-    let mut volume = Volume::create(&folder.join("at"), &folder.join("image"), 16 << 20, leases)?;
+/// Creates a small file system and tries every volume fault on it.
+fn volume(scratch: &Path, journal: &CleanupJournal) -> ProbeResult {
+    let mut volume =
+        Volume::create(&scratch.join("at"), &scratch.join("image"), 16 << 20, journal)?;
     let path = volume.path().to_owned();
     let mut kept = File::create(path.join("kept"))?;
     kept.write_all(b"kept")?;
@@ -55,38 +57,38 @@ fn volume(folder: &Path, leases: &CleanupJournal) -> Trial {
     volume.cut_power()?;
     volume.restore_power()?;
     if fs::read(path.join("kept"))? != b"kept" || path.join("lost").exists() {
-        return wrong("a power cut did not lose what was not synced, and that alone");
+        return fail("a power loss did not discard exactly the unsynced data");
     }
     volume.freeze()?;
     volume.thaw()?;
     volume.fill()?;
-    refused(&volume, ErrorKind::StorageFull)?;
+    expect_write_error(&volume, ErrorKind::StorageFull)?;
     volume.clear()?;
     volume.make_read_only()?;
-    refused(&volume, ErrorKind::ReadOnlyFilesystem)?;
+    expect_write_error(&volume, ErrorKind::ReadOnlyFilesystem)?;
     volume.make_writable()?;
     fs::write(path.join("more"), [0; 1 << 16])?;
-    Ok("an ext4 in a file lost unsynced data, hung, was full and was read-only".to_owned())
+    Ok("a loopback ext4 volume lost unsynced data, hung, filled up and became read-only".to_owned())
 }
 
-/// Whether a write is refused in that way.
-fn refused(volume: &Volume, kind: ErrorKind) -> Result<(), Failure> {
+/// Checks that a write to `volume` fails with `kind`.
+fn expect_write_error(volume: &Volume, kind: ErrorKind) -> Result<(), Failure> {
     match fs::write(volume.path().join("more"), [0; 1 << 16]) {
         Err(error) if error.kind() == kind => Ok(()),
         Err(error) => Err(error.into()),
-        Ok(()) => wrong(format!("a write went well where it was to fail: {kind}")),
+        Ok(()) => fail(format!("a write succeeded, but should have failed with: {kind}")),
     }
 }
 
-/// A process that is traced.
-async fn fsyncs(leases: &CleanupJournal) -> Trial {
-    let mut process = idler(leases)?;
-    let Some(pid) = process.pid() else { return wrong("a process ended at once") };
-    let leases = leases.clone();
+/// Checks that a process can be traced, which fsync faults require.
+async fn fsyncs(journal: &CleanupJournal) -> ProbeResult {
+    let mut process = start_idle_process(journal)?;
+    let Some(pid) = process.pid() else { return fail("the test process exited immediately") };
+    let journal = journal.clone();
     let held = tokio::task::spawn_blocking(move || {
-        Fsyncs::seize(pid, FsyncFault::Failing, &leases)?.release()
+        Fsyncs::seize(pid, FsyncFault::Failing, &journal)?.release()
     });
     held.await??;
     process.kill().await?;
-    Ok("a running process was traced, and released".to_owned())
+    Ok("attached to a running process with ptrace, and detached".to_owned())
 }

@@ -1,4 +1,5 @@
-//! Faults of links by a network for each node: each is tried on two hosts and observed by sockets.
+//! Probes network faults between network namespaces. Each fault is injected between two hosts and
+//! observed through sockets.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -10,25 +11,25 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::hosts::{Hosts, HostsError, sandbox, sandbox_of_root};
 use rashomon_nemesis::{Action, CleanupJournal, Identity, Node};
 
-use super::{Area, Failure, Finding, Trial, sandbox_obstacle, wrong};
+use super::{Area, Failure, Finding, ProbeResult, fail, sandbox_obstacle};
 
 const N1: Node = Node(1);
 const N2: Node = Node(2);
 /// How long to wait for a packet that should arrive.
-const PATIENCE: Duration = Duration::from_secs(5);
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a packet that should not arrive.
-const SILENCE: Duration = Duration::from_millis(100);
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Runs this program again where hosts can be made, and returns what it found there; nothing of a trial
-/// that was stopped.
+/// Re-executes this binary in a sandbox, and returns the results of the network probes there. An
+/// interrupted sandbox contributes no results.
 pub(super) async fn findings(
     root: bool,
-    leases: &CleanupJournal,
+    journal: &CleanupJournal,
     stop: &AtomicBool,
 ) -> Vec<Finding> {
-    let again = async |area, inside, sandbox: Result<Command, Failure>| {
+    let probe_in = async |area, inside, sandbox: Result<Command, Failure>| {
         let findings = match sandbox {
-            Ok(sandbox) => run_again(sandbox, inside, leases, stop).await,
+            Ok(sandbox) => run_in_sandbox(sandbox, inside, journal, stop).await,
             Err(error) => Err(error),
         };
         findings.unwrap_or_else(|error| vec![Finding::of(area, "all", Err(error))])
@@ -37,35 +38,39 @@ pub(super) async fn findings(
         Ok(program) => program,
         Err(error) => return vec![Finding::of(Area::Hosts, "all", Err(error.into()))],
     };
-    let mut findings = again(Area::Hosts, "hosts", in_sandbox(&program).await).await;
+    let mut findings = probe_in(Area::Hosts, "hosts", rootless_sandbox(&program).await).await;
     if !stop.load(Ordering::Relaxed) {
         let as_root = match root {
-            // In a sandbox, too: nothing of it is left on the machine, nor touches its network.
+            // Root uses a sandbox too, so that the probes leave nothing behind and do not touch the
+            // machine's network.
             true => sandbox_of_root(&program).map_err(Failure::from),
-            false => wrong("needs root; in a sandbox it does not"),
+            false => {
+                fail("needs root (optional: the same faults also run in a sandbox without root)")
+            }
         };
-        findings.extend(again(Area::HostsAsRoot, "hosts-as-root", as_root).await);
+        findings.extend(probe_in(Area::HostsAsRoot, "hosts-as-root", as_root).await);
     }
     findings
 }
 
-async fn run_again(
+async fn run_in_sandbox(
     sandbox: Command,
     inside: &str,
-    leases: &CleanupJournal,
+    journal: &CleanupJournal,
     stop: &AtomicBool,
 ) -> Result<Vec<Finding>, Failure> {
     let mut command = tokio::process::Command::from(sandbox);
-    command.args(["doctor", "--inside", inside]).envs(leases.mark());
+    command.args(["doctor", "--inside", inside]).envs(journal.mark());
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    // Ctrl-C on the terminal is for the doctor outside, which then ends this one.
+    // With its own process group, the child does not receive a terminal Ctrl-C. This process kills
+    // it instead.
     let child = command.process_group(0).kill_on_drop(true).spawn()?;
     let identity = Identity::of(child.id().unwrap_or_default());
     let mut output = std::pin::pin!(child.wait_with_output());
     let output = tokio::select! {
         output = &mut output => output?,
-        () = until(stop) => {
-            // All that is inside ends with it, and then so does its output.
+        () = wait_for_stop(stop) => {
+            // Killing the sandbox ends every process in it, which closes its output.
             identity.kill()?;
             output.await?;
             return Ok(Vec::new());
@@ -73,59 +78,60 @@ async fn run_again(
     };
     match serde_json::from_slice(&output.stdout) {
         Ok(findings) => Ok(findings),
-        Err(_) => wrong(said(&output)),
+        Err(_) => fail(error_output(&output)),
     }
 }
 
-async fn until(stop: &AtomicBool) {
+async fn wait_for_stop(stop: &AtomicBool) {
     while !stop.load(Ordering::Relaxed) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-async fn in_sandbox(program: &Path) -> Result<Command, Failure> {
-    let tried = tokio::process::Command::from(sandbox(Path::new("true"))?).output().await?;
-    if tried.status.success() {
+async fn rootless_sandbox(program: &Path) -> Result<Command, Failure> {
+    let result = tokio::process::Command::from(sandbox(Path::new("true"))?).output().await?;
+    if result.status.success() {
         return Ok(sandbox(program)?);
     }
-    wrong(format!("no sandbox: {}; {}", said(&tried), sandbox_obstacle()))
+    fail(format!("no sandbox could be created: {}; {}", error_output(&result), sandbox_obstacle()))
 }
 
-fn said(output: &Output) -> String {
-    let said = String::from_utf8_lossy(&output.stderr).trim().replace('\n', "; ");
-    if said.is_empty() { format!("it ended with {}", output.status) } else { said }
+fn error_output(output: &Output) -> String {
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().replace('\n', "; ");
+    if stderr.is_empty() { format!("the process ended with {}", output.status) } else { stderr }
 }
 
-/// Tries all faults of a link. Must run where hosts can be made.
-pub(super) async fn trials(area: Area) -> Vec<Finding> {
+/// Probes every network fault. Must run with permission to create network namespaces.
+pub(super) async fn probe_all(area: Area) -> Vec<Finding> {
     let mut hosts = match Hosts::open([N1, N2]).await {
         Ok(hosts) => hosts,
         Err(error @ HostsError::Missing { .. }) => {
             return vec![Finding::of(area, "all", Err(error.into()))];
         }
         Err(error) => {
-            let needs = "needs root, and permission to make network namespaces and bridges";
-            return vec![Finding::of(area, "all", wrong(format!("{error}; {needs}")))];
+            let needs = "needs root, and permission to create network namespaces and bridges";
+            return vec![Finding::of(area, "all", fail(format!("{error}; {needs}")))];
         }
     };
     let addresses = format!("two hosts, {} and {}", hosts.address(N1), hosts.address(N2));
     let mut findings = vec![Finding::of(area, "a network for each node", Ok(addresses))];
-    for (fault, line, kernel, trial) in TRIALS {
-        let tried =
-            attempt(&mut hosts, line, trial).await.map_err(|error| match error.downcast_ref() {
-                Some(HostsError::Missing { .. }) => error,
-                _ => format!("{error}; the kernel needs {kernel}").into(),
-            });
-        findings.push(Finding::of(area, fault, tried));
+    for (fault, line, kernel, probe) in PROBES {
+        let result = inject_and_observe(&mut hosts, line, probe).await;
+        let result = result.map_err(|error| match error.downcast_ref() {
+            Some(HostsError::Missing { .. }) => error,
+            _ => format!("{error}; the kernel needs {kernel}").into(),
+        });
+        findings.push(Finding::of(area, fault, result));
     }
     findings
 }
 
 /// Observes a fault with sockets at both ends of a link.
-type Look = fn(&mut Ends) -> Trial;
+type Observer = fn(&mut Endpoints) -> ProbeResult;
 
-/// The faults, each with its step of a schedule, what it needs of the kernel, and how it is observed.
-const TRIALS: [(&str, &str, &str, Look); 7] = [
+/// For each fault: its name, its schedule step, the kernel features it needs, and the function that
+/// observes it.
+const PROBES: [(&str, &str, &str, Observer); 7] = [
     ("cut", "cut n1 -> n2", "nftables for bridges (NF_TABLES_BRIDGE)", cut),
     ("lose", "lose n1 -> n2 at 50%", "random numbers in nftables (NFT_NUMGEN)", lose),
     ("strand", "strand n1 -> n2", "INET_DIAG_DESTROY", strand),
@@ -135,48 +141,55 @@ const TRIALS: [(&str, &str, &str, Look); 7] = [
     ("reset", "reset n1 -> n2", "NFT_REJECT and NFT_LIMIT", reset),
 ];
 
-async fn attempt(hosts: &mut Hosts, line: &str, trial: Look) -> Trial {
-    let mut ends = Ends::open(hosts)?;
-    let Action::Link(trouble, grudge) = line.parse()? else { return wrong("not about links") };
-    let struck = hosts.strike(trouble, &grudge).await;
-    let seen = match struck {
-        Ok(()) => trial(&mut ends),
+async fn inject_and_observe(hosts: &mut Hosts, line: &str, probe: Observer) -> ProbeResult {
+    let mut endpoints = Endpoints::open(hosts)?;
+    let Action::Link(fault, links) = line.parse()? else { return fail("not a network fault") };
+    let injected = hosts.strike(fault, &links).await;
+    let observed = match injected {
+        Ok(()) => probe(&mut endpoints),
         Err(error) => Err(error.into()),
     };
     hosts.heal().await?;
-    let seen = seen?;
-    if ends.passed(1, PATIENCE, false)? == 0 {
-        return wrong(format!("{seen}; but nothing passed when it was mended"));
+    let observed = observed?;
+    if endpoints.count_delivered(1, ARRIVAL_TIMEOUT, false)? == 0 {
+        return fail(format!("{observed}; but no packet arrived after the fault was healed"));
     }
-    Ok(seen)
+    Ok(observed)
 }
 
-/// Sockets at both ends of a link: for datagrams, and those of a connection.
-struct Ends {
+/// UDP sockets and a TCP connection at both ends of a link.
+struct Endpoints {
     near: UdpSocket,
     far: UdpSocket,
     stream: TcpStream,
     accepted: TcpStream,
 }
 
-impl Ends {
+impl Endpoints {
     fn open(hosts: &Hosts) -> Result<Self, Failure> {
         let bind = |node| hosts.within(node, || UdpSocket::bind((hosts.address(node), 0)));
         let listener = hosts.within(N2, || TcpListener::bind((hosts.address(N2), 0)))??;
         let address = listener.local_addr()?;
-        let stream = hosts.within(N1, || TcpStream::connect_timeout(&address, PATIENCE))??;
+        let stream =
+            hosts.within(N1, || TcpStream::connect_timeout(&address, ARRIVAL_TIMEOUT))??;
         let (accepted, _) = listener.accept()?;
         for end in [&stream, &accepted] {
-            end.set_read_timeout(Some(PATIENCE))?;
+            end.set_read_timeout(Some(ARRIVAL_TIMEOUT))?;
         }
-        Ok(Ends { near: bind(N1)??, far: bind(N2)??, stream, accepted })
+        Ok(Endpoints { near: bind(N1)??, far: bind(N2)??, stream, accepted })
     }
 
-    /// Sends so many datagrams over the link, or back, and says how many arrive.
-    fn passed(&self, count: u32, patience: Duration, back: bool) -> Result<u32, Failure> {
-        let (from, to) = if back { (&self.far, &self.near) } else { (&self.near, &self.far) };
+    /// Sends `count` datagrams from n1 to n2, or from n2 to n1 if `reverse` is set. Returns the
+    /// number that arrive.
+    fn count_delivered(
+        &self,
+        count: u32,
+        timeout: Duration,
+        reverse: bool,
+    ) -> Result<u32, Failure> {
+        let (from, to) = if reverse { (&self.far, &self.near) } else { (&self.near, &self.far) };
         let (target, mut arrived) = (to.local_addr()?, 0);
-        to.set_read_timeout(Some(patience))?;
+        to.set_read_timeout(Some(timeout))?;
         for _ in 0..count {
             from.send_to(b"?", target)?;
         }
@@ -187,78 +200,83 @@ impl Ends {
     }
 }
 
-fn cut(ends: &mut Ends) -> Trial {
-    let (there, back) = (ends.passed(10, SILENCE, false)?, ends.passed(10, PATIENCE, true)?);
-    match (there, back) {
-        (0, 10) => Ok("10 of 10 packets were lost, and none of 10 the other way".to_owned()),
-        _ => wrong(format!("{there} of 10 packets passed, and {back} of 10 the other way")),
+fn cut(endpoints: &mut Endpoints) -> ProbeResult {
+    let (forward, reverse) = (
+        endpoints.count_delivered(10, SILENCE_TIMEOUT, false)?,
+        endpoints.count_delivered(10, ARRIVAL_TIMEOUT, true)?,
+    );
+    match (forward, reverse) {
+        (0, 10) => {
+            Ok("10 of 10 packets were dropped, and 0 of 10 in the reverse direction".to_owned())
+        }
+        _ => fail(format!("{forward} of 10 packets arrived, and {reverse} of 10 in reverse")),
     }
 }
 
-fn lose(ends: &mut Ends) -> Trial {
-    let lost = 100 - ends.passed(100, SILENCE, false)?;
+fn lose(endpoints: &mut Endpoints) -> ProbeResult {
+    let lost = 100 - endpoints.count_delivered(100, SILENCE_TIMEOUT, false)?;
     match lost {
-        1..100 => Ok(format!("{lost} of 100 packets were lost, where half was asked for")),
-        _ => wrong(format!("{lost} of 100 packets were lost, where half was asked for")),
+        1..100 => Ok(format!("{lost} of 100 packets were dropped (target: 50%)")),
+        _ => fail(format!("{lost} of 100 packets were dropped (target: 50%)")),
     }
 }
 
-fn strand(ends: &mut Ends) -> Trial {
-    let gone = ends.accepted.read(&mut [0]).is_err();
-    ends.stream.write_all(b"?")?;
-    ends.stream.set_read_timeout(Some(SILENCE))?;
-    let read = ends.stream.read(&mut [0]);
+fn strand(endpoints: &mut Endpoints) -> ProbeResult {
+    let gone = endpoints.accepted.read(&mut [0]).is_err();
+    endpoints.stream.write_all(b"?")?;
+    endpoints.stream.set_read_timeout(Some(SILENCE_TIMEOUT))?;
+    let read = endpoints.stream.read(&mut [0]);
     let open = read.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
     match (open, gone) {
-        (true, true) => Ok("a connection was open at one end and gone at the other".to_owned()),
-        (false, _) => wrong("the end of a connection that was to stay was told"),
-        (true, false) => wrong("a connection stayed open at the end where it was to go (`ss -K`)"),
+        (true, true) => Ok("a connection was half-open: closed at one end only".to_owned()),
+        (false, _) => fail("the end of the connection that should stay open noticed the close"),
+        (true, false) => fail("`ss -K` did not close its end of the connection"),
     }
 }
 
-fn slow(ends: &mut Ends) -> Trial {
+fn slow(endpoints: &mut Endpoints) -> ProbeResult {
     let mut times = Vec::new();
     for _ in 0..5 {
         let start = Instant::now();
-        if ends.passed(1, PATIENCE, false)? == 0 {
-            return wrong("a packet that was to be late was lost");
+        if endpoints.count_delivered(1, ARRIVAL_TIMEOUT, false)? == 0 {
+            return fail("a packet was dropped instead of delayed");
         }
         times.push(start.elapsed());
     }
     times.sort();
     let ms = times[2].as_secs_f64() * 1e3;
-    let seen = format!("packets took {ms:.1} ms, where 40 ms were asked for");
-    if ms >= 40.0 { Ok(seen) } else { wrong(seen) }
+    let observed = format!("packets took {ms:.1} ms (target: 40 ms)");
+    if ms >= 40.0 { Ok(observed) } else { fail(observed) }
 }
 
-fn hold(ends: &mut Ends) -> Trial {
-    match ends.passed(1, SILENCE, false)? {
-        0 => Ok("a packet waited, and came when all was mended".to_owned()),
-        _ => wrong("a packet that was to wait passed"),
+fn hold(endpoints: &mut Endpoints) -> ProbeResult {
+    match endpoints.count_delivered(1, SILENCE_TIMEOUT, false)? {
+        0 => Ok("a packet was held, and delivery resumed after healing".to_owned()),
+        _ => fail("a packet was delivered instead of held"),
     }
 }
 
-fn limit(ends: &mut Ends) -> Trial {
+fn limit(endpoints: &mut Endpoints) -> ProbeResult {
     let start = Instant::now();
-    let mut taken = vec![0; 100_000];
-    let Ends { stream, accepted, .. } = ends;
+    let mut received = vec![0; 100_000];
+    let Endpoints { stream, accepted, .. } = endpoints;
     std::thread::scope(|scope| -> Result<(), Failure> {
         let sent = scope.spawn(|| stream.write_all(&vec![0; 100_000]));
-        accepted.read_exact(&mut taken)?;
+        accepted.read_exact(&mut received)?;
         sent.join().unwrap_or(Ok(()))?;
         Ok(())
     })?;
     let ms = start.elapsed().as_secs_f64() * 1e3;
-    let seen = format!("100 kB took {ms:.0} ms, where 200 kB a second were asked for");
-    if ms >= 250.0 { Ok(seen) } else { wrong(seen) }
+    let observed = format!("100 kB took {ms:.0} ms (target: 200 kB/s)");
+    if ms >= 250.0 { Ok(observed) } else { fail(observed) }
 }
 
-fn reset(ends: &mut Ends) -> Trial {
-    ends.stream.write_all(b"?")?;
-    match ends.stream.read(&mut [0]) {
+fn reset(endpoints: &mut Endpoints) -> ProbeResult {
+    endpoints.stream.write_all(b"?")?;
+    match endpoints.stream.read(&mut [0]) {
         Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => {
             Ok("a connection was reset by its next message".to_owned())
         }
-        _ => wrong("a connection was not reset by its next message"),
+        _ => fail("a connection was not reset by its next message"),
     }
 }

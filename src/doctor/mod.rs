@@ -1,109 +1,111 @@
-//! Which faults this machine can do, found out by trying each of them, and what the others need.
+//! Determines which faults work on this machine by trying each one, and reports what the others
+//! require.
 //!
-//! Nothing that runs on the machine already is touched. What is broken are processes, namespaces and
-//! files made for the purpose; they are removed at the end, also after a signal. If the doctor is killed,
-//! `rashomon heal` removes them by the journal in its folder.
+//! The probes only affect processes, namespaces and files created for them. These are removed at
+//! the end, even after a signal. If the process is killed, `rashomon heal` removes them using the
+//! journal in the scratch directory.
 
 #[cfg(target_os = "linux")]
+mod clocks;
+#[cfg(target_os = "linux")]
 mod disks;
-mod folder;
 #[cfg(target_os = "linux")]
 mod hosts;
 mod namespaces;
 mod nodes;
-#[cfg(target_os = "linux")]
-mod programs;
+mod scratch;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use folder::Folder;
 use rashomon_harness::system::System;
+use scratch::ScratchDir;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use folder::heal_left;
 pub(crate) use namespaces::{apparmor_profile, sandbox_obstacle};
+pub(crate) use scratch::heal_abandoned;
 
-/// Why a fault does not work.
+/// The reason that a fault does not work.
 pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// What was observed when a fault was tried.
-pub(crate) type Trial = Result<String, Failure>;
+/// The result of trying a fault: a description of the observed effect, or the failure.
+pub(crate) type ProbeResult = Result<String, Failure>;
 
-/// What has the fault, and how it is done.
+/// A group of faults that share a target and an injection mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Area {
-    /// The program that the nodes of a system run.
+    /// The binary that a store's nodes run.
     Program,
-    /// Links between nodes of built-in stores, which are proxies.
+    /// Network faults for built-in stores, injected by TCP proxies.
     Links,
-    /// Processes of any program.
+    /// Process faults for any store.
     Processes,
-    /// Clocks and disks of nodes of built-in stores.
+    /// Clock and disk faults for built-in stores.
     Nodes,
-    /// A network for each node, in a sandbox without root.
+    /// Network faults for any store, using one network namespace per node in an unprivileged
+    /// sandbox.
     Hosts,
-    /// The same as root.
+    /// Like [`Area::Hosts`], but with root privileges.
     HostsAsRoot,
-    /// Clocks of any program.
+    /// Clock faults for any store.
     Clocks,
-    /// Disks of any program.
+    /// Disk faults for any store.
     Disks,
 }
 
 impl Area {
-    /// What it is about, for people.
+    /// Returns the heading shown for this area.
     pub fn title(self) -> &'static str {
         match self {
-            Area::Program => "the program of the nodes",
-            Area::Links => "links of built-in stores, by proxies",
-            Area::Processes => "processes of any program",
-            Area::Nodes => "clocks and disks of built-in stores",
-            Area::Hosts => "links of any program, by a network for each node, without root",
-            Area::HostsAsRoot => "links of any program, by a network for each node, as root",
-            Area::Clocks => "clocks of any program",
-            Area::Disks => "disks of any program",
+            Area::Program => "node binary",
+            Area::Links => "network faults for built-in stores (TCP proxies)",
+            Area::Processes => "process faults for any store",
+            Area::Nodes => "clock and disk faults for built-in stores",
+            Area::Hosts => "network faults for any store (network namespaces, without root)",
+            Area::HostsAsRoot => "network faults for any store (network namespaces, as root)",
+            Area::Clocks => "clock faults for any store",
+            Area::Disks => "disk faults for any store",
         }
     }
 }
 
-/// Whether some faults work on this machine.
+/// The result of probing one fault, or a group of related faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// What has the faults.
+    /// The area that the faults belong to.
     pub area: Area,
-    /// The faults, as they are called in schedules if they can be there.
+    /// Names of the faults, using their schedule verbs where they have one.
     pub faults: String,
-    /// Whether they worked.
+    /// Whether the faults work.
     pub can: bool,
-    /// What was observed, or what went wrong and what is needed.
+    /// The observed effect, or the error and the missing requirement.
     pub said: String,
 }
 
-/// What was found on a machine.
+/// The results of all probes on one machine.
 #[derive(Clone, Debug, Serialize)]
 pub struct Diagnosis {
-    /// The version of this form.
+    /// Schema version of the JSON output.
     pub schema: u32,
     /// The operating system.
     pub system: &'static str,
-    /// The processor's architecture.
+    /// The CPU architecture.
     pub architecture: &'static str,
-    /// The release of the kernel, on Linux.
+    /// The kernel release, on Linux.
     pub kernel: Option<String>,
-    /// Whether everything was tried as root.
+    /// Whether the probes ran as root.
     pub root: bool,
-    /// Whether everything was tried: a signal may have come before.
+    /// Whether all probes ran. `false` if a signal interrupted them.
     pub complete: bool,
-    /// One for each fault, or for several that work alike.
+    /// One result per fault, or per group of faults with the same mechanism.
     pub findings: Vec<Finding>,
 }
 
 impl Finding {
-    pub(crate) fn of(area: Area, faults: &str, trial: Trial) -> Self {
-        let (can, said) = match trial {
+    pub(crate) fn of(area: Area, faults: &str, probe: ProbeResult) -> Self {
+        let (can, said) = match probe {
             Ok(said) => (true, said),
             Err(error) => (false, error.to_string()),
         };
@@ -111,20 +113,20 @@ impl Finding {
     }
 }
 
-/// Tries everything, or what there is time for until `stop` is set. When it returns, everything that it
-/// made is removed. Must be called within a tokio runtime of several threads with I/O and time enabled.
+/// Runs all probes, or stops early when `stop` is set. Everything created for the probes is removed
+/// before this returns. Must be called on a multi-threaded tokio runtime with I/O and time enabled.
 ///
 /// # Errors
-/// When there is no room for temporary files.
+/// Fails if the scratch directory cannot be created.
 pub async fn examine(stop: &AtomicBool) -> Result<Diagnosis, Failure> {
-    let folder = Folder::create()?;
+    let scratch = ScratchDir::create()?;
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").ok();
     #[cfg(unix)]
     let root = rustix::process::geteuid().is_root();
     #[cfg(not(unix))]
     let root = false;
-    let mut findings = nodes::findings(folder.leases()).await;
-    findings.extend(beyond(root, &folder, stop).await);
+    let mut findings = nodes::findings(scratch.journal()).await;
+    findings.extend(linux_findings(root, &scratch, stop).await);
     let kernel = kernel.map(|release| release.trim().to_owned());
     let (system, architecture) = (std::env::consts::OS, std::env::consts::ARCH);
     let complete = !stop.load(Ordering::Relaxed);
@@ -132,65 +134,68 @@ pub async fn examine(stop: &AtomicBool) -> Result<Diagnosis, Failure> {
 }
 
 #[cfg(target_os = "linux")]
-async fn beyond(root: bool, folder: &Folder, stop: &AtomicBool) -> Vec<Finding> {
-    let mut findings = hosts::findings(root, folder.leases(), stop).await;
+async fn linux_findings(root: bool, scratch: &ScratchDir, stop: &AtomicBool) -> Vec<Finding> {
+    let mut findings = hosts::findings(root, scratch.journal(), stop).await;
     if !stop.load(Ordering::Relaxed) {
-        findings.extend(programs::findings(folder.leases()).await);
-        findings.extend(disks::findings(folder).await);
+        findings.extend(clocks::findings(scratch.journal()).await);
+        findings.extend(disks::findings(scratch).await);
     }
     findings
 }
 
 #[cfg(not(target_os = "linux"))]
-async fn beyond(_root: bool, _folder: &Folder, _stop: &AtomicBool) -> Vec<Finding> {
+async fn linux_findings(_root: bool, _scratch: &ScratchDir, _stop: &AtomicBool) -> Vec<Finding> {
     let areas = [Area::Hosts, Area::HostsAsRoot, Area::Clocks, Area::Disks];
-    let linux = |area| Finding::of(area, "all", Err("only Linux has what it takes".into()));
+    let linux = |area| Finding::of(area, "all", Err("needs Linux".into()));
     areas.map(linux).into()
 }
 
-/// What is only found out inside a sandbox: `rashomon doctor` runs itself there.
+/// Runs the probes that need a sandbox. `rashomon doctor` calls this after re-executing itself in
+/// one.
 #[cfg(target_os = "linux")]
 pub async fn examine_inside(area: Area) -> Vec<Finding> {
-    hosts::trials(area).await
+    hosts::probe_all(area).await
 }
 
-/// Which parts of a diagnosis concern a system.
+/// Returns `true` if `area` is relevant to testing `system`.
 pub fn concerns(system: &dyn System, area: Area) -> bool {
     match area {
         Area::Program => true,
         Area::Processes | Area::Clocks | Area::Hosts => system.needs_hosts(),
         Area::Links | Area::Nodes => !system.needs_hosts(),
-        // They are for programs in tests of one's own.
+        // These are only for users' own tests of external binaries.
         Area::HostsAsRoot | Area::Disks => false,
     }
 }
 
-/// Whether a finding means that no node of a system can be started, as opposed to one fault being unavailable.
+/// Returns `true` if `finding` means that no node can start, rather than that one fault is
+/// unavailable.
 pub(crate) fn prevents_runs(finding: &Finding) -> bool {
     let is_about_all_hosts = finding.area == Area::Hosts && finding.faults == "all";
     !finding.can && (finding.area == Area::Program || is_about_all_hosts)
 }
 
-/// Whether the program of a system is installed, and its version; `None` if it needs none.
+/// Checks that the binary of `system` is installed, and reports its version. Returns `None` if the
+/// store needs no binary.
 pub fn find_program(system: &dyn System) -> Option<Finding> {
-    let trial = match system.program() {
+    let probe = match system.program() {
         Ok(None) => return None,
         Ok(Some(program)) => Ok(format!("{}{}", program.display(), version(&program))),
         Err(error) => Err(error.into()),
     };
-    Some(Finding::of(Area::Program, &system.name(), trial))
+    Some(Finding::of(Area::Program, &system.name(), probe))
 }
 
-/// What a program says of its version, behind a comma.
+/// Returns `", "` followed by the first line of `program --version`, or an empty string.
 fn version(program: &Path) -> String {
-    let said = Command::new(program).arg("--version").stdin(Stdio::null()).output();
-    let said = said.map(|output| output.stdout).unwrap_or_default();
-    let said = String::from_utf8_lossy(&said);
-    said.lines().next().map_or(String::new(), |line| format!(", {line}"))
+    let output = Command::new(program).arg("--version").stdin(Stdio::null()).output();
+    let output = output.map(|it| it.stdout).unwrap_or_default();
+    let output = String::from_utf8_lossy(&output);
+    output.lines().next().map_or(String::new(), |line| format!(", {line}"))
 }
 
-/// An error with this text.
+/// Returns an error with `message`.
 #[cfg(target_os = "linux")]
-pub(crate) fn wrong<T>(words: impl Into<String>) -> Result<T, Failure> {
-    Err(words.into().into())
+pub(crate) fn fail<T>(message: impl Into<String>) -> Result<T, Failure> {
+    Err(message.into().into())
 }

@@ -1,4 +1,5 @@
-//! Finds the kernel setting that forbids user namespaces, and gives the command that allows them.
+//! Finds the kernel setting that forbids user namespaces, and suggests the command that allows
+//! them.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +9,7 @@ use rashomon_harness::shell::quote;
 const PROFILE: &str = include_str!("../../deploy/apparmor/rashomon");
 
 /// The path of the binary in [`PROFILE`].
-const USUAL_PATH: &str = "/usr/local/bin/rashomon";
+const DEFAULT_PATH: &str = "/usr/local/bin/rashomon";
 
 /// Returns what the sandbox needs on this machine, as a phrase that begins with "needs".
 pub(crate) fn sandbox_obstacle() -> String {
@@ -16,7 +17,7 @@ pub(crate) fn sandbox_obstacle() -> String {
     obstacle(&|setting| fs::read_to_string(Path::new("/proc/sys").join(setting)).ok(), &binary)
 }
 
-/// `read` returns the contents of a file below `/proc/sys`.
+/// Implements [`sandbox_obstacle`]. `read` returns the contents of a file under `/proc/sys`.
 fn obstacle(read: &dyn Fn(&str) -> Option<String>, binary: &Path) -> String {
     let is = |setting: &str, value: &str| read(setting).is_some_and(|it| it.trim() == value);
     if is("user/max_user_namespaces", "0") {
@@ -38,7 +39,8 @@ fn obstacle(read: &dyn Fn(&str) -> Option<String>, binary: &Path) -> String {
 
 /// Returns an AppArmor profile that allows `binary` to create user namespaces.
 pub(crate) fn apparmor_profile(binary: &Path) -> String {
-    // `?` matches any one byte but a slash, so no character of the path is taken for AppArmor's syntax.
+    // Replace unusual bytes with `?`, which matches any byte but a slash, so that no part of the
+    // path is parsed as AppArmor syntax.
     let literal = |byte: &u8| match byte {
         b'/' | b'.' | b'-' | b'_' | b' ' | b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' => {
             char::from(*byte)
@@ -46,7 +48,7 @@ pub(crate) fn apparmor_profile(binary: &Path) -> String {
         _ => '?',
     };
     let path: String = binary.as_os_str().as_encoded_bytes().iter().map(literal).collect();
-    PROFILE.replace(USUAL_PATH, &path)
+    PROFILE.replace(DEFAULT_PATH, &path)
 }
 
 #[cfg(test)]

@@ -1,41 +1,42 @@
-//! Faults of links of built-in stores, and of any process: by proxies and signals.
+//! Probes the proxy-based network faults of built-in stores, and the process faults of any store.
 
 use std::time::Duration;
 
 use rashomon_nemesis::{CleanupJournal, Launch, Links, Node, NodeProcess};
 
-use super::{Area, Failure, Finding, Trial};
+use super::{Area, Failure, Finding, ProbeResult};
 
-pub(super) async fn findings(leases: &CleanupJournal) -> Vec<Finding> {
+pub(super) async fn findings(journal: &CleanupJournal) -> Vec<Finding> {
     let links = "cut, hold, slow, lose, limit, reset, strand";
-    let told = "the nodes do this by themselves".to_owned();
+    let built_in = "always available: the built-in nodes implement these faults".to_owned();
     vec![
         Finding::of(Area::Links, links, proxies().await),
-        Finding::of(Area::Processes, "kill, stop, pause, throttle", signals(leases).await),
-        Finding::of(Area::Processes, "squeeze", memory(leases).await),
-        Finding::of(Area::Nodes, "leap, drift, strobe, stall, fill, balk, unplug", Ok(told)),
+        Finding::of(Area::Processes, "kill, stop, pause, throttle", signals(journal).await),
+        Finding::of(Area::Processes, "squeeze", memory(journal).await),
+        Finding::of(Area::Nodes, "leap, drift, strobe, stall, fill, balk, unplug", Ok(built_in)),
     ]
 }
 
-async fn proxies() -> Trial {
+async fn proxies() -> ProbeResult {
     let links = Links::open([Node(1), Node(2)]).await?;
     links.shut().await;
     Ok("two proxies listened on 127.0.0.1".to_owned())
 }
 
-/// A process that does nothing, and ends by itself when this one does: it reads what nobody writes.
-pub(super) fn idler(leases: &CleanupJournal) -> Result<NodeProcess, Failure> {
+/// Starts an idle process. It blocks reading a pipe from this process, so it exits when this
+/// process does.
+pub(super) fn start_idle_process(journal: &CleanupJournal) -> Result<NodeProcess, Failure> {
     let launch = Launch {
         program: "cat".into(),
         args: Vec::new(),
         log: "/dev/null".into(),
         data: "/nonexistent".into(),
     };
-    Ok(NodeProcess::start_under(Node(1), launch, leases)?)
+    Ok(NodeProcess::start_under(Node(1), launch, journal)?)
 }
 
-async fn signals(leases: &CleanupJournal) -> Trial {
-    let mut process = idler(leases)?;
+async fn signals(journal: &CleanupJournal) -> ProbeResult {
+    let mut process = start_idle_process(journal)?;
     let sent = [("SIGSTOP", process.pause().await?), ("SIGCONT", process.resume()?)];
     for (signal, was_sent) in sent {
         if !was_sent {
@@ -46,10 +47,10 @@ async fn signals(leases: &CleanupJournal) -> Trial {
     Ok("a process was stopped, continued and killed".to_owned())
 }
 
-async fn memory(leases: &CleanupJournal) -> Trial {
-    let mut process = idler(leases)?;
+async fn memory(journal: &CleanupJournal) -> ProbeResult {
+    let mut process = start_idle_process(journal)?;
     process.squeeze()?;
     process.free().await?;
     process.kill().await?;
-    Ok("a process was limited to the memory it had, and freed".to_owned())
+    Ok("a memory limit was applied to a process, and lifted".to_owned())
 }

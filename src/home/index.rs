@@ -1,13 +1,15 @@
-//! What runs there are below a directory.
+//! An index of the runs in a directory.
 //!
-//! Results are large, and a directory may have ten thousand runs. So a line of each is kept in `index.json`, and
-//! only what has changed since is read. The file can be deleted at any time: everything in it comes from the runs.
-//! It is replaced by a rename, so that any number of processes may use it at once.
+//! Result files are large and a directory may hold ten thousand runs, so `index.json` caches a
+//! summary of each run and only changed runs are read again. The file is only a cache and can be
+//! deleted at any time. It is replaced by an atomic rename, so any number of processes can use it
+//! concurrently.
 //!
-//! It is no database, because that was not better. With 10,000 runs, `rashomon runs` takes 280 ms of a processor,
-//! most of them to see whether files have changed. Of these, reading the index takes 47 ms, and would take 54 ms from
-//! redb. Adding one run to a file takes 31 ms, and 1 ms in redb; so the file is written only when a hundredth of the
-//! runs has changed, which comes to less for each. Until then those few are read again, at 0.4 ms each.
+//! An embedded database was measured and was no better. With 10,000 runs, `rashomon runs` takes 280
+//! ms of CPU time, mostly to check whether files have changed. Reading the index takes 47 ms of
+//! that, compared with 54 ms from redb. Adding one run takes 31 ms, compared with 1 ms in redb, so
+//! the file is rewritten only once 1% of the runs have changed, which is cheaper per run. Until
+//! then, the changed runs are read again at 0.4 ms each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
@@ -30,26 +32,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::output::Output;
 
-/// The name of the index.
+/// File name of the index.
 const FILE: &str = "index.json";
 
-/// The version of its form. An index of another one is made anew: what [`Entry`] has gained is not in it.
+/// Schema version of the index. An index with another version is rebuilt, because it may lack
+/// fields of [`Entry`].
 const SCHEMA: u32 = 1;
 
-/// The index is written when more than this fraction of its runs has changed: one in a hundred.
-const ONE_IN: usize = 100;
+/// The index is rewritten when more than one in this many runs has changed.
+const REWRITE_RATIO: usize = 100;
 
-/// The index as a file.
+/// The contents of the index file.
 #[derive(Serialize, Deserialize)]
-struct Saved<R> {
+struct IndexFile<R> {
     schema: u32,
     runs: R,
 }
 
-/// A history that has not grown for so long belongs to a run that was killed.
-const STILL: Duration = Duration::from_secs(20);
+/// A run without results counts as aborted once its history has not grown for this long.
+const ABORTED_AFTER: Duration = Duration::from_secs(20);
 
-/// When a file was written, and how long it is: whether it is still the same.
+/// Modification time and size of a file, used to detect changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Stamp {
     ns: u64,
@@ -67,38 +70,38 @@ impl Stamp {
     }
 }
 
-/// What is known of a run.
+/// The cached summary of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Known {
+struct CachedRun {
     stamp: Stamp,
-    /// `None` if its results or its plan cannot be read.
+    /// `None` if the run's results or plan cannot be read.
     entry: Option<Entry>,
 }
 
-impl Known {
+impl CachedRun {
     fn is_running(&self) -> bool {
         self.entry.as_ref().is_some_and(|entry| entry.state == State::Running)
     }
 }
 
-/// The runs below a directory.
+/// An index of the runs and campaigns in a directory.
 #[derive(Debug)]
 pub struct Index {
-    place: PathBuf,
-    runs: BTreeMap<String, Known>,
+    directory: PathBuf,
+    runs: BTreeMap<String, CachedRun>,
     campaigns: BTreeMap<String, (Stamp, Campaign)>,
-    /// The directories that have runs right below them, as they were when they were read.
+    /// The directories that directly contain runs, with their stamps at the last refresh.
     parents: Vec<(PathBuf, Stamp)>,
-    /// How many runs have changed since the index was written.
+    /// Number of runs that have changed since the index file was written.
     unsaved: usize,
 }
 
-/// What has changed.
+/// The changes found by [`Index::refresh`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct News {
-    /// Runs that are new, or have changed.
+    /// New or changed runs.
     pub runs: Vec<Entry>,
-    /// Runs that are not there any more.
+    /// Names of the runs that were removed.
     pub gone: Vec<String>,
     /// All campaigns, if any has changed.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -106,77 +109,79 @@ pub struct News {
 }
 
 impl News {
-    /// Whether nothing has changed.
+    /// Returns `true` if nothing has changed.
     pub fn is_empty(&self) -> bool {
         self.runs.is_empty() && self.gone.is_empty() && self.campaigns.is_none()
     }
 }
 
 impl Index {
-    /// Reads what there is below a directory.
-    pub fn open(place: &Path) -> Self {
-        let text = fs::read(place.join(FILE)).unwrap_or_default();
-        let saved = serde_json::from_slice::<Saved<_>>(&text).ok();
-        let mut runs: BTreeMap<String, Known> =
+    /// Loads the index of `directory` and brings it up to date.
+    pub fn open(directory: &Path) -> Self {
+        let text = fs::read(directory.join(FILE)).unwrap_or_default();
+        let saved = serde_json::from_slice::<IndexFile<_>>(&text).ok();
+        let mut runs: BTreeMap<String, CachedRun> =
             saved.filter(|it| it.schema == SCHEMA).map(|it| it.runs).unwrap_or_default();
-        // The index may have come with someone else's directory. `refresh` keeps only keys that it finds in the
-        // listing, so an entry that has its key's name cannot lead elsewhere.
-        // A run that another release could not read is read again.
-        runs.retain(|name, known| known.entry.as_ref().is_some_and(|entry| entry.run == *name));
-        let (place, campaigns) = (place.to_owned(), BTreeMap::new());
-        let mut index = Index { place, runs, campaigns, parents: Vec::new(), unsaved: 0 };
+        // The index file may come from someone else. `refresh` keeps only keys that exist in the
+        // directory, so an entry whose name equals its key cannot point outside it. Unreadable runs
+        // are dropped too, so that they are retried: another release may have written the index.
+        runs.retain(|name, cached| cached.entry.as_ref().is_some_and(|entry| entry.run == *name));
+        let (directory, campaigns) = (directory.to_owned(), BTreeMap::new());
+        let mut index = Index { directory, runs, campaigns, parents: Vec::new(), unsaved: 0 };
         index.refresh();
         index
     }
 
-    /// Whether something goes on: a run, or directories are not as they were. It looks at few files, however many runs
-    /// there are, and may miss what changes inside one.
+    /// Returns `true` if a run is in progress, or a directory of runs has changed. The check reads
+    /// few files regardless of the number of runs, so it can miss a change inside a run's
+    /// directory.
     pub fn is_stirred(&self) -> bool {
-        self.runs.values().any(Known::is_running)
-            || self.parents.iter().any(|(path, stamp)| logs(path) != *stamp)
+        self.runs.values().any(CachedRun::is_running)
+            || self.parents.iter().any(|(path, stamp)| directory_stamp(path) != *stamp)
     }
 
-    /// Reads what has changed.
+    /// Reads the runs and campaigns that have changed, and returns the changes.
     pub fn refresh(&mut self) -> News {
-        let found = Found::below(&self.place);
-        self.parents = found.parents.iter().map(|path| (path.clone(), logs(path))).collect();
+        let found = Listing::scan(&self.directory);
+        self.parents =
+            found.parents.iter().map(|path| (path.clone(), directory_stamp(path))).collect();
         let changed = |(run, path): &(String, PathBuf)| {
             let stamp = last_written(&RunDir::open(path));
-            let is_same = |known: &Known| known.stamp == stamp && !known.is_running();
+            let is_same = |cached: &CachedRun| cached.stamp == stamp && !cached.is_running();
             let is_known = self.runs.get(run).is_some_and(is_same);
             (!is_known).then(|| (run.clone(), read(run, path)))
         };
-        let changed: Vec<(String, Known)> = found.runs.par_iter().filter_map(changed).collect();
-        let there: BTreeSet<&String> = found.runs.iter().map(|(run, _)| run).collect();
+        let changed: Vec<(String, CachedRun)> = found.runs.par_iter().filter_map(changed).collect();
+        let present: BTreeSet<&String> = found.runs.iter().map(|(run, _)| run).collect();
         let gone: Vec<String> =
-            self.runs.keys().filter(|run| !there.contains(run)).cloned().collect();
+            self.runs.keys().filter(|run| !present.contains(run)).cloned().collect();
         gone.iter().for_each(|run| {
             self.runs.remove(run);
         });
-        let mut news = News { gone, ..News::default() };
-        for (run, known) in changed {
-            if self.runs.get(&run) != Some(&known) {
-                self.unsaved += usize::from(!known.is_running());
-                news.runs.extend(known.entry.clone());
-                self.runs.insert(run, known);
+        let mut changes = News { gone, ..News::default() };
+        for (run, cached) in changed {
+            if self.runs.get(&run) != Some(&cached) {
+                self.unsaved += usize::from(!cached.is_running());
+                changes.runs.extend(cached.entry.clone());
+                self.runs.insert(run, cached);
             }
         }
         if self.refresh_campaigns(&found.campaigns) {
-            news.campaigns = Some(self.campaigns());
+            changes.campaigns = Some(self.campaigns());
         }
-        self.unsaved += news.gone.len();
-        if self.unsaved > self.runs.len() / ONE_IN {
+        self.unsaved += changes.gone.len();
+        if self.unsaved > self.runs.len() / REWRITE_RATIO {
             self.save();
             self.unsaved = 0;
         }
-        news
+        changes
     }
 
     fn refresh_campaigns(&mut self, found: &[(String, PathBuf)]) -> bool {
         let mut has_changed = false;
         for (name, path) in found {
-            let stamp = logs(path);
-            if self.campaigns.get(name).is_some_and(|(known, _)| *known == stamp) {
+            let stamp = directory_stamp(path);
+            if self.campaigns.get(name).is_some_and(|(cached, _)| *cached == stamp) {
                 continue;
             }
             if let Ok(loaded) = Loaded::read(path) {
@@ -193,36 +198,36 @@ impl Index {
         has_changed || self.campaigns.len() < before
     }
 
-    /// Nobody needs the index: where it cannot be written, all is read again.
+    /// Writes the index file. Errors are ignored, because the file is only a cache.
     fn save(&self) {
-        if !Output::Index.may_replace(&self.place.join(FILE)) {
+        if !Output::Index.may_replace(&self.directory.join(FILE)) {
             return;
         }
-        let runs = self.runs.iter().filter(|(_, known)| !known.is_running());
+        let runs = self.runs.iter().filter(|(_, cached)| !cached.is_running());
         let runs = runs.collect::<BTreeMap<_, _>>();
-        let text = serde_json::to_vec(&Versioned::new(Saved { schema: SCHEMA, runs }));
-        let fresh = self.place.join(format!("{FILE}.{}.tmp", std::process::id()));
-        let write = |text: Vec<u8>| fs::File::create_new(&fresh)?.write_all(&text);
+        let text = serde_json::to_vec(&Versioned::new(IndexFile { schema: SCHEMA, runs }));
+        let temporary = self.directory.join(format!("{FILE}.{}.tmp", std::process::id()));
+        let write = |text: Vec<u8>| fs::File::create_new(&temporary)?.write_all(&text);
         let written = text.is_ok_and(|text| write(text).is_ok());
-        if !written || fs::rename(&fresh, self.place.join(FILE)).is_err() {
-            let _ = fs::remove_file(&fresh);
+        if !written || fs::rename(&temporary, self.directory.join(FILE)).is_err() {
+            let _ = fs::remove_file(&temporary);
         }
     }
 
-    /// The runs, the latest first.
+    /// Returns the runs, newest first.
     pub fn runs(&self) -> Vec<Entry> {
         let mut runs: Vec<Entry> =
-            self.runs.values().filter_map(|known| known.entry.clone()).collect();
+            self.runs.values().filter_map(|cached| cached.entry.clone()).collect();
         runs.sort_by(|one, other| (other.at, &other.run).cmp(&(one.at, &one.run)));
         runs
     }
 
     /// Returns the names of the runs that are not listed, because their results or plan cannot be read.
     pub fn unreadable(&self) -> impl Iterator<Item = &str> {
-        self.runs.iter().filter(|(_, known)| known.entry.is_none()).map(|(name, _)| name.as_str())
+        self.runs.iter().filter(|(_, cached)| cached.entry.is_none()).map(|(name, _)| name.as_str())
     }
 
-    /// The campaigns, the latest first.
+    /// Returns the campaigns, newest first.
     pub fn campaigns(&self) -> Vec<Campaign> {
         let mut all: Vec<Campaign> =
             self.campaigns.values().map(|(_, campaign)| campaign.clone()).collect();
@@ -230,29 +235,29 @@ impl Index {
         all
     }
 
-    /// All of it.
+    /// Returns all runs and campaigns, for the home page.
     pub fn home(&self) -> Home {
-        let place = self.place.display().to_string();
-        Home { place, runs: self.runs(), campaigns: self.campaigns() }
+        let directory = self.directory.display().to_string();
+        Home { place: directory, runs: self.runs(), campaigns: self.campaigns() }
     }
 }
 
-/// Directories, by their names below that of all runs.
+/// The run and campaign directories under a root, with their relative names.
 #[derive(Default)]
-struct Found {
+struct Listing {
     parents: Vec<PathBuf>,
     runs: Vec<(String, PathBuf)>,
     campaigns: Vec<(String, PathBuf)>,
 }
 
-impl Found {
-    /// Runs, comparisons and campaigns; the last two are directories of runs.
-    fn below(place: &Path) -> Self {
-        let mut found = Found { parents: vec![place.to_owned()], ..Found::default() };
-        if place.join("campaign.json").is_file() {
-            found.campaigns.push((String::new(), place.to_owned()));
+impl Listing {
+    /// Scans `directory` for runs, including those inside campaigns and comparisons.
+    fn scan(directory: &Path) -> Self {
+        let mut found = Listing { parents: vec![directory.to_owned()], ..Listing::default() };
+        if directory.join("campaign.json").is_file() {
+            found.campaigns.push((String::new(), directory.to_owned()));
         }
-        for (name, path) in directories(place) {
+        for (name, path) in directories(directory) {
             if is_run(&path) {
                 found.runs.push((name, path));
                 continue;
@@ -271,9 +276,9 @@ impl Found {
     }
 }
 
-/// The directories in one, without links such as `latest`.
-fn directories(place: &Path) -> Vec<(String, PathBuf)> {
-    let entries = fs::read_dir(place).into_iter().flatten().flatten();
+/// Returns the subdirectories of `directory`, without symlinks such as `latest`.
+fn directories(directory: &Path) -> Vec<(String, PathBuf)> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let entries = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     entries.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect()
 }
@@ -287,8 +292,9 @@ fn stamp(file: &Path) -> Option<Stamp> {
     fs::metadata(file).ok().map(|file| Stamp::of(&file))
 }
 
-/// When a directory or a file in it was last written, and how much they hold.
-fn logs(path: &Path) -> Stamp {
+/// Returns the latest modification time and the total size of a directory and the files directly in
+/// it.
+fn directory_stamp(path: &Path) -> Stamp {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
     let stamps = files.filter_map(|entry| stamp(&entry.path()));
@@ -298,59 +304,61 @@ fn logs(path: &Path) -> Stamp {
     })
 }
 
-/// When the last run of a campaign ended, in seconds since 1970. Other files beside its records, such as the index, may
-/// be younger.
+/// Returns the time at which a campaign's last run ended, in seconds since the Unix epoch. Only its
+/// logs count, because other files, such as the index, may be newer.
 fn last_record(campaign: &Path) -> u64 {
     let entries = fs::read_dir(campaign).into_iter().flatten().flatten().map(|it| it.path());
     let records = entries.filter(|path| path.extension().is_some_and(|it| it == "jsonl"));
     records.filter_map(|path| stamp(&path)).map(Stamp::seconds).max().unwrap_or(0)
 }
 
-/// When a run's results were written, or what there is without them.
+/// Returns the stamp of a run's results, or else of its history, or else of its plan.
 fn last_written(run: &RunDir) -> Stamp {
     let history = || stamp(Rotated::parts(&run.history()).ok()?.last()?);
     stamp(&run.results()).or_else(history).or_else(|| stamp(&run.plan())).unwrap_or_default()
 }
 
-fn read(run: &str, path: &Path) -> Known {
+fn read(run: &str, path: &Path) -> CachedRun {
     let directory = RunDir::open(path);
     let stamp = last_written(&directory);
     let Ok(text) = fs::read(directory.results()) else {
-        return Known { stamp, entry: unfinished(run, &directory, stamp) };
+        return CachedRun { stamp, entry: unfinished(run, &directory, stamp) };
     };
     let results = Results::from_json(&text).ok();
     let entry = results.map(|results| Entry::of(run.to_owned(), stamp.seconds(), &results));
-    Known { stamp, entry }
+    CachedRun { stamp, entry }
 }
 
-/// A run without results: it goes on, or was killed.
+/// Builds the entry of a run without results, which is either in progress or was killed.
 fn unfinished(run: &str, directory: &RunDir, at: Stamp) -> Option<Entry> {
     let written = UNIX_EPOCH + Duration::from_nanos(at.ns);
-    let is_still = SystemTime::now().duration_since(written).is_ok_and(|since| since > STILL);
+    let is_aborted =
+        SystemTime::now().duration_since(written).is_ok_and(|since| since > ABORTED_AFTER);
     PlanFile::read(&directory.plan()).ok().map(|PlanFile { plan, .. }| Entry {
         run: run.to_owned(),
         at: at.seconds(),
-        state: if is_still { State::Aborted } else { State::Running },
+        state: if is_aborted { State::Aborted } else { State::Running },
         store: plan.store,
         workload: plan.workload.to_string(),
         faults: plan.faults.kinds().to_string().replace(',', " "),
         seed: plan.seed,
         operations: operations(&directory.history()).unwrap_or(0),
         cause: String::new(),
-        why: if is_still { "ended without results" } else { "" }.into(),
+        why: if is_aborted { "ended without results" } else { "" }.into(),
     })
 }
 
-/// How many operations a history has that may still grow; of a long one about how many, by its beginning.
+/// Estimates the number of operations in a history that may still be growing, by extrapolating from
+/// its first MiB.
 fn operations(history: &Path) -> io::Result<usize> {
-    const BEGINNING: u64 = 1 << 20;
+    const SAMPLE_BYTES: u64 = 1 << 20;
     let mut head = Vec::new();
-    fs::File::open(history)?.take(BEGINNING).read_to_end(&mut head)?;
+    fs::File::open(history)?.take(SAMPLE_BYTES).read_to_end(&mut head)?;
     let parts = Rotated::size(history)? as f64 / head.len().max(1) as f64;
     if history.extension().is_some_and(|extension| extension == "gz") {
-        let packed = mem::take(&mut head);
-        // The last member may not be whole.
-        let _ = MultiGzDecoder::new(&*packed).read_to_end(&mut head);
+        let compressed = mem::take(&mut head);
+        // The last gzip member may be truncated.
+        let _ = MultiGzDecoder::new(&*compressed).read_to_end(&mut head);
     }
     let events = head.iter().filter(|byte| **byte == b'\n').count();
     Ok((events as f64 * parts / 2.0) as usize)
@@ -367,7 +375,7 @@ mod tests {
     use rashomon_simulator::{RecordOptions, Settings, Simulated, Stores};
 
     fn run(parent: &Path, seed: u64) -> PathBuf {
-        let profile = Stores.profile("single", 1).expect("there is such a store");
+        let profile = Stores.profile("single", 1).expect("a known store");
         let settings = Settings {
             profile,
             bug: None,
@@ -381,14 +389,15 @@ mod tests {
             rate: 20.0,
             time_limit: Duration::from_secs(2),
         };
-        let mut run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("it can be run");
+        let mut run =
+            run_seed(&settings, seed, RecordOptions::NOTHING).expect("the seed can be simulated");
         let directory = run.write(parent).expect("it is writable");
         rashomon_report::save(&run.judged, &directory).expect("it is writable");
         directory.path().to_owned()
     }
 
     #[test]
-    fn what_changes_is_read_and_the_index_can_be_deleted() {
+    fn refresh_finds_changes_and_a_corrupt_index_is_rebuilt() {
         let parent = tempfile::tempdir().expect("a directory");
         let first = run(parent.path(), 1);
         let mut index = Index::open(parent.path());
@@ -397,27 +406,28 @@ mod tests {
         assert!(!index.is_stirred());
         run(parent.path(), 2);
         assert!(index.is_stirred());
-        let news = index.refresh();
-        assert_eq!(news.runs.iter().map(|entry| entry.seed).collect::<Vec<_>>(), [2]);
+        let changes = index.refresh();
+        assert_eq!(changes.runs.iter().map(|entry| entry.seed).collect::<Vec<_>>(), [2]);
         fs::remove_dir_all(&first).expect("it can be removed");
         assert_eq!(index.refresh().gone.len(), 1);
 
-        let told = Index::open(parent.path()).home();
+        let expected = Index::open(parent.path()).home();
         fs::write(parent.path().join(FILE), "torn").expect("it is writable");
-        assert_eq!(Index::open(parent.path()).home(), told);
+        assert_eq!(Index::open(parent.path()).home(), expected);
     }
 
     #[test]
-    fn the_index_is_not_written_for_every_run_and_not_trusted_in_another_form() {
+    fn index_writes_are_batched_and_other_schemas_are_ignored() {
         let parent = tempfile::tempdir().expect("a directory");
         let first = run(parent.path(), 1);
         let copy = |number: usize| {
             let path = parent.path().join(format!("copy-{number}"));
             fs::create_dir(&path).expect("it is writable");
-            fs::copy(first.join("results.json"), path.join("results.json")).expect("it is there");
+            fs::copy(first.join("results.json"), path.join("results.json"))
+                .expect("the file exists");
         };
-        (1..2 * ONE_IN).for_each(copy);
-        let saved = || fs::read_to_string(parent.path().join(FILE)).expect("it is there");
+        (1..2 * REWRITE_RATIO).for_each(copy);
+        let saved = || fs::read_to_string(parent.path().join(FILE)).expect("the file exists");
         let mut index = Index::open(parent.path());
         let before = saved();
         for (number, is_same) in [(1000, true), (1001, true), (1002, false)] {
@@ -433,43 +443,45 @@ mod tests {
     }
 
     #[test]
-    fn a_campaign_is_as_old_as_its_last_run_whatever_is_written_beside_it() {
-        let place = tempfile::tempdir().expect("a directory");
+    fn campaign_time_is_that_of_its_last_run() {
+        let directory = tempfile::tempdir().expect("a directory");
         let (manner, schema) = (Manner::Sim, campaign::Plan::SCHEMA);
         let (first, last, repeat, shards) = (1, 1, 1, 1);
         let plan = campaign::Plan { schema, manner, parts: vec![], first, last, repeat, shards };
-        campaign::Log::open(place.path(), &plan, campaign::Shard::WHOLE).expect("a log");
-        let records = fs::File::options().append(true).open(place.path().join("runs.jsonl"));
+        campaign::Log::open(directory.path(), &plan, campaign::Shard::WHOLE).expect("a log");
+        let records = fs::File::options().append(true).open(directory.path().join("runs.jsonl"));
         let at = UNIX_EPOCH + Duration::from_secs(1_700_000_000);
-        records.and_then(|file| file.set_modified(at)).expect("it can be set");
-        assert_eq!(Index::open(place.path()).campaigns()[0].at, 1_700_000_000);
+        records.and_then(|file| file.set_modified(at)).expect("the modification time can be set");
+        assert_eq!(Index::open(directory.path()).campaigns()[0].at, 1_700_000_000);
     }
 
     #[test]
     fn operations_of_a_long_run_are_estimated() {
         let directory = tempfile::tempdir().expect("a directory");
         let lines = "{\"an event of\":\"forty bytes or so\"}\n".repeat(200_000);
-        let [plain, packed] =
+        let [plain, compressed] =
             ["history.jsonl", "history.jsonl.gz"].map(|it| directory.path().join(it));
         fs::write(&plain, &lines).expect("it can be written");
         let mut gzip =
-            GzEncoder::new(fs::File::create(&packed).expect("a file"), Compression::none());
+            GzEncoder::new(fs::File::create(&compressed).expect("a file"), Compression::none());
         gzip.write_all(lines.as_bytes()).and_then(|()| gzip.finish()).expect("it can be written");
-        for file in [plain, packed] {
+        for file in [plain, compressed] {
             let estimated = operations(&file).expect("it can be read");
             assert!((99_000..101_000).contains(&estimated), "{estimated} of 100,000");
         }
     }
 
     #[test]
-    fn a_run_without_results_goes_on_or_was_killed() {
+    fn run_without_results_is_running_or_aborted() {
         let parent = tempfile::tempdir().expect("a directory");
         let path = run(parent.path(), 1);
-        fs::remove_file(path.join("results.json")).expect("it is there");
+        fs::remove_file(path.join("results.json")).expect("the file exists");
         assert_eq!(Index::open(parent.path()).runs()[0].state, State::Running);
-        let long_ago = SystemTime::now() - 2 * STILL;
+        let long_ago = SystemTime::now() - 2 * ABORTED_AFTER;
         let history = fs::File::options().append(true).open(path.join("history.jsonl"));
-        history.and_then(|file| file.set_modified(long_ago)).expect("it can be set");
+        history
+            .and_then(|file| file.set_modified(long_ago))
+            .expect("the modification time can be set");
         assert_eq!(Index::open(parent.path()).runs()[0].state, State::Aborted);
     }
 }

@@ -1,4 +1,4 @@
-//! A home for runs: what there is below a directory, and a page of it.
+//! The home page of a directory of runs: its index, its web server and its static export.
 
 pub mod index;
 pub mod server;

@@ -1,7 +1,9 @@
-//! The server of `rashomon serve`: the page of all runs, news of them, and their files to read.
+//! The web server of `rashomon serve`: the home page, live updates, and read-only access to run
+//! files.
 //!
-//! It listens on 127.0.0.1 by default, changes nothing, and gives nothing from outside its directory. Other pages in
-//! the same browser cannot read from it: it answers only to `localhost` and to the host that it listens on.
+//! It listens on 127.0.0.1 by default, never modifies a run, and serves nothing outside its
+//! directory. To prevent DNS rebinding, it responds only to requests for `localhost` or for the
+//! host that it listens on.
 
 use std::convert::Infallible;
 use std::fs;
@@ -24,25 +26,27 @@ use tokio::sync::broadcast;
 
 use super::index::{Index, News};
 
-/// How often is looked for news while a page is open.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between checks for changes while a page is open.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Every so many times all runs are looked at, also if nothing seems to go on.
-const THOROUGH: u32 = 10;
+/// Number of polls between full refreshes, which happen even if nothing appears to have changed.
+const FULL_REFRESH_POLLS: u32 = 10;
 
-/// The pages that are ours. Everything else is shown as text: a tested program may have written it.
+/// File names served as HTML. Everything else is served as plain text, because the store under test
+/// may have written it.
 const PAGES: [&str; 2] = ["report.html", "comparison.html"];
 
-/// A report may have come with someone else's run. Its scripts run, but in an origin of their own, so they cannot
-/// read other runs, and they load nothing. Our own pages add a stricter policy, with the hashes of their scripts.
+/// Content security policy for reports, which may come from someone else's run. Their scripts run
+/// in a separate origin, so they cannot read other runs, and they cannot load anything. Rashomon's
+/// own pages add a stricter policy with the hashes of their scripts.
 const PAGE_POLICY: &str = "sandbox allow-scripts; default-src 'none'; script-src 'unsafe-inline'; \
     style-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 #[derive(Clone)]
 struct Shared {
-    place: Arc<PathBuf>,
+    root: Arc<PathBuf>,
     index: Arc<Mutex<Index>>,
-    news: broadcast::Sender<String>,
+    updates: broadcast::Sender<String>,
 }
 
 impl Shared {
@@ -51,69 +55,69 @@ impl Shared {
     }
 }
 
-/// Serves a directory until the process ends; tells the port first.
+/// Serves `root` on 127.0.0.1 until the process exits. Calls `listening` with the port first.
 ///
 /// # Errors
-/// When the port cannot be had.
-pub async fn serve(place: &Path, port: u16, tell: impl FnOnce(u16)) -> std::io::Result<()> {
-    serve_on(place, "127.0.0.1", port, |address| tell(address.port())).await
+/// Fails if the port cannot be bound.
+pub async fn serve(root: &Path, port: u16, listening: impl FnOnce(u16)) -> std::io::Result<()> {
+    serve_on(root, "127.0.0.1", port, |address| listening(address.port())).await
 }
 
 /// Like [`serve`], on a given host name or address. Calls `listening` with the address first.
 ///
 /// # Errors
-/// When the host is unknown or the address cannot be bound.
+/// Fails if the host is unknown or the address cannot be bound.
 pub async fn serve_on(
-    place: &Path,
+    root: &Path,
     host: &str,
     port: u16,
     listening: impl FnOnce(SocketAddr),
 ) -> std::io::Result<()> {
-    let place = fs::canonicalize(place)?;
+    let root = fs::canonicalize(root)?;
     let listener = TcpListener::bind((host, port)).await.map_err(|error| {
         std::io::Error::new(error.kind(), format!("cannot listen on {host}, port {port}: {error}"))
     })?;
     let address = listener.local_addr()?;
     listening(address);
-    let bound = Bound { name: host.into(), address: address.ip() };
-    let (news, _) = broadcast::channel(64);
-    let index = Arc::new(Mutex::new(Index::open(&place)));
-    let shared = Shared { place: Arc::new(place), index, news };
-    tokio::spawn(look_for_news(shared.clone()));
+    let bound = BoundHost { name: host.into(), address: address.ip() };
+    let (updates, _) = broadcast::channel(64);
+    let index = Arc::new(Mutex::new(Index::open(&root)));
+    let shared = Shared { root: Arc::new(root), index, updates };
+    tokio::spawn(poll_for_changes(shared.clone()));
     let pages =
         Router::new().route("/", get(home)).route("/-/news", get(listen)).fallback(get(file));
     axum::serve(listener, pages.layer(from_fn_with_state(bound, guard)).with_state(shared)).await
 }
 
-async fn look_for_news(shared: Shared) {
-    for turn in (0..THOROUGH).cycle() {
-        tokio::time::sleep(INTERVAL).await;
-        if shared.news.receiver_count() == 0 {
+async fn poll_for_changes(shared: Shared) {
+    for poll in (0..FULL_REFRESH_POLLS).cycle() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        if shared.updates.receiver_count() == 0 {
             continue;
         }
-        let own = shared.clone();
+        let state = shared.clone();
         let refresh = move || {
-            let mut index = own.index();
-            if turn == 0 || index.is_stirred() { index.refresh() } else { News::default() }
+            let mut index = state.index();
+            if poll == 0 || index.is_stirred() { index.refresh() } else { News::default() }
         };
-        let news = tokio::task::spawn_blocking(refresh).await;
-        if let Some(news) = news.ok().filter(|news| !news.is_empty()) {
-            let text = serde_json::to_string(&news).expect("there are string keys only");
-            let _ = shared.news.send(text);
+        let updates = tokio::task::spawn_blocking(refresh).await;
+        if let Some(updates) = updates.ok().filter(|updates| !updates.is_empty()) {
+            let text = serde_json::to_string(&updates).expect("all map keys are strings");
+            let _ = shared.updates.send(text);
         }
     }
 }
 
 /// The host that the server listens on.
 #[derive(Clone)]
-struct Bound {
+struct BoundHost {
     name: Arc<str>,
     address: IpAddr,
 }
 
-impl Bound {
-    /// Whether a request with this `Host` header is answered. Unlike a name, an address cannot be rebound to this
-    /// machine by another site.
+impl BoundHost {
+    /// Returns `true` if a request with this `Host` header should be served. IP addresses are safe
+    /// to accept, because DNS rebinding only works with names.
     fn accepts(&self, host: &str) -> bool {
         let name = match host.strip_prefix('[') {
             Some(rest) => rest.split_once(']').map_or(rest, |(address, _)| address),
@@ -126,8 +130,9 @@ impl Bound {
     }
 }
 
-/// Refuses names that only lead here: a page of somebody else's may have such a name.
-async fn guard(State(bound): State<Bound>, request: Request, next: Next) -> Response {
+/// Rejects requests for unknown host names, which may be DNS rebinding attacks, and adds security
+/// headers to responses.
+async fn guard(State(bound): State<BoundHost>, request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     if !host.is_some_and(|host| bound.accepts(host)) {
         return (
@@ -144,7 +149,7 @@ async fn guard(State(bound): State<Bound>, request: Request, next: Next) -> Resp
     ] {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
-    // The home page and the listings have the rest of their policy inside them.
+    // The home page and the directory listings declare the rest of their policy in their HTML.
     let policy = HeaderValue::from_static("frame-ancestors 'none'");
     response.headers_mut().entry(header::CONTENT_SECURITY_POLICY).or_insert(policy);
     response
@@ -153,10 +158,10 @@ async fn guard(State(bound): State<Bound>, request: Request, next: Next) -> Resp
 async fn home(State(shared): State<Shared>) -> Html<String> {
     let page = tokio::task::spawn_blocking(move || {
         let mut index = shared.index();
-        let news = index.refresh();
-        if !news.is_empty() {
-            // Pages that are open already would miss it.
-            let _ = serde_json::to_string(&news).map(|text| shared.news.send(text));
+        let updates = index.refresh();
+        if !updates.is_empty() {
+            // Forward the changes to open pages, which would otherwise miss them.
+            let _ = serde_json::to_string(&updates).map(|text| shared.updates.send(text));
         }
         render(&index.home(), true)
     });
@@ -166,45 +171,46 @@ async fn home(State(shared): State<Shared>) -> Html<String> {
 async fn listen(
     State(shared): State<Shared>,
 ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
-    let news = unfold(shared.news.subscribe(), async |mut news| {
+    let updates = unfold(shared.updates.subscribe(), async |mut updates| {
         loop {
-            match news.recv().await {
-                Ok(text) => return Some((Ok(Event::default().data(text)), news)),
+            match updates.recv().await {
+                Ok(text) => return Some((Ok(Event::default().data(text)), updates)),
                 Err(broadcast::error::RecvError::Lagged(_)) => {}
                 Err(broadcast::error::RecvError::Closed) => return None,
             }
         }
     });
-    Sse::new(news).keep_alive(KeepAlive::default())
+    Sse::new(updates).keep_alive(KeepAlive::default())
 }
 
 async fn file(State(shared): State<Shared>, uri: Uri) -> Response {
     let read = move || {
-        let path = below(&shared.place, uri.path())?;
+        let path = resolve(&shared.root, uri.path())?;
         if path.is_dir() {
-            // Its links are relative, so its address ends like that of a directory.
+            // A listing has relative links, so its URL must end in a slash.
             let address = uri.path().strip_suffix('/');
             return match address {
-                Some(_) => Some(Html(listing(&shared.place, &path)?).into_response()),
+                Some(_) => Some(Html(listing(&shared.root, &path)?).into_response()),
                 None => Some(Redirect::temporary(&as_directory(uri.path())).into_response()),
             };
         }
-        let name = path.strip_prefix(&*shared.place).ok()?;
-        Some((kind(name), fs::read(&path).ok()?).into_response())
+        let name = path.strip_prefix(&*shared.root).ok()?;
+        Some((content_headers(name), fs::read(&path).ok()?).into_response())
     };
     match tokio::task::spawn_blocking(read).await {
         Ok(Some(response)) => response,
-        _ => (StatusCode::NOT_FOUND, "there is no such file\n").into_response(),
+        _ => (StatusCode::NOT_FOUND, "file not found\n").into_response(),
     }
 }
 
-/// Appends a slash to `path`. A browser would take what follows a leading `//` or `/\` for another host.
+/// Appends a slash to `path`. Also removes a leading `//` or `/\`, which a browser would treat as
+/// the start of another host name.
 fn as_directory(path: &str) -> String {
     format!("/{}/", path.trim_start_matches('/').replace('\\', "%5C"))
 }
 
-/// The page of a directory's files.
-fn listing(place: &Path, directory: &Path) -> Option<String> {
+/// Renders the file listing of `directory`.
+fn listing(root: &Path, directory: &Path) -> Option<String> {
     let entry = |entry: fs::DirEntry| {
         let file = entry.metadata().ok()?;
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -213,21 +219,22 @@ fn listing(place: &Path, directory: &Path) -> Option<String> {
     let mut files: Vec<(String, Option<u64>)> =
         fs::read_dir(directory).ok()?.flatten().filter_map(entry).collect();
     files.sort();
-    Some(render_files(&directory.strip_prefix(place).ok()?.to_string_lossy(), &files))
+    Some(render_files(&directory.strip_prefix(root).ok()?.to_string_lossy(), &files))
 }
 
-/// The file or directory that a path leads to, if that is below the directory, also after all links.
-fn below(place: &Path, path: &str) -> Option<PathBuf> {
-    let path = PathBuf::from(decoded(path.trim_start_matches('/'))?);
+/// Resolves the URL `path` to a file or directory inside `root`. Returns `None` if it lies outside,
+/// even through symlinks.
+fn resolve(root: &Path, path: &str) -> Option<PathBuf> {
+    let path = PathBuf::from(percent_decode(path.trim_start_matches('/'))?);
     if path.components().any(|part| !matches!(part, Component::Normal(_))) {
         return None;
     }
-    let real = fs::canonicalize(place.join(path)).ok()?;
-    (real.starts_with(place) && real != place).then_some(real)
+    let real = fs::canonicalize(root.join(path)).ok()?;
+    (real.starts_with(root) && real != root).then_some(real)
 }
 
-/// A path of an address without its escapes.
-fn decoded(path: &str) -> Option<String> {
+/// Percent-decodes a URL path.
+fn percent_decode(path: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(path.len());
     let mut rest = path.bytes();
     while let Some(byte) = rest.next() {
@@ -241,11 +248,12 @@ fn decoded(path: &str) -> Option<String> {
     String::from_utf8(bytes).ok().filter(|path| !path.contains('\0'))
 }
 
-/// What a file is, by its path below the directory of all runs.
-fn kind(path: &Path) -> HeaderMap {
+/// Returns the content type and security policy headers for `path`, which is relative to the served
+/// directory.
+fn content_headers(path: &Path) -> HeaderMap {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let is_of_a_node = path.components().any(|part| part.as_os_str() == "nodes");
-    let (kind, policy) = match PAGES.contains(&&*name) && !is_of_a_node {
+    let is_node_file = path.components().any(|part| part.as_os_str() == "nodes");
+    let (kind, policy) = match PAGES.contains(&&*name) && !is_node_file {
         true => ("text/html; charset=utf-8", PAGE_POLICY),
         false => ("text/plain; charset=utf-8", "default-src 'none'"),
     };
@@ -266,24 +274,25 @@ mod tests {
             ("::1", "::1", "[::1]:80", true),
             ("lab.invalid", "192.0.2.1", "LAB.invalid", true),
         ] {
-            let bound = Bound { name: name.into(), address: address.parse().expect("an address") };
+            let bound =
+                BoundHost { name: name.into(), address: address.parse().expect("an address") };
             assert_eq!(bound.accepts(host), is_accepted, "{host} on {name}");
         }
     }
 
     #[test]
-    fn no_path_leads_out() {
+    fn no_path_escapes_the_root() {
         let parent = tempfile::tempdir().expect("a directory");
-        let place = parent.path().join("runs");
-        fs::create_dir_all(place.join("a b")).expect("it is writable");
-        fs::write(place.join("a b/history.jsonl"), "inside").expect("it is writable");
+        let root = parent.path().join("runs");
+        fs::create_dir_all(root.join("a b")).expect("it is writable");
+        fs::write(root.join("a b/history.jsonl"), "inside").expect("it is writable");
         fs::write(parent.path().join("secret"), "outside").expect("it is writable");
-        let place = fs::canonicalize(place).expect("it is there");
-        assert!(below(&place, "/a%20b/history.jsonl").is_some());
+        let root = fs::canonicalize(root).expect("the directory exists");
+        assert!(resolve(&root, "/a%20b/history.jsonl").is_some());
         #[cfg(unix)]
-        std::os::unix::fs::symlink(parent.path().join("secret"), place.join("link"))
+        std::os::unix::fs::symlink(parent.path().join("secret"), root.join("link"))
             .expect("a link");
-        assert!(listing(&place, &place.join("a b")).is_some_and(|it| it.contains("history.jsonl")));
+        assert!(listing(&root, &root.join("a b")).is_some_and(|it| it.contains("history.jsonl")));
         for path in [
             "/../secret",
             "/%2e%2e/secret",
@@ -297,7 +306,7 @@ mod tests {
             "/%2",
             "/",
         ] {
-            assert_eq!(below(&place, path), None, "{path}");
+            assert_eq!(resolve(&root, path), None, "{path}");
         }
     }
 
@@ -310,11 +319,11 @@ mod tests {
     }
 
     #[test]
-    fn only_our_own_pages_are_pages() {
-        let of = |name: &str| kind(Path::new(name))[header::CONTENT_TYPE].clone();
+    fn only_reports_are_served_as_html() {
+        let of = |name: &str| content_headers(Path::new(name))[header::CONTENT_TYPE].clone();
         assert_eq!(of("x/report.html"), "text/html; charset=utf-8");
-        for evil in ["x/evil.html", "x/nodes/n1/report.html"] {
-            assert_eq!(of(evil), "text/plain; charset=utf-8");
+        for untrusted in ["x/evil.html", "x/nodes/n1/report.html"] {
+            assert_eq!(of(untrusted), "text/plain; charset=utf-8");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The same page as files, for any web server: with the reports and results that it links to.
+//! Exports the home page as a static site, with the reports and results that it links to.
 
 use std::fs;
 use std::io;
@@ -11,28 +11,30 @@ use rashomon_report::html::home::render;
 use super::index::Index;
 use crate::output::{self, Output, is_below};
 
-/// Writes the page of a directory of runs, and what it leads to. Gives how many runs there are.
+/// Writes the home page of the runs in `root` to `site`, and copies the files that it links to.
+/// Returns the number of runs.
 ///
 /// # Errors
-/// When a file cannot be read or written.
-pub fn write(place: &Path, site: &Path) -> io::Result<usize> {
+/// Fails if a file cannot be read or written.
+pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
     let page = site.join("index.html");
     Output::Page.check(&page)?;
     let is_site = page.is_file();
     // Copying a file onto itself would empty it.
-    let is_in_place = site.exists() && site.canonicalize()? == place.canonicalize()?;
-    let home = Index::open(place).home();
+    let is_in_place = site.exists() && site.canonicalize()? == root.canonicalize()?;
+    let home = Index::open(root).home();
     let examples = home.campaigns.iter().flat_map(|campaign| &campaign.kinds);
     let examples = examples.filter_map(|found| found.run.as_ref());
     let runs = home.runs.iter().map(|entry| &entry.run).chain(examples);
-    for run in runs.filter(|run| !is_in_place && is_below(place, run)) {
-        let (from, to) = (RunDir::open(place.join(run)), RunDir::open(site.join(run)));
+    for run in runs.filter(|run| !is_in_place && is_below(root, run)) {
+        let (from, to) = (RunDir::open(root.join(run)), RunDir::open(site.join(run)));
         output::create_below(site, run)?;
         let history = Rotated::parts(&from.history())?;
         for file in [from.report(), from.results(), from.plan()].iter().chain(&history) {
             if file.is_file() && !file.is_symlink() {
                 let copy = to.path().join(file.file_name().unwrap_or_default());
-                // The page is written last, so an interrupted command leaves only exact copies.
+                // An interrupted export has no `index.html`, which is written last, so also accept
+                // identical copies.
                 let is_ours = || is_site || fs::read(&copy).ok() == fs::read(file).ok();
                 if let Some(refusal) = output::refusal(&copy, "a part of an earlier site", is_ours)
                 {

@@ -1,12 +1,12 @@
-//! The zoo: every planted bug of a store is hunted in the simulator, and the controls with them. A
-//! tester is worth what it catches, and what it does not report.
+//! Mutation testing of Rashomon itself: searches the simulator for every planted bug (mutant), and
+//! runs the controls, which are harmless changes that must not be reported.
 //!
-//! A mutant whose entry names an anomaly must be caught by the verdict on what clients saw, and one
-//! whose entry names a guarantee by the verdict on that guarantee; their runs have no witness inside. A
-//! second search, with the invariants on and without a verdict, tells how soon they would have shown
-//! it. A control runs with both, and neither may find anything.
+//! A mutant whose catalogue entry names an anomaly or a guarantee must be found from the client
+//! history, so its runs have invariant checking turned off. A second search, with invariants on and
+//! no history check, measures how soon the invariants would have found it. A control runs with both
+//! checks, and neither may report anything.
 
-mod named;
+mod mechanisms;
 mod search;
 pub mod table;
 #[cfg(test)]
@@ -28,25 +28,25 @@ use rashomon_stores::catalogue::{Mutant, Shows, Store};
 use rashomon_systems::builtin;
 use serde::Serialize;
 
-use search::{Bounds, Found, least};
+use search::{Bounds, Found, lowest_seed};
 
-/// How long and how far to look.
+/// Limits for the search.
 #[derive(Clone, Copy, Debug)]
 pub struct Effort {
-    /// How many threads try seeds.
+    /// Number of threads.
     pub jobs: usize,
-    /// How long to look for a mutant, of real time.
+    /// Maximum wall-clock time to search for one mutant.
     pub time_limit: Duration,
-    /// How many seeds of a control to run.
+    /// Number of seeds to run for a control.
     pub control_seeds: u64,
-    /// The most seeds in which a broken invariant is looked for beside an anomaly.
+    /// Maximum number of seeds in the second search, which looks for an invariant violation.
     pub breach_seeds: u64,
-    /// How long clients work in a run, in the world's time.
+    /// Duration of each run's workload, in virtual time.
     pub run: Duration,
 }
 
 impl Default for Effort {
-    /// One thread; a minute a mutant, two hundred seeds a control, runs of ten seconds.
+    /// Returns one thread, one minute per mutant, 200 seeds per control, and ten-second runs.
     fn default() -> Self {
         Effort {
             jobs: 1,
@@ -58,22 +58,22 @@ impl Default for Effort {
     }
 }
 
-/// The fate of a mutant or control.
+/// The outcome for a mutant or control.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
-    /// A mutant that was caught, as it should be.
+    /// The mutant was found, as expected.
     Caught,
-    /// A mutant that was not.
+    /// The mutant was not found within the limits.
     Escaped,
-    /// A control that was left alone, as it should be.
+    /// The control was not reported, as expected.
     Clean,
-    /// A control that was reported.
+    /// The control was reported: a false positive.
     Flagged,
 }
 
 impl Fate {
-    /// The word for it.
+    /// Returns the name shown in tables. Unexpected outcomes are in upper case.
     pub fn as_str(self) -> &'static str {
         match self {
             Fate::Caught => "caught",
@@ -83,75 +83,80 @@ impl Fate {
         }
     }
 
-    /// Whether it is as it should be.
+    /// Returns `true` if the outcome is the expected one.
     pub fn is_good(self) -> bool {
         matches!(self, Fate::Caught | Fate::Clean)
     }
 }
 
-/// How the hunt for one mutant or control went.
+/// The result of the search for one mutant or control.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// Its entry in the catalogue.
+    /// The catalogue entry.
     #[serde(flatten)]
     pub mutant: Mutant,
-    /// What became of it.
+    /// The outcome.
     pub fate: Fate,
-    /// How many seeds were tried for it.
+    /// Number of seeds tried.
     pub seeds: u64,
-    /// The worlds' time that they took, in seconds.
+    /// Total virtual time of those seeds, in seconds.
     pub virtual_s: f64,
-    /// The real time that they took, in seconds.
+    /// Total wall-clock time of the search, in seconds.
     pub wall_s: f64,
-    /// What showed it: the kind of anomaly, or the invariant.
+    /// Name of the anomaly or invariant that revealed the bug.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shown: Option<String>,
-    /// The same in a sentence.
+    /// One-sentence description of the violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sentence: Option<String>,
-    /// Why it happened, as a report of that run says it.
+    /// The likely cause, as given in the report of the violating run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// Whether that names the mechanism which the bug breaks.
+    /// Whether `cause` names the mechanism that the bug breaks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub named: Option<bool>,
-    /// The number of operations in the minimal history that is still a violation.
+    /// Number of operations in the minimal counterexample.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operations: Option<usize>,
-    /// The first seed at which an invariant was seen broken, and which, within as many seeds.
+    /// The first seed with an invariant violation, and the invariant's name. At most `seeds` seeds
+    /// are searched.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invariant: Option<(u64, &'static str)>,
-    /// The command that replays the seed that showed it.
+    /// The command that replays the violating seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay: Option<String>,
 }
 
-/// The settings in which a mutant of a store is hunted.
+/// Returns the simulator settings used to search for `mutant` in `store`.
 ///
 /// # Panics
-/// When the entry names what there is none of; a test holds all entries to that.
+/// Panics if the catalogue entry is invalid, for example if it names an unknown workload. A test
+/// checks every entry.
 pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
     let hunt = mutant.hunt;
     let profile = builtin::profile(store.hunted_with(mutant), hunt.nodes);
-    let profile = profile.expect("the catalogue names as many nodes as the store can have");
-    let is_open = hunt.workload == ANY;
+    let profile = profile.expect("the catalogue entry has a supported cluster size");
+    let is_any_workload = hunt.workload == ANY;
     Settings {
         bug: Some(mutant.name.to_owned()),
-        workload: if is_open {
+        workload: if is_any_workload {
             Default::default()
         } else {
-            hunt.workload.parse().expect("it names workloads")
+            hunt.workload.parse().expect("the catalogue entry has a valid workload")
         },
-        choices: Choices::new(&profile.name, Some(hunt.nodes), None, None).filter(|_| is_open),
+        choices: Choices::new(&profile.name, Some(hunt.nodes), None, None)
+            .filter(|_| is_any_workload),
         nemesis: hunt
             .nemesis
             .parse()
             .map_err(|error: ParseError| error.to_string())
             .and_then(|kinds| suiting(kinds, &profile))
-            .expect("it names kinds of fault that suit the store"),
+            .expect("the catalogue entry has fault kinds that the store supports"),
         profile,
         swarm: false,
-        schedule: store.hunted_under(mutant).map(|steps| steps.parse().expect("it is a schedule")),
+        schedule: store
+            .hunted_under(mutant)
+            .map(|steps| steps.parse().expect("the catalogue entry has a valid schedule")),
         nodes: hunt.nodes,
         concurrency: 10,
         rate: 100.0,
@@ -159,18 +164,19 @@ pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
     }
 }
 
-/// Hunts one mutant, or runs one control.
+/// Searches for one mutant, or runs one control.
 ///
 /// # Errors
-/// When a seed cannot be simulated or judged.
+/// Fails if a seed cannot be simulated or checked.
 pub fn hunt(store: Store, mutant: &Mutant, effort: Effort) -> Result<Report, SeedError> {
     hunt_until(store, mutant, effort, &AtomicBool::new(false))
 }
 
-/// [`hunt`], which ends early when `stop` is set; that a bug escaped says nothing then.
+/// Like [`hunt`], but returns early when `stop` is set. In that case [`Fate::Escaped`] is
+/// meaningless.
 ///
 /// # Errors
-/// When a seed cannot be simulated or judged.
+/// Fails if a seed cannot be simulated or checked.
 pub fn hunt_until(
     store: Store,
     mutant: &Mutant,
@@ -178,23 +184,26 @@ pub fn hunt_until(
     stop: &AtomicBool,
 ) -> Result<Report, SeedError> {
     let settings = settings(store, mutant, effort.run);
-    let began = Instant::now();
+    let started = Instant::now();
     let last = if mutant.is_control() { effort.control_seeds } else { u64::MAX / 2 };
-    // A control has to run all its seeds, however long they take.
-    let patience =
-        if mutant.is_control() { Duration::from_secs(86_400) } else { effort.time_limit };
-    let bounds = Bounds { jobs: effort.jobs, last, deadline: began + patience, stop };
+    // A control must run all its seeds, so its timeout is effectively unlimited.
+    let timeout = if mutant.is_control() { Duration::from_secs(86_400) } else { effort.time_limit };
+    let bounds = Bounds { jobs: effort.jobs, last, deadline: started + timeout, stop };
     let found = match mutant.shows {
-        Shows::Anomaly(_) => least(bounds, |seed| anomaly(&settings, seed, None)),
-        Shows::Broken(guarantee) => least(bounds, |seed| anomaly(&settings, seed, Some(guarantee))),
-        Shows::Invariant(_) => least(bounds, |seed| breach(&settings, seed)),
-        Shows::Nothing(_) => least(bounds, |seed| anything(&settings, seed)),
+        Shows::Anomaly(_) => lowest_seed(bounds, |seed| find_anomaly(&settings, seed, None)),
+        Shows::Broken(guarantee) => {
+            lowest_seed(bounds, |seed| find_anomaly(&settings, seed, Some(guarantee)))
+        }
+        Shows::Invariant(_) => {
+            lowest_seed(bounds, |seed| find_invariant_violation(&settings, seed))
+        }
+        Shows::Nothing(_) => lowest_seed(bounds, |seed| find_any_violation(&settings, seed)),
     }?;
-    let wall_s = began.elapsed().as_secs_f64();
-    // The time for the first search is over when nothing was found.
-    let deadline = Instant::now() + patience;
-    let again = Bounds { deadline, last: effort.breach_seeds, ..bounds };
-    let invariant = first_breach(&settings, mutant, &found, again)?;
+    let wall_s = started.elapsed().as_secs_f64();
+    // The second search needs a new deadline, because the first may have used up all its time.
+    let deadline = Instant::now() + timeout;
+    let second_search = Bounds { deadline, last: effort.breach_seeds, ..bounds };
+    let invariant = first_invariant_violation(&settings, mutant, &found, second_search)?;
     let fate = match (mutant.is_control(), &found.caught) {
         (false, Some(_)) => Fate::Caught,
         (false, None) => Fate::Escaped,
@@ -202,7 +211,7 @@ pub fn hunt_until(
         (true, Some(_)) => Fate::Flagged,
     };
     let (tried, virtual_ns) = (found.tried, found.virtual_ns);
-    let (seed, catch) = found.caught.unzip();
+    let (seed, detection) = found.caught.unzip();
     let cause = seed.filter(|_| !mutant.is_control()).map(|seed| cause(&settings, seed));
     let cause = cause.transpose()?.flatten();
     Ok(Report {
@@ -211,94 +220,101 @@ pub fn hunt_until(
         seeds: tried,
         virtual_s: virtual_ns as f64 / 1e9,
         wall_s,
-        shown: catch.as_ref().map(|catch| catch.shown.clone()),
-        operations: catch.as_ref().and_then(|catch| catch.operations),
-        sentence: catch.map(|catch| catch.sentence),
-        named: cause.as_ref().map(|cause| named::names(cause, mutant.name)),
+        shown: detection.as_ref().map(|detection| detection.shown.clone()),
+        operations: detection.as_ref().and_then(|detection| detection.operations),
+        sentence: detection.map(|detection| detection.sentence),
+        named: cause.as_ref().map(|cause| mechanisms::is_named_by(cause, mutant.name)),
         cause,
         invariant,
         replay: seed.map(|seed| settings.command(seed)),
     })
 }
 
-/// What a seed shows.
+/// A violation found in one seed.
 #[derive(Debug)]
-struct Catch {
+struct Detection {
     shown: String,
     sentence: String,
     operations: Option<usize>,
 }
 
-type Look = Result<(u64, Option<Catch>), SeedError>;
+type SeedResult = Result<(u64, Option<Detection>), SeedError>;
 
-/// What clients saw: that this guarantee is broken, or any.
-fn anomaly(settings: &Settings, seed: u64, guarantee: Option<&str>) -> Look {
+/// Runs `seed` without invariants, and checks the client history for a violation of `guarantee`, or
+/// of any claimed guarantee if `None`.
+fn find_anomaly(settings: &Settings, seed: u64, guarantee: Option<&str>) -> SeedResult {
     let run = run_scenario(&Unwatched, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
     Ok((run.recorded.virtual_ns, seen_by_clients(&run, guarantee)))
 }
 
-/// Why a seed went wrong, as `rashomon sim` says it: what broke inside the nodes is a part of that.
+/// Returns the likely cause of the violation in `seed`, as `rashomon sim` reports it, with
+/// invariants on.
 fn cause(settings: &Settings, seed: u64) -> Result<Option<Cause>, SeedError> {
     let run = run_scenario(&Stores, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
     Ok(run.judged.results.cause)
 }
 
-/// Whether clients saw in a run that a guarantee of the store is broken: this one, or any.
+/// Returns `true` if the client history of `run` violates `guarantee`, or any claimed guarantee if
+/// `None`.
 pub fn is_seen(run: &Seed, guarantee: Option<&str>) -> bool {
     seen_by_clients(run, guarantee).is_some()
 }
 
-fn seen_by_clients(run: &Seed, guarantee: Option<&str>) -> Option<Catch> {
+fn seen_by_clients(run: &Seed, guarantee: Option<&str>) -> Option<Detection> {
     let results = &run.judged.results;
-    let is_it = |row: &&Row| {
+    let is_match = |row: &&Row| {
         row.given && row.verdict == Kept::Violated && guarantee.is_none_or(|it| it == row.guarantee)
     };
-    let row = results.guarantees.iter().find(is_it)?;
+    let row = results.guarantees.iter().find(is_match)?;
     let shown = results.cause_of(row);
     let sentence = row.why.clone().unwrap_or_default();
-    Some(Catch { shown, sentence, operations: Some(row.operations.len()) })
+    Some(Detection { shown, sentence, operations: Some(row.operations.len()) })
 }
 
-/// What the invariants see, without a verdict on what clients saw.
-fn breach(settings: &Settings, seed: u64) -> Look {
+/// Runs `seed` with invariants on, without checking the client history.
+fn find_invariant_violation(settings: &Settings, seed: u64) -> SeedResult {
     let scenario = Scenario::generate(seed, settings);
     let recorded = Stores.simulate(&scenario, RecordOptions::NOTHING);
     let recorded = recorded.map_err(|error| SeedError::Simulate(seed, error))?;
-    let catch = recorded.breach.map(|breach| Catch {
+    let detection = recorded.breach.map(|breach| Detection {
         shown: breach.invariant.to_owned(),
         sentence: breach.to_string(),
         operations: None,
     });
-    Ok((recorded.virtual_ns, catch))
+    Ok((recorded.virtual_ns, detection))
 }
 
-/// Anything at all that is reported: an anomaly, a broken invariant, a store that does not live
-/// again.
-fn anything(settings: &Settings, seed: u64) -> Look {
+/// Runs `seed` with all checks, and returns any violation: an anomaly, an invariant violation, or a
+/// failure to recover.
+fn find_any_violation(settings: &Settings, seed: u64) -> SeedResult {
     let run = run_scenario(&Stores, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
     let results = &run.judged.results;
     let flagged = results.verdict == VerdictWord::Violation;
-    let catch =
-        || Catch { shown: "violation".to_owned(), sentence: results.why.clone(), operations: None };
-    let catch = flagged.then(|| seen_by_clients(&run, None).unwrap_or_else(catch));
-    Ok((run.recorded.virtual_ns, catch))
+    let detection = || Detection {
+        shown: "violation".to_owned(),
+        sentence: results.why.clone(),
+        operations: None,
+    };
+    let detection = flagged.then(|| seen_by_clients(&run, None).unwrap_or_else(detection));
+    Ok((run.recorded.virtual_ns, detection))
 }
 
-/// The least seed at which an invariant shows a mutant that clients have seen.
-fn first_breach(
+/// Returns the lowest seed with an invariant violation, for a mutant that is expected to be visible
+/// to clients.
+fn first_invariant_violation(
     settings: &Settings,
     mutant: &Mutant,
-    found: &Found<Catch>,
+    found: &Found<Detection>,
     bounds: Bounds<'_>,
 ) -> Result<Option<(u64, &'static str)>, SeedError> {
     if !matches!(mutant.shows, Shows::Anomaly(_) | Shows::Broken(_)) {
         return Ok(None);
     }
     let last = found.tried.min(bounds.last);
-    let look = |seed| {
+    let try_seed = |seed| {
         let recorded = Stores.simulate(&Scenario::generate(seed, settings), RecordOptions::NOTHING);
         let recorded = recorded.map_err(|error| SeedError::Simulate(seed, error))?;
         Ok((recorded.virtual_ns, recorded.breach.map(|breach| breach.invariant)))
     };
-    Ok(least(Bounds { last, ..bounds }, look)?.caught)
+    Ok(lowest_seed(Bounds { last, ..bounds }, try_seed)?.caught)
 }

@@ -1,4 +1,4 @@
-//! The least seed that shows something, found by several threads at a time.
+//! Parallel search for the lowest seed that has a finding.
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,41 +6,41 @@ use std::time::Instant;
 
 use rashomon_simulator::pool;
 
-/// How far to look.
+/// Limits for one search.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds<'a> {
-    /// How many threads try seeds.
+    /// Number of threads.
     pub(super) jobs: usize,
     /// The last seed to try; the first is 1.
     pub(super) last: u64,
-    /// When no further seed is begun.
+    /// Time after which no new seed starts.
     pub(super) deadline: Instant,
-    /// Set to end at once.
+    /// Flag that stops the search early.
     pub(super) stop: &'a AtomicBool,
 }
 
-/// What was found.
+/// The result of a search.
 #[derive(Debug)]
 pub(super) struct Found<T> {
-    /// How many seeds were tried, up to the one that shows something if one does.
+    /// Number of seeds tried, up to and including the one with the finding.
     pub(super) tried: u64,
-    /// The worlds' time that these took, in nanoseconds.
+    /// Total virtual time of those seeds, in nanoseconds.
     pub(super) virtual_ns: u64,
-    /// The least seed that shows something, and what.
+    /// The lowest seed with a finding, and that finding.
     pub(super) caught: Option<(u64, T)>,
 }
 
-/// Tries seeds until one shows something. `look` says how long the seed's run took in its world, in
-/// nanoseconds, and what it shows. Which seed is found does not depend on the number of threads,
-/// unless the deadline comes first.
+/// Runs seeds in order until one has a finding. `run_seed` returns the run's virtual time in
+/// nanoseconds, and its finding, if any. The result does not depend on the number of threads,
+/// unless the deadline is reached.
 ///
 /// # Errors
-/// The error of the least seed that has one.
-pub(super) fn least<T: Send, E: Send>(
+/// Returns the error of the lowest seed that fails.
+pub(super) fn lowest_seed<T: Send, E: Send>(
     bounds: Bounds<'_>,
-    look: impl Fn(u64) -> Result<(u64, Option<T>), E> + Sync,
+    run_seed: impl Fn(u64) -> Result<(u64, Option<T>), E> + Sync,
 ) -> Result<Found<T>, E> {
-    // Seeds start in order, so once one has ended the search, all that count have started.
+    // Seeds start in order, so when one ends the search, all lower seeds have already started.
     let has_ended = AtomicBool::new(false);
     let stop = || {
         has_ended.load(Ordering::Relaxed)
@@ -48,16 +48,16 @@ pub(super) fn least<T: Send, E: Send>(
             || Instant::now() >= bounds.deadline
     };
     let try_seed = |seed| {
-        let result = look(seed);
+        let result = run_seed(seed);
         has_ended.fetch_or(!matches!(result, Ok((_, None))), Ordering::Relaxed);
         (seed, result)
     };
     let mut found = Found { tried: 0, virtual_ns: 0, caught: None };
     let add = |(seed, result): (u64, Result<(u64, Option<T>), E>)| match result {
-        Ok((virtual_ns, shown)) => {
+        Ok((virtual_ns, finding)) => {
             found.tried += 1;
             found.virtual_ns += virtual_ns;
-            found.caught = shown.map(|shown| (seed, shown));
+            found.caught = finding.map(|finding| (seed, finding));
             if found.caught.is_some() { Break(Ok(())) } else { Continue(()) }
         }
         Err(error) => Break(Err(error)),
@@ -80,23 +80,23 @@ mod tests {
     }
 
     #[test]
-    fn the_least_seed_is_found_whatever_the_number_of_threads() {
+    fn finds_the_lowest_seed_with_any_number_of_threads() {
         for jobs in [1, 2, 7] {
-            let look = |seed: u64| {
-                // The least is the slowest.
+            let run_seed = |seed: u64| {
+                // Make the lowest matching seed finish last.
                 thread::sleep(Duration::from_millis(if seed == 10 { 20 } else { 0 }));
                 Ok::<_, ()>((5, (seed % 11 >= 10).then_some(seed * 2)))
             };
-            let found = least(bounds(jobs, 100), look).expect("no error");
+            let found = lowest_seed(bounds(jobs, 100), run_seed).expect("no error");
             assert_eq!((found.tried, found.virtual_ns, found.caught), (10, 50, Some((10, 20))));
         }
     }
 
     #[test]
-    fn nothing_is_found_where_nothing_is_and_errors_come_out() {
-        let found = least(bounds(3, 20), |_| Ok::<_, ()>((1, None::<u8>))).expect("no error");
+    fn handles_no_finding_errors_and_early_stops() {
+        let found = lowest_seed(bounds(3, 20), |_| Ok::<_, ()>((1, None::<u8>))).expect("no error");
         assert_eq!((found.tried, found.caught), (20, None));
-        let broken = least(bounds(3, 20), |seed| match seed {
+        let broken = lowest_seed(bounds(3, 20), |seed| match seed {
             4.. => Err(seed),
             _ => Ok((1, None::<u8>)),
         });
@@ -104,7 +104,7 @@ mod tests {
         let late = Bounds { deadline: Instant::now(), ..bounds(2, 20) };
         let stopped = Bounds { stop: &AtomicBool::new(true), ..bounds(2, 20) };
         for bounds in [late, stopped] {
-            let found = least(bounds, |_| Ok::<_, ()>((1, None::<u8>)));
+            let found = lowest_seed(bounds, |_| Ok::<_, ()>((1, None::<u8>)));
             assert_eq!(found.map(|found| found.tried), Ok(0));
         }
     }

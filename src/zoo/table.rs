@@ -1,4 +1,4 @@
-//! The zoo on paper: a table of what was caught, and the catalogue as text and as Markdown.
+//! Formats the results of `rashomon zoo` as a table, and the bug catalogue as text or Markdown.
 
 use std::fmt::Write as _;
 
@@ -6,11 +6,11 @@ use rashomon_stores::catalogue::{Mutant, Shows};
 
 use super::Report;
 
-/// The table of a visit to the zoo. Only its last column, and the line below it, depend on the
-/// machine.
+/// Formats `reports` as a table with a summary line. Only the last column and the summary depend on
+/// the machine.
 pub fn render(reports: &[Report], control_seeds: u64) -> String {
     let rows: Vec<[String; 8]> = reports.iter().map(row).collect();
-    let head = ["bug", "seeds", "virtual", "seen as", "ops", "invariants see", "fate", "wall"];
+    let head = ["bug", "seeds", "virtual", "seen as", "ops", "invariant", "outcome", "wall"];
     let head = head.map(str::to_owned);
     let width = |column: usize| {
         let cells = rows.iter().chain([&head]).map(|row| row[column].chars().count());
@@ -20,7 +20,7 @@ pub fn render(reports: &[Report], control_seeds: u64) -> String {
     let mut text = String::new();
     for row in [&head].into_iter().chain(&rows) {
         let cells = row.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
-            // Numbers to the right.
+            // Right-align the numeric columns.
             if [1, 2, 4, 7].contains(&column) {
                 format!("{cell:>width$}")
             } else {
@@ -31,7 +31,7 @@ pub fn render(reports: &[Report], control_seeds: u64) -> String {
         let _ = writeln!(text, "{}", line.trim_end());
     }
     for report in reports.iter().filter(|report| !report.fate.is_good()) {
-        let what = report.sentence.as_deref().unwrap_or("no seed showed it in time");
+        let what = report.sentence.as_deref().unwrap_or("not found within the time limit");
         let _ = writeln!(text, "\n{}: {what}", report.mutant.name);
         if let Some(replay) = &report.replay {
             let _ = writeln!(text, "replay  {replay}");
@@ -60,9 +60,9 @@ fn summary(reports: &[Report], control_seeds: u64) -> String {
     let (controls, mutants): (Vec<&Report>, Vec<&Report>) =
         reports.iter().partition(|report| report.mutant.is_control());
     let good = |reports: &[&Report]| reports.iter().filter(|r| r.fate.is_good()).count();
-    let mut walls: Vec<f64> = mutants.iter().map(|report| report.wall_s).collect();
-    walls.sort_unstable_by(f64::total_cmp);
-    let (median, slowest) = (walls.get(walls.len() / 2), walls.last());
+    let mut wall_times: Vec<f64> = mutants.iter().map(|report| report.wall_s).collect();
+    wall_times.sort_unstable_by(f64::total_cmp);
+    let (median, slowest) = (wall_times.get(wall_times.len() / 2), wall_times.last());
     format!(
         "{} of {} mutants caught, in {:.2} s at the median and {:.2} s at most; \
          {} of {} controls clean in {control_seeds} seeds each",
@@ -75,17 +75,17 @@ fn summary(reports: &[Report], control_seeds: u64) -> String {
     )
 }
 
-/// What the entry says of what it comes to.
+/// Describes the expected symptom of `mutant`.
 fn shows(mutant: &Mutant) -> String {
     match mutant.shows {
         Shows::Anomaly(what) => what.to_owned(),
-        Shows::Broken(promise) => format!("not {promise}"),
+        Shows::Broken(guarantee) => format!("not {guarantee}"),
         Shows::Invariant(what) => format!("nothing that clients see: {what}"),
         Shows::Nothing(why) => format!("nothing, it is right: {why}"),
     }
 }
 
-/// The catalogue for a terminal.
+/// Formats the catalogue for a terminal.
 pub fn catalogue<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
     let mut text = String::new();
     for mutant in entries {
@@ -99,7 +99,7 @@ pub fn catalogue<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
     text
 }
 
-/// The catalogue as a Markdown table, as it stands in `docs/zoo.md`.
+/// Formats the catalogue as the Markdown table in `docs/zoo.md`.
 pub fn markdown<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
     let mut text =
         String::from("| name | area | what it does | source | what it shows | fault |\n");

@@ -1,4 +1,5 @@
-//! A short visit to the zoo: what is found within a few seeds, and a few seeds of every control.
+//! A quick version of `rashomon zoo`: the mutants that a few seeds find, and a few seeds of every
+//! control.
 
 use std::fs;
 use std::iter;
@@ -26,12 +27,13 @@ fn entries() -> impl Iterator<Item = (Store, &'static Mutant)> {
 }
 
 fn entry(name: &str) -> &'static Mutant {
-    let (_, entry) = entries().find(|(_, entry)| entry.name == name).expect("it is there");
+    let (_, entry) =
+        entries().find(|(_, entry)| entry.name == name).expect("the entry is in the catalogue");
     entry
 }
 
 #[test]
-fn every_entry_says_where_it_can_be_hunted() {
+fn every_entry_has_valid_search_settings() {
     for store in Store::ALL {
         for mutant in store.mutants() {
             let settings = settings(*store, mutant, SHORT.run);
@@ -40,9 +42,9 @@ fn every_entry_says_where_it_can_be_hunted() {
     }
 }
 
-/// What takes long to be seen by clients, too long for a short visit: `rashomon zoo` hunts all. No seeds are written
-/// down for the others: any change of the world would shift them, and a search takes as long as it
-/// takes.
+/// Mutants that take too many seeds to become visible to clients in a quick test. `rashomon zoo`
+/// covers them. The seeds for the other mutants are not hard-coded, because any change to the
+/// simulator would invalidate them.
 const RARE: &[&str] = &[
     "length-first",
     "old-vote-counted",
@@ -86,84 +88,88 @@ const RARE: &[&str] = &[
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn mutants_are_caught_by_what_clients_saw_alone() {
+fn mutants_are_caught_from_the_client_history() {
     assert!(RARE.iter().all(|name| !entry(name).is_control()));
     let is_shown = |shows| matches!(shows, Shows::Anomaly(_) | Shows::Broken(_));
     let shown = entries().filter(|(_, mutant)| is_shown(mutant.shows));
-    let soon: Vec<_> = shown.filter(|(_, mutant)| !RARE.contains(&mutant.name)).collect();
-    // What was taken for the cause of what is caught, if that does not name the mechanism.
+    let quick: Vec<_> = shown.filter(|(_, mutant)| !RARE.contains(&mutant.name)).collect();
+    // Finds one mutant. Returns its name and reported cause if that cause misses the mechanism.
     let caught = |(store, mutant): &(Store, &'static Mutant)| {
-        let alone = Effort { jobs: 1, ..SHORT };
-        let report = hunt(*store, mutant, alone).expect("its seeds can be run");
+        let single_thread = Effort { jobs: 1, ..SHORT };
+        let report = hunt(*store, mutant, single_thread).expect("the simulation succeeds");
         assert_eq!(report.fate, Fate::Caught, "{report:?}");
         assert!(report.operations.is_some_and(|count| count > 0), "{report:?}");
         assert!(report.replay.is_some_and(|replay| replay.contains(mutant.name)));
         (report.named != Some(true)).then_some((mutant.name, report.cause))
     };
-    let next = Mutex::new(soon.iter());
-    let hunter = || iter::from_fn(|| next.lock().expect("nobody panics with it").next());
+    let next = Mutex::new(quick.iter());
+    let pending = || iter::from_fn(|| next.lock().expect("the mutex is not poisoned").next());
     let unnamed: Vec<_> = thread::scope(|scope| {
-        let other = scope.spawn(|| hunter().filter_map(caught).collect::<Vec<_>>());
-        let mine: Vec<_> = hunter().filter_map(caught).collect();
-        mine.into_iter().chain(other.join().expect("every one is caught")).collect()
+        let other = scope.spawn(|| pending().filter_map(caught).collect::<Vec<_>>());
+        let mine: Vec<_> = pending().filter_map(caught).collect();
+        mine.into_iter().chain(other.join().expect("every mutant is caught")).collect()
     });
-    // Most causes name what is broken; docs/zoo.md says which do not.
-    assert!(unnamed.len() * 4 <= soon.len(), "{} of {}: {unnamed:#?}", unnamed.len(), soon.len());
+    // Most causes name the broken mechanism. docs/zoo.md lists the exceptions.
+    assert!(unnamed.len() * 4 <= quick.len(), "{} of {}: {unnamed:#?}", unnamed.len(), quick.len());
 }
 
 #[test]
-fn every_mutant_has_a_mechanism_that_can_be_suspected() {
+fn every_mutant_maps_to_a_known_suspect() {
     for (_, mutant) in entries().filter(|(_, mutant)| !mutant.is_control()) {
-        let mut known = named::mechanisms(mutant.name)
+        let mut known = mechanisms::suspects_of(mutant.name)
             .map(|mechanism| suspects::ALL.iter().any(|suspect| suspect.name == mechanism));
         assert!(known.next() == Some(true) && known.all(|is_known| is_known), "{}", mutant.name);
     }
 }
 
 #[test]
-fn a_promise_that_clients_do_not_see_broken_is_caught_by_its_invariant() {
-    let report = hunt(Store::default(), entry("commit-goes-back"), SHORT).expect("it can be run");
+fn bug_invisible_to_clients_is_caught_by_its_invariant() {
+    let report =
+        hunt(Store::default(), entry("commit-goes-back"), SHORT).expect("the simulation succeeds");
     assert_eq!((report.fate, report.shown.as_deref()), (Fate::Caught, Some("commit monotonic")));
 }
 
 #[test]
-fn what_the_invariants_see_is_told_also_when_clients_see_nothing_in_time() {
-    let hasty = Effort { jobs: 1, breach_seeds: 3, time_limit: Duration::from_secs(2), ..SHORT };
-    let report = hunt(Store::default(), entry("vote-before-fsync"), hasty).expect("it can be run");
+fn invariant_violation_is_reported_even_if_the_first_search_times_out() {
+    let brief = Effort { jobs: 1, breach_seeds: 3, time_limit: Duration::from_secs(2), ..SHORT };
+    let report =
+        hunt(Store::default(), entry("vote-before-fsync"), brief).expect("the simulation succeeds");
     assert_eq!(report.invariant, Some((1, "durable promises")), "{report:?}");
 }
 
 #[test]
-fn controls_are_left_alone() {
+fn controls_are_not_reported() {
     for (store, control) in entries().filter(|(_, entry)| entry.is_control()) {
-        let report = hunt(store, control, SHORT).expect("its seeds can be run");
+        let report = hunt(store, control, SHORT).expect("the simulation succeeds");
         assert_eq!((report.fate, report.seeds), (Fate::Clean, 2), "{report:?}");
     }
 }
 
 #[test]
-fn the_catalogue_in_the_documents_is_the_one_in_the_code() {
+fn catalogue_in_the_docs_matches_the_code() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/zoo.md");
-    let text = fs::read_to_string(path).expect("docs/zoo.md is there");
+    let text = fs::read_to_string(path).expect("docs/zoo.md exists");
     let table = table::markdown(Store::ALL.iter().flat_map(|store| store.mutants()));
-    assert!(text.contains(&table), "`rashomon list bugs --markdown` prints what belongs there");
+    assert!(text.contains(&table), "update docs/zoo.md from `rashomon list bugs --markdown`");
 }
 
-/// `--until-violation` and `check --follow` rely on it. What may still be mended must not end a run.
+/// `--until-violation` and `check --follow` rely on this: a violation that later events could still
+/// resolve must not end a run.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn what_is_broken_for_good_in_a_part_of_a_run_is_broken_in_the_whole() {
+fn definite_violation_in_a_prefix_is_a_violation_of_the_whole_run() {
     let (mut early, mut late) = (0, 0);
     for (store, mutant) in entries() {
         let settings = Settings { schedule: None, ..settings(store, mutant, SHORT.run) };
         for seed in 1..3 {
-            let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("it can be run");
+            let run =
+                run_seed(&settings, seed, RecordOptions::NOTHING).expect("the simulation succeeds");
             let events = &run.recorded.events;
             let rows = |until: usize| {
                 let (plan, recovery) = (&run.judged.results.plan, run.recorded.recovery.clone());
                 let judged =
                     judge_events(plan, &events[..until], recovery, &Scope::simulated(false));
-                judged.expect("a part of a history is one").results.guarantees
+                judged.expect("a prefix of a history is a valid history").results.guarantees
             };
             let is_broken = broken(&run.judged.results.guarantees).is_some();
             for part in 1..4 {
@@ -175,5 +181,5 @@ fn what_is_broken_for_good_in_a_part_of_a_run_is_broken_in_the_whole() {
             late += u32::from(is_broken);
         }
     }
-    assert!(early > 30 && late > 30, "{early} parts and {late} runs are broken");
+    assert!(early > 30 && late > 30, "{early} prefixes and {late} runs have violations");
 }

@@ -1,5 +1,6 @@
-//! What a campaign runs: every store with every workload and kinds of fault that it can have. Each is a
-//! `rashomon test` or `rashomon sim` as somebody would type it, with every seed.
+//! Expands a campaign's options into jobs: one for each supported combination of store, workload
+//! and fault kinds. A job is equivalent to a `rashomon test` or `rashomon sim` command, run once
+//! per seed.
 
 use rashomon_harness::campaign::{Cell, Part};
 use rashomon_harness::plan::{self, Nemesis, Plan, Request};
@@ -12,28 +13,29 @@ use crate::cli::sim::SettingsArguments;
 use crate::cli::system::Chosen;
 use crate::exit::Exit;
 
-/// What is run with every seed.
+/// One combination of store, workload and faults, which is run once per seed.
 #[derive(Debug)]
 pub(in crate::cli) struct Job {
-    /// Its place in the plan.
+    /// The job's entry in the campaign plan.
     pub(in crate::cli) part: Part,
-    /// How it is run.
+    /// The settings for executing its runs.
     pub(in crate::cli) work: Work,
 }
 
-/// How a run is made.
+/// The way a job's runs are executed.
 #[derive(Debug)]
 pub(in crate::cli) enum Work {
-    /// Simulated.
+    /// In the simulator.
     Sim(Box<Settings>),
-    /// With real processes.
+    /// On real processes.
     Live(Chosen, Box<Request>),
-    /// With real processes, and settings that a hunt chooses for each seed.
+    /// On real processes, with settings that a hunt chooses for each seed.
     Hunt(Box<Hunter>),
 }
 
 impl Job {
-    /// Goes on in a sandbox if the nodes get hosts of their own.
+    /// Re-executes the command in a sandbox if the job's nodes need network namespaces, and returns
+    /// its exit code. Returns `None` if this process should run the job.
     pub(super) fn enter_sandbox(&self) -> Option<Exit> {
         match &self.work {
             Work::Live(store, _) => store.enter_sandbox(false),
@@ -42,18 +44,19 @@ impl Job {
     }
 }
 
-/// The plan of a live run.
+/// Builds the plan of a live run for `seed`.
 pub(super) fn live_plan(store: &Chosen, request: &Request, seed: u64) -> Result<Plan, Failure> {
     let mut request = request.clone();
     request.seed = Some(seed);
     Ok(request.plan(&*store.0)?)
 }
 
-/// All that is asked for, and why some of it is left out. What a store cannot have is left out as long as every
-/// store and workload that was named is run at all.
+/// Returns the requested jobs, and a message for each skipped combination. A combination that a
+/// store does not support is skipped, but it is an error if a named store or workload has no job at
+/// all.
 pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<String>), Failure> {
-    let given = |list: &[String], usual: &str| match list {
-        [] => vec![usual.to_owned()],
+    let or_default = |list: &[String], default: &str| match list {
+        [] => vec![default.to_owned()],
         list => list.to_vec(),
     };
     let is_all = arguments.workload.iter().any(|name| name == "all");
@@ -65,8 +68,8 @@ pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<Strin
             .filter(|name| own.iter().all(|it| it.name != *name));
         match is_all {
             true => own.iter().map(|it| it.name).chain(built_in).map(str::to_owned).collect(),
-            false => given(
-                &with_options(&arguments.workload),
+            false => or_default(
+                &rejoin_workload_options(&arguments.workload),
                 own.first().map_or("register", |it| it.name),
             ),
         }
@@ -75,13 +78,13 @@ pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<Strin
         [] => vec![None],
         list => list.iter().map(|kinds| Some(kinds.as_str())).collect(),
     };
-    let (mut jobs, mut refused): (Vec<Job>, Vec<(String, String, Failure)>) = Default::default();
-    for (store, bug) in systems(&given(&arguments.store, "raft"), &arguments.bug)? {
+    let (mut jobs, mut rejected): (Vec<Job>, Vec<(String, String, Failure)>) = Default::default();
+    for (store, bug) in systems(&or_default(&arguments.store, "raft"), &arguments.bug)? {
         for workload in &workloads(&store) {
             for faults in &faults {
                 match job(arguments, &store, bug.as_deref(), workload, *faults) {
                     Ok(job) => jobs.push(job),
-                    Err(error) => refused.push((store.to_string(), workload.clone(), error)),
+                    Err(error) => rejected.push((store.to_string(), workload.clone(), error)),
                 }
             }
         }
@@ -91,15 +94,15 @@ pub(super) fn jobs(arguments: &CampaignArguments) -> Result<(Vec<Job>, Vec<Strin
         cells.clone().any(|cell| cell.store == store)
             && (is_all || cells.any(|cell| cell.workload == workload))
     };
-    let never = refused.iter().position(|(store, workload, _)| !is_run(store, workload));
-    match never {
-        Some(place) => Err(refused.swap_remove(place).2),
+    let never_run = rejected.iter().position(|(store, workload, _)| !is_run(store, workload));
+    match never_run {
+        Some(index) => Err(rejected.swap_remove(index).2),
         None if is_all => Ok((jobs, Vec::new())),
         None => {
-            let why = |(store, workload, error): (String, String, Failure)| {
-                format!("left out: {store} with {workload}: {error}")
+            let describe = |(store, workload, error): (String, String, Failure)| {
+                format!("skipped {store} with {workload}: {error}")
             };
-            Ok((jobs, refused.into_iter().map(why).collect()))
+            Ok((jobs, rejected.into_iter().map(describe).collect()))
         }
     }
 }
@@ -111,7 +114,7 @@ fn job(
     workload: &str,
     faults: Option<&str>,
 ) -> Result<Job, Failure> {
-    let (work, command, usual) = if arguments.sim {
+    let (work, command, default) = if arguments.sim {
         let settings =
             SettingsArguments::of_campaign(store, bug, workload, faults, &arguments.size)?;
         let command = settings.command(0);
@@ -132,24 +135,25 @@ fn job(
         let work = Work::Live(store.clone(), Box::new(request));
         (work, plan.command(), plan.faults.kinds().to_string())
     };
-    let usual = if arguments.size.schedule.is_some() { "schedule".to_owned() } else { usual };
+    let default = if arguments.size.schedule.is_some() { "schedule".to_owned() } else { default };
     let cell = Cell {
         store: store.to_string(),
         bug: bug.map(str::to_owned),
         workload: workload.to_owned(),
-        faults: faults.map_or(usual, str::to_owned),
+        faults: faults.map_or(default, str::to_owned),
     };
     Ok(Job { part: Part { cell, command }, work })
 }
 
-/// Every store, once for each bug that can be planted in it, or as it is if there is none.
+/// Pairs each store with every bug in `bugs` that can be planted in it, or with `None` if there is
+/// no such bug.
 fn systems(stores: &[String], bugs: &[String]) -> Result<Vec<(Chosen, Option<String>)>, Failure> {
     let mut systems = Vec::new();
-    for text in stores.iter().flat_map(|list| split(list)) {
+    for text in stores.iter().flat_map(|list| split_stores(list)) {
         let store: Chosen = text.parse()?;
-        let fitting = bugs.iter().filter(|bug| store.check_bug(Some(bug)).is_ok());
-        let fitting: Vec<Option<String>> = fitting.cloned().map(Some).collect();
-        let all = if fitting.is_empty() { vec![None] } else { fitting };
+        let supported = bugs.iter().filter(|bug| store.check_bug(Some(bug)).is_ok());
+        let supported: Vec<Option<String>> = supported.cloned().map(Some).collect();
+        let all = if supported.is_empty() { vec![None] } else { supported };
         systems.extend(all.into_iter().map(|bug| (store.clone(), bug)));
     }
     let is_planted = |bug: &&String| systems.iter().any(|(_, it)| it.as_ref() == Some(*bug));
@@ -160,8 +164,8 @@ fn systems(stores: &[String], bugs: &[String]) -> Result<Vec<(Chosen, Option<Str
     Ok(systems)
 }
 
-/// Joins the options of workloads, which were split at their commas, to their workloads again.
-fn with_options(parts: &[String]) -> Vec<String> {
+/// Reattaches workload options to their workload, after the argument parser split them at commas.
+fn rejoin_workload_options(parts: &[String]) -> Vec<String> {
     let mut workloads: Vec<String> = Vec::new();
     for part in parts {
         match workloads.last_mut() {
@@ -172,9 +176,9 @@ fn with_options(parts: &[String]) -> Vec<String> {
     workloads
 }
 
-/// Stores with commas between them, some of which may have settings with commas: what is no store belongs to
-/// the one before.
-fn split(list: &str) -> Vec<String> {
+/// Splits a comma-separated list of stores. Store settings also contain commas, so an item that is
+/// not a store name belongs to the preceding store.
+fn split_stores(list: &str) -> Vec<String> {
     let mut stores: Vec<String> = Vec::new();
     for part in list.split(',') {
         let name = part.split(':').next().unwrap_or_default();
@@ -194,43 +198,45 @@ mod tests {
     use super::*;
     use crate::cli::{Command, first_line, parse};
 
-    fn asked(words: &str) -> Result<Vec<String>, String> {
+    fn job_names(words: &str) -> Result<Vec<String>, String> {
         let words = ["campaign", "--sim"].into_iter().chain(words.split_whitespace());
         let command = parse(words.map(str::to_owned)).map_err(|error| first_line(&error))?;
         let Command::Campaign(arguments) = command else {
-            panic!("it is a campaign");
+            panic!("expected the campaign command");
         };
-        let told = |job: Job| {
+        let describe = |job: Job| {
             let cell = job.part.cell;
             format!("{} {} {}", cell.system(), cell.workload, cell.faults)
         };
         let (jobs, _) = jobs(&arguments).map_err(|error| error.to_string())?;
-        Ok(jobs.into_iter().map(told).collect())
+        Ok(jobs.into_iter().map(describe).collect())
     }
 
     #[test]
-    fn stores_have_commas_between_them_and_in_their_settings() {
+    fn store_list_keeps_commas_inside_settings() {
         let all = "raft,eventual:siblings,r=2,w=2,sessions,paxos";
-        assert_eq!(split(all), ["raft", "eventual:siblings,r=2,w=2,sessions", "paxos"]);
-        assert_eq!(split("raft,rfat"), ["raft", "rfat"]);
+        assert_eq!(split_stores(all), ["raft", "eventual:siblings,r=2,w=2,sessions", "paxos"]);
+        assert_eq!(split_stores("raft,rfat"), ["raft", "rfat"]);
     }
 
     #[test]
-    fn all_that_can_be_run_is_run() {
-        assert_eq!(asked(""), Ok(vec!["raft register all".into()]));
+    fn every_supported_combination_gets_a_job() {
+        assert_eq!(job_names(""), Ok(vec!["raft register all".into()]));
         let two =
-            asked("--store raft,single --workload set --nemesis kill --nemesis partition,kill");
+            job_names("--store raft,single --workload set --nemesis kill --nemesis partition,kill");
         assert_eq!(two.map(|jobs| jobs.len()), Ok(3), "a single node has no partitions");
-        let bugs = asked("--store raft,paxos --bug stale-read").expect("raft has it");
+        let bugs =
+            job_names("--store raft,paxos --bug stale-read").expect("raft supports this bug");
         assert_eq!(bugs, ["raft with stale-read register all", "paxos register all"]);
-        let all = asked("--store raft,eventual --workload all").expect("each has some");
+        let all = job_names("--store raft,eventual --workload all")
+            .expect("each store supports a workload");
         assert!(
             all.contains(&"raft bank all".into()) && !all.contains(&"eventual bank all".into())
         );
     }
 
     #[test]
-    fn what_is_never_run_is_a_mistake() {
+    fn store_workload_or_bug_without_a_job_is_an_error() {
         for (words, error) in [
             ("--store raft,eventual --workload register,bank --rate x", "'x'"),
             ("--store eventual --workload bank", "bank"),
@@ -238,8 +244,8 @@ mod tests {
             ("--store rfat", "rfat"),
             ("--store raft --bug no-such-bug", "no-such-bug"),
         ] {
-            let refused = asked(words).expect_err(words);
-            assert!(refused.contains(error), "{words}: {refused}");
+            let rejected = job_names(words).expect_err(words);
+            assert!(rejected.contains(error), "{words}: {rejected}");
         }
     }
 }

@@ -1,10 +1,10 @@
-//! `rashomon campaign`: many runs, and one answer.
+//! `rashomon campaign`: executes many runs and summarises them in one verdict.
 
 pub(super) mod cells;
-pub(super) mod crew;
+pub(super) mod executor;
 mod file;
 mod pages;
-mod show;
+mod progress;
 
 use std::fs;
 use std::num::NonZeroU16;
@@ -27,109 +27,122 @@ use super::{complain, duration, heal, print, print_json, print_text, printable, 
 use crate::exit::Exit;
 use crate::output::Output;
 use cells::{Job, jobs};
-use crew::{Bounds, Crew};
+use executor::{Executor, Limits};
 use rashomon_harness::shell::quote;
 
-/// Test many stores, workloads and faults with many seeds, and get one answer
+/// Test many combinations of stores, workloads, faults and seeds
+///
+/// Prints one summary, with the violations grouped by kind. An interrupted campaign can be resumed
+/// with --out.
 #[derive(Clone, Debug, Args)]
 pub(super) struct CampaignArguments {
-    /// A file with any of these options by their names, such as rashomon.toml; what stands on the command line too is taken from there
+    /// TOML file whose keys are the names of these options, such as rashomon.toml. Options on the
+    /// command line override the file
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Simulate the runs in virtual time, which only built-in stores can; a seed has the same result every time
+    /// Use the deterministic simulator instead of real processes (built-in stores only)
     #[arg(long)]
     sim: bool,
-    /// Systems to test, with commas, such as raft,paxos or eventual:r=2,w=2; raft if not given
-    #[arg(long, value_name = "STORES", help_heading = "What is run")]
+    /// Comma-separated stores to test, such as raft,paxos or eventual:r=2,w=2. Default: raft
+    #[arg(long, value_name = "STORES", help_heading = "Runs")]
     store: Vec<String>,
-    /// Bugs to plant, with commas, each in the stores that can have it
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "What is run")]
+    /// Comma-separated bugs to plant. Each is planted separately in every store that supports it
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Runs")]
     bug: Vec<String>,
-    /// What the clients do, with commas, or all; if not given, a store file's first own workload, or register
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "What is run")]
+    /// Comma-separated workloads, or `all`. Default: the first workload that the store file
+    /// defines, or register
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Runs")]
     workload: Vec<String>,
-    /// Kinds of fault as for `rashomon test` or `rashomon sim`; given again, there are runs of each
-    #[arg(long, value_name = "KINDS", help_heading = "What is run")]
+    /// Comma-separated fault kinds, as for `rashomon test` or `rashomon sim`. Repeat the option to
+    /// test several sets of faults
+    #[arg(long, value_name = "KINDS", help_heading = "Runs")]
     nemesis: Vec<String>,
-    /// Seeds, such as 1..50, both included; 1..10 if not given
-    #[arg(long, value_parser = seeds, help_heading = "What is run")]
+    /// Inclusive range of seeds, such as 1..50. Default: 1..10
+    #[arg(long, value_name = "RANGE", value_parser = seeds, help_heading = "Runs")]
     seeds: Option<RangeInclusive<u64>>,
-    /// Make each live run so many times: it is never the same twice
-    #[arg(long, value_name = "TIMES", help_heading = "What is run")]
+    /// Number of runs per seed, because runs on real processes are not deterministic. Default: 1
+    #[arg(long, value_name = "N", help_heading = "Runs")]
     repeat: Option<NonZeroU16>,
     #[command(flatten)]
     size: Size,
-    /// Judge live runs by these guarantees instead of the stores' own; see `rashomon list guarantees`
-    #[arg(long, value_name = "GUARANTEES", help_heading = "What is run")]
+    /// Check these guarantees instead of those that each store claims (not with --sim). See
+    /// `rashomon list guarantees`
+    #[arg(long, value_name = "GUARANTEES", help_heading = "Runs")]
     expect: Option<Guarantees>,
     #[command(flatten)]
     recovery: RecoveryTimeout,
-    /// Number of runs at the same time; if not given, one per processor, or one per two for live runs
-    #[arg(long, help_heading = "How far")]
+    /// Number of concurrent runs. Default: half the number of CPUs, or one per CPU with --sim
+    #[arg(long, value_name = "N", help_heading = "Limits")]
     jobs: Option<NonZeroU16>,
-    /// Begin no run after this time, such as 2h
-    #[arg(long, value_parser = duration::parse, help_heading = "How far")]
+    /// Stop starting new runs after this time, such as 2h. Default: no limit
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, help_heading = "Limits")]
     time_budget: Option<Duration>,
     /// Stop at the first violation
-    #[arg(long, help_heading = "How far")]
+    #[arg(long, help_heading = "Limits")]
     until_violation: bool,
-    /// How often a run is tried again whose cluster or faults could not be set up; 2 if not given
-    #[arg(long, value_name = "TIMES", help_heading = "How far")]
+    /// Number of retries for a run whose cluster or faults could not be set up. Default: 2
+    #[arg(long, value_name = "N", help_heading = "Limits")]
     retries: Option<u16>,
-    /// Make only a part of the runs, such as 3/64; auto in a Slurm array, auto/64 in a Kubernetes Indexed Job (docs/campaigns.md)
-    #[arg(long, value_name = "I/N", value_parser = super::shard, help_heading = "How far")]
+    /// Execute only shard I of N, such as 3/64. Use `auto` in a Slurm array, or `auto/64` in a
+    /// Kubernetes Indexed Job. See docs/campaigns.md
+    #[arg(long, value_name = "I/N", value_parser = super::shard, help_heading = "Limits")]
     shard: Option<Shard>,
-    /// Directory of the campaign; the same command goes on with what is there. A new one below runs/ if not given
+    /// Output directory. Repeat the command with the same directory to resume. Default: a new
+    /// directory in runs/
     #[arg(long, value_name = "DIR", help_heading = "Output")]
     out: Option<PathBuf>,
-    /// Keep the directories of valid live runs too
+    /// Keep the directories of valid runs on real processes, which are otherwise deleted
     #[arg(long, help_heading = "Output")]
     keep_valid: bool,
     #[command(flatten)]
-    telling: Telling,
+    summary_options: SummaryOptions,
 }
 
-/// The size of each run, and its schedule.
+/// Options that set the size and the fault schedule of each run.
 #[derive(Clone, Debug, Args)]
 pub(super) struct Size {
-    /// Number of nodes
-    #[arg(long, value_parser = system::count, help_heading = "What is run")]
+    /// Number of nodes. Default: depends on the store
+    #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Runs")]
     pub(super) nodes: Option<u16>,
-    /// Number of clients that work at the same time
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "What is run")]
+    /// Number of concurrent clients. Default: 10
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Runs")]
     pub(super) concurrency: Option<u16>,
-    /// Operations per second, all clients together
-    #[arg(long, value_parser = rate, help_heading = "What is run")]
+    /// Total operations per second, across all clients. Default: 200, or 100 with --sim
+    #[arg(long, value_name = "OPS", value_parser = rate, help_heading = "Runs")]
     pub(super) rate: Option<f64>,
-    /// How long the clients of a run work, such as 30s
-    #[arg(long, value_parser = duration::parse, help_heading = "What is run")]
+    /// Duration of each run's workload, such as 30s. Default: 20s
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, help_heading = "Runs")]
     pub(super) time_limit: Option<Duration>,
-    /// Faults at given times for every run, as in 'at 2s kill leader for 1s', or a file with such steps
-    #[arg(long, value_name = "STEPS", value_parser = system::steps, conflicts_with = "nemesis", help_heading = "What is run")]
+    /// Fault schedule for every run, such as 'at 2s kill leader for 1s', or a file that contains
+    /// one
+    #[arg(long, value_name = "STEPS", value_parser = system::steps, conflicts_with = "nemesis", help_heading = "Runs")]
     pub(super) schedule: Option<system::Steps>,
 }
 
-/// How a campaign is told.
+/// Options that select the output formats of a campaign summary.
 #[derive(Clone, Debug, Args)]
-pub(super) struct Telling {
-    /// Compare with an earlier campaign: what is new, ongoing, gone, or too rare to tell
+pub(super) struct SummaryOptions {
+    /// Compare with the earlier campaign in DIR, and mark each kind of violation as new, ongoing,
+    /// gone, or too rare to classify
     #[arg(long, value_name = "DIR", help_heading = "Output")]
     against: Option<PathBuf>,
     /// Print the summary as JSON on standard output
     #[arg(long, help_heading = "Output")]
     json: bool,
-    /// Print the summary as Markdown on standard output, for a CI job
+    /// Print the summary as Markdown on standard output, for a CI job summary
     #[arg(long, conflicts_with = "json", help_heading = "Output")]
     markdown: bool,
-    /// Write every run to this file as JUnit's XML, which CI systems show as tests
+    /// Write a JUnit XML report with one test case per run
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     junit: Option<PathBuf>,
 }
 
 impl CampaignArguments {
-    /// These options, and for what they leave open those of a file.
+    /// Fills in unset options from those of `file`.
     fn or(self, file: Self) -> Self {
-        let first = |own: Vec<String>, other| if own.is_empty() { other } else { own };
+        let prefer_first = |command_line: Vec<String>, other| {
+            if command_line.is_empty() { other } else { command_line }
+        };
         // Faults on the command line replace those of the file, in either form.
         let has_faults = !self.nemesis.is_empty() || self.size.schedule.is_some();
         let (nemesis, schedule) = match has_faults {
@@ -139,9 +152,9 @@ impl CampaignArguments {
         CampaignArguments {
             file: None,
             sim: self.sim || file.sim,
-            store: first(self.store, file.store),
-            bug: first(self.bug, file.bug),
-            workload: first(self.workload, file.workload),
+            store: prefer_first(self.store, file.store),
+            bug: prefer_first(self.bug, file.bug),
+            workload: prefer_first(self.workload, file.workload),
             nemesis,
             seeds: self.seeds.or(file.seeds),
             repeat: self.repeat.or(file.repeat),
@@ -161,16 +174,16 @@ impl CampaignArguments {
             shard: self.shard.or(file.shard),
             out: self.out.or(file.out),
             keep_valid: self.keep_valid || file.keep_valid,
-            telling: Telling {
-                against: self.telling.against.or(file.telling.against),
-                json: self.telling.json || file.telling.json,
-                markdown: self.telling.markdown || file.telling.markdown,
-                junit: self.telling.junit.or(file.telling.junit),
+            summary_options: SummaryOptions {
+                against: self.summary_options.against.or(file.summary_options.against),
+                json: self.summary_options.json || file.summary_options.json,
+                markdown: self.summary_options.markdown || file.summary_options.markdown,
+                junit: self.summary_options.junit.or(file.summary_options.junit),
             },
         }
     }
 
-    /// Whether an option says which runs to make.
+    /// Returns `true` if any option selects the runs to execute.
     fn selects_runs(&self) -> bool {
         let lists = [self.store.len(), self.bug.len(), self.workload.len(), self.nemesis.len()];
         self.sim || self.seeds.is_some() || self.size.schedule.is_some() || lists != [0; 4]
@@ -187,26 +200,26 @@ pub(super) fn run(arguments: CampaignArguments) -> Exit {
     let resolved = resolve(arguments).and_then(|(arguments, warning)| {
         let mut jobs = jobs(&arguments)?;
         jobs.1.extend(warning);
-        let before = arguments.telling.before()?;
-        Ok((arguments, jobs, before))
+        let baseline = arguments.summary_options.baseline()?;
+        Ok((arguments, jobs, baseline))
     });
-    let (arguments, (jobs, left_out), before) = match resolved {
+    let (arguments, (jobs, skipped), baseline) = match resolved {
         Ok(resolved) => resolved,
         Err(error) => {
             complain(&*error, None);
             return Exit::Usage;
         }
     };
-    // In a sandbox the command begins again, so nothing is said before.
+    // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
     if let Some(exit) = jobs.iter().find_map(Job::enter_sandbox) {
         return exit;
     }
-    left_out.iter().for_each(|why| tell!("{why}"));
-    carry_out(&arguments, &jobs, before.as_ref()).unwrap_or_else(|error| exit_of(&error))
+    skipped.iter().for_each(|why| tell!("{why}"));
+    execute(&arguments, &jobs, baseline.as_ref()).unwrap_or_else(|error| report_failure(&error))
 }
 
-/// Prints why a campaign could not be carried out, and returns the exit code.
-pub(super) fn exit_of(error: &Failure) -> Exit {
+/// Prints the error that aborted a campaign, and returns the exit code for it.
+pub(super) fn report_failure(error: &Failure) -> Exit {
     complain(&**error, None);
     match error.downcast_ref() {
         Some(LogError::Other { .. } | LogError::Form { .. }) => Exit::Usage,
@@ -214,18 +227,19 @@ pub(super) fn exit_of(error: &Failure) -> Exit {
     }
 }
 
-/// Cleans up after killed runs, and returns `out`, or else a new directory below `runs` that ends in `name`.
+/// Cleans up after killed runs, and returns `out`. Without `out`, creates a directory in `runs`
+/// whose name ends in `name`.
 pub(super) fn directory(out: Option<&Path>, runs: &Path, name: &str) -> Result<PathBuf, Failure> {
     heal::before_a_run(out.unwrap_or(runs));
     if let Some(out) = out {
         return Ok(out.to_owned());
     }
-    let fresh = RunDir::create(runs, name, SystemTime::now());
-    let failed = |error| format!("cannot make a directory in {}: {error}", runs.display());
-    Ok(fresh.map_err(failed)?.path().into())
+    let created = RunDir::create(runs, name, SystemTime::now());
+    let failed = |error| format!("cannot create a directory in {}: {error}", runs.display());
+    Ok(created.map_err(failed)?.path().into())
 }
 
-/// Writes `runs` as JUnit XML, if there is a `path`. Returns [`Exit::Valid`] unless that fails.
+/// Writes `runs` as JUnit XML to `path`, if given. Returns [`Exit::Valid`] unless that fails.
 pub(super) fn write_junit(path: Option<&Path>, runs: &[&Record]) -> Exit {
     let Some(path) = path else { return Exit::Valid };
     if let Some(refusal) = Output::Junit.refusal(path) {
@@ -239,7 +253,8 @@ pub(super) fn write_junit(path: Option<&Path>, runs: &[&Record]) -> Exit {
     Exit::Valid
 }
 
-/// Adds the options of the file, if there is one. Returns a warning if it is empty.
+/// Merges in the options of the campaign file, if any, and validates the result. Also returns a
+/// warning if the file is empty.
 fn resolve(
     mut arguments: CampaignArguments,
 ) -> Result<(CampaignArguments, Option<String>), Failure> {
@@ -259,7 +274,9 @@ fn resolve(
         }
     }
     if arguments.sim && arguments.repeat.is_some() {
-        return Err("--repeat: a simulated run is the same every time; give more --seeds".into());
+        return Err(
+            "--repeat: a simulated run is the same every time; use more --seeds instead".into()
+        );
     }
     if arguments.sim && (arguments.expect.is_some() || arguments.recovery.timeout.is_some()) {
         return Err("--expect and --recovery-timeout are for live runs; leave out --sim".into());
@@ -267,35 +284,36 @@ fn resolve(
     Ok((arguments, warning))
 }
 
-fn carry_out(
+fn execute(
     arguments: &CampaignArguments,
     jobs: &[Job],
-    before: Option<&Summary>,
+    baseline: Option<&Summary>,
 ) -> Result<Exit, Failure> {
     let directory = directory(arguments.out.as_deref(), Path::new("runs"), "campaign")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let plan = plan(arguments, jobs, shard);
     let (log, known) = Log::open(&directory, &plan, shard)?;
-    let bounds = Bounds::of(arguments);
-    let crew = Crew::new(&directory, jobs, bounds)?;
-    let (made, written) = crew.work(&plan, shard, log, known);
-    let signal = crew.signal();
-    let mut summary = Summary::of(&plan, shard, &made);
-    let kept = written.map_err(Failure::from).and_then(|()| {
+    let limits = Limits::of(arguments);
+    let executor = Executor::new(&directory, jobs, limits)?;
+    let (records, written) = executor.work(&plan, shard, log, known);
+    let signal = executor.signal();
+    let mut summary = Summary::of(&plan, shard, &records);
+    let saved = written.map_err(Failure::from).and_then(|()| {
         if arguments.sim {
             pages::write(&directory, jobs, &summary)?;
         }
         report::link(&mut summary, &directory);
         if signal.is_none() { Ok(summary.complete(&directory, shard)?) } else { Ok(()) }
     });
-    // What cannot be written takes nothing from what was seen.
-    let mut exit = arguments.telling.tell(summary, before, &runs_of(&plan, &made), &directory);
-    if let Err(error) = &kept {
+    // Print the summary even if it could not be saved.
+    let mut exit =
+        arguments.summary_options.print(summary, baseline, &runs_of(&plan, &records), &directory);
+    if let Err(error) = &saved {
         complain(&**error, None);
         exit = exit.worst(Exit::Infrastructure);
     }
-    if signal.is_some() || kept.is_err() {
-        tell!("to go on, give the same command with --out {}", quote(directory.display()));
+    if signal.is_some() || saved.is_err() {
+        tell!("to resume, repeat the command with --out {}", quote(directory.display()));
     }
     Ok(signal.map_or(exit, |signal| signal.worst(exit)))
 }
@@ -313,8 +331,8 @@ fn plan(arguments: &CampaignArguments, jobs: &[Job], shard: Shard) -> Plan {
     }
 }
 
-impl Telling {
-    /// Whether all that is asked for is text or JSON.
+impl SummaryOptions {
+    /// Returns `true` if only text or JSON output is requested.
     pub(super) fn is_plain(&self) -> bool {
         self.against.is_none() && self.junit.is_none() && !self.markdown
     }
@@ -323,26 +341,27 @@ impl Telling {
         self.json
     }
 
-    /// Returns whether JSON is asked for and where JUnit goes, unless the summary must be a campaign's.
+    /// Returns the `--json` flag and the `--junit` path. Returns `None` if `--against` or
+    /// `--markdown` is given, which only a campaign summary supports.
     pub(super) fn of_hunt(&self) -> Option<(bool, Option<&Path>)> {
         (self.against.is_none() && !self.markdown).then_some((self.json, self.junit.as_deref()))
     }
 
-    /// The campaign to compare with, if there is one.
-    pub(super) fn before(&self) -> Result<Option<Summary>, Failure> {
+    /// Loads the summary of the `--against` campaign, if any.
+    pub(super) fn baseline(&self) -> Result<Option<Summary>, Failure> {
         let read = |directory: &PathBuf| Ok(Summary::merged(&Loaded::read(directory)?));
         self.against.as_ref().map(read).transpose()
     }
 
-    /// Tells a summary in all forms that are asked for.
-    pub(super) fn tell(
+    /// Outputs `summary` in every requested format, and returns the exit code.
+    pub(super) fn print(
         &self,
         summary: Summary,
-        before: Option<&Summary>,
+        baseline: Option<&Summary>,
         runs: &[&Record],
         directory: &Path,
     ) -> Exit {
-        let summary = before.map_or(summary.clone(), |before| summary.against(before));
+        let summary = baseline.map_or(summary.clone(), |baseline| summary.against(baseline));
         let text = report::text(&summary, &directory.display().to_string());
         if self.json {
             tell_text(&printable(&text));

@@ -1,4 +1,4 @@
-//! The flags of `rashomon check` and `rashomon report` that make up a specification.
+//! The flags of `rashomon check` and `rashomon report` that configure the checker.
 
 use std::time::Duration;
 
@@ -14,33 +14,40 @@ use rashomon_checker::verdict::{ModelChoice, Spec};
 
 use crate::cli::duration;
 
-/// The longest time for minimising a counterexample.
+/// Maximum time spent minimising a counterexample.
 const EXPLANATION_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Args)]
-pub(in crate::cli) struct JudgeArguments {
-    /// What the history is of, such as register, cas-register(0), kv, mutex or bank; recognised if not given
+pub(in crate::cli) struct SpecArguments {
+    /// Data model to check against, such as register, cas-register(0), kv, mutex or bank. Default:
+    /// detected from the history
     #[arg(short, long)]
     pub(super) model: Option<ModelChoice>,
-    /// A program in any language that is the model, as in 'python3 model.py' (docs/own-workloads.md)
+    /// Command that implements a custom model in any language, such as 'python3 model.py'. See
+    /// docs/own-workloads.md
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["model", "guarantees", "consistency_models", "anomalies", "engine"])]
     model_program: Option<String>,
-    /// The format; recognised by the content if not given
+    /// File format of the history, such as jsonl or edn. Default: detected from the content
     #[arg(short, long)]
     format: Option<Format>,
-    /// Whether values are `[key value]` pairs of jepsen.independent; recognised if not given
+    /// Whether values are `[key value]` pairs, as written by jepsen.independent. Default: detected
+    /// from the history
     #[arg(long, value_name = "BOOL")]
     keyed: Option<bool>,
-    /// Where records have their fields, as in process=client,value=Input.value (docs/history.md)
+    /// Map event fields to the fields of your records, such as process=client,value=Input.value.
+    /// See docs/history.md
     #[arg(long, value_name = "FIELDS")]
     map: Option<Mapping>,
-    /// What to judge by instead of linearizability, with commas, or all; see `rashomon list guarantees`
+    /// Comma-separated guarantees to check instead of linearizability, or `all`. See `rashomon list
+    /// guarantees`
     #[arg(long, alias = "promises", value_name = "LIST", help_heading = "Guarantees")]
     guarantees: Option<Guarantees>,
-    /// Clocks by which the store orders writes: perfect, hybrid, unknown, or how far they may differ, such as 50ms
+    /// Clocks that the store uses to order writes: perfect, hybrid, unknown, or their maximum skew,
+    /// such as 50ms
     #[arg(long, value_parser = clocks, requires = "guarantees", help_heading = "Guarantees")]
     clocks: Option<Clocks>,
-    /// Isolation levels that transactions must keep, with commas; strict-serializable if not given (docs/transactions.md)
+    /// Comma-separated isolation levels that transactions must satisfy. See docs/transactions.md.
+    /// Default: strict-serializable
     #[arg(
         short,
         long,
@@ -51,7 +58,8 @@ pub(in crate::cli) struct JudgeArguments {
         help_heading = "Transactions"
     )]
     consistency_models: Vec<Required>,
-    /// Anomalies that must not occur, with commas, such as G1c, beside those that --consistency-models forbids; each is checked by the weakest level that forbids it
+    /// Comma-separated anomalies to forbid in addition to --consistency-models, such as G1c. Each
+    /// is checked using the weakest isolation level that forbids it
     #[arg(
         short,
         long,
@@ -61,19 +69,21 @@ pub(in crate::cli) struct JudgeArguments {
         help_heading = "Transactions"
     )]
     anomalies: Vec<Required>,
-    /// Use this engine alone: zones, elements, lazy or general; if not given, the fastest that can decide
+    /// Linearizability engine to use: zones, elements, lazy or general. Default: the fastest that
+    /// can decide the history
     #[arg(long)]
     engine: Option<Engine>,
-    /// Check all keys of a history together, not each by itself
+    /// Check all keys of a history together instead of one key at a time
     #[arg(long)]
     no_partition: bool,
-    /// Verify the order found for each valid history independently
+    /// Verify the witness (the valid order of operations) of each valid history with an independent
+    /// verifier
     #[arg(long)]
     certify: bool,
-    /// Time for the verdict of each history, after reading it (docs/limits.md)
-    #[arg(long, default_value = "60s", value_parser = duration::parse, help_heading = "Limits")]
+    /// Time limit for checking each history, not counting the time to read it. See docs/limits.md
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration::parse, help_heading = "Limits")]
     time_limit: Duration,
-    /// Memory for the search in each history, in MiB
+    /// Memory limit for checking each history, in MiB
     #[arg(long, default_value_t = 2048, value_name = "MIB", help_heading = "Limits")]
     memory_limit: usize,
 }
@@ -81,7 +91,7 @@ pub(in crate::cli) struct JudgeArguments {
 /// An item of `--consistency-models` or `--anomalies`.
 #[derive(Clone, Copy, Debug)]
 enum Required {
-    /// The empty text, by which elle-cli is given an empty list.
+    /// The empty string, which elle-cli takes as an empty list.
     Nothing,
     Level(Level),
     Elle(ElleLevel),
@@ -92,7 +102,10 @@ fn level(text: &str) -> Result<Required, String> {
         Some(level) => Ok(Required::Elle(level)),
         None if text.is_empty() => Ok(Required::Nothing),
         None => text.parse().map(Required::Level).map_err(|error| {
-            format!("{error}; and Elle's {}", ElleLevel::names().collect::<Vec<_>>().join(", "))
+            format!(
+                "{error}; also accepted are Elle's {}",
+                ElleLevel::names().collect::<Vec<_>>().join(", ")
+            )
         }),
     }
 }
@@ -110,13 +123,13 @@ fn clocks(text: &str) -> Result<Clocks, String> {
         "perfect" => Ok(Clocks::PERFECT),
         "hybrid" => Ok(Clocks::Hybrid),
         "unknown" => Ok(Clocks::Unknown),
-        apart => duration::parse(apart)
+        skew => duration::parse(skew)
             .map(Clocks::Within)
-            .map_err(|error| format!("perfect, hybrid, unknown, or a time: {error}")),
+            .map_err(|error| format!("expected perfect, hybrid, unknown, or a time: {error}")),
     }
 }
 
-impl JudgeArguments {
+impl SpecArguments {
     pub(super) fn spec(&self) -> Spec {
         let limits = Options {
             memory: self.memory_limit.saturating_mul(1 << 20),
@@ -126,7 +139,8 @@ impl JudgeArguments {
             ..Options::within(self.time_limit)
         };
         let (mut levels, mut elle_levels) = (Vec::new(), Vec::new());
-        // As in elle-cli, anomalies add to the default level, which only -c replaces.
+        // As in elle-cli, anomalies are checked in addition to the default level. Only `-c`
+        // replaces it.
         if self.consistency_models.is_empty() && !self.anomalies.is_empty() {
             levels.push(Level::STRICT_SERIALIZABLE);
         }
@@ -137,7 +151,7 @@ impl JudgeArguments {
                 Required::Elle(level) => elle_levels.push(level),
             }
         }
-        // What remains after `-c ""` is elle-cli's default anomaly, G0.
+        // With `-c ""`, only elle-cli's default anomaly, G0, is checked.
         if !self.consistency_models.is_empty() && levels.is_empty() && elle_levels.is_empty() {
             levels.push(Level::new(Isolation::ReadUncommitted, Order::Free));
         }

@@ -8,15 +8,15 @@ use rashomon_checker::verdict::ModelChoice;
 use rashomon_checker::verdict::subject::Subject;
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Flags of elle-cli")]
+#[command(next_help_heading = "Compatibility with elle-cli")]
 pub(super) struct ElleArguments {
     /// With --model bank, allow negative balances
     #[arg(short = 'n', long)]
     allow_negative_balances: bool,
-    /// With --model bank, the sum of all balances; that of the first read if not given
+    /// With --model bank, the expected sum of all balances. Default: the sum in the first read
     #[arg(short = 'o', long, value_name = "AMOUNT", allow_negative_numbers = true)]
     total_amount: Option<i64>,
-    // The others have no effect here. They are hidden, and `apply` prints a note for each.
+    // The remaining flags have no effect. They are hidden, and `apply` prints a note for each.
     #[arg(long, hide = true)]
     max_transfer: Option<u64>,
     #[arg(short = 'g', long, hide = true)]
@@ -34,7 +34,7 @@ pub(super) struct ElleArguments {
 }
 
 impl ElleArguments {
-    /// Returns `model` with the options of a bank, and prints a note for each flag that has no effect.
+    /// Applies the bank options to `model`, and prints a note for each flag that has no effect.
     pub(super) fn apply(&self, model: Option<ModelChoice>) -> Option<ModelChoice> {
         let bank = match model.as_ref().and_then(ModelChoice::subject) {
             Some(Subject::Collection(Collection::Bank { total, negative })) => {
@@ -45,8 +45,10 @@ impl ElleArguments {
             }
             _ => None,
         };
-        let (plots, not_bank) =
-            ("no plots are drawn; `rashomon report` writes a page", "it needs --model bank");
+        let (plots, not_bank) = (
+            "no plots are generated; `rashomon report` writes an HTML report",
+            "it needs --model bank",
+        );
         let ignored = [
             (bank.is_none() && self.allow_negative_balances, "allow-negative-balances", not_bank),
             (bank.is_none() && self.total_amount.is_some(), "total-amount", not_bank),

@@ -1,4 +1,4 @@
-//! `rashomon check --follow`: a verdict on a history that is still being written.
+//! `rashomon check --follow`: checks a history while it is still being written.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,23 +11,26 @@ use rashomon_checker::Spec;
 use rashomon_checker::verdict::stream::INTERVAL;
 use rashomon_harness::figures::count;
 
-use super::arguments::JudgeArguments;
-use super::judge::{CheckError, Checked, Task};
+use super::arguments::SpecArguments;
 use super::show;
 use super::sources::Source;
+use super::task::{CheckError, Checked, Task};
 use crate::cli::signals::Signals;
 use crate::cli::{complain, complain_about, look, print, print_results};
 use crate::exit::Exit;
 
-/// How often progress is printed.
-const REPORT: Duration = Duration::from_secs(10);
+/// Interval between progress lines.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-pub(super) fn run(paths: &[PathBuf], arguments: &JudgeArguments, json: bool) -> Exit {
+pub(super) fn run(paths: &[PathBuf], arguments: &SpecArguments, json: bool) -> Exit {
     let source = match paths {
         [path] if path.as_os_str() == "-" => Source::Stdin,
         [path] if path.is_file() => Source::File(path.clone()),
         [path] if !path.exists() => {
-            tell!("error: there is no file {}; start what writes it first", path.display());
+            tell!(
+                "error: {} does not exist; start the process that writes it first",
+                path.display()
+            );
             return Exit::Usage;
         }
         _ => {
@@ -36,7 +39,7 @@ pub(super) fn run(paths: &[PathBuf], arguments: &JudgeArguments, json: bool) -> 
         }
     };
     let stop = Arc::new(AtomicBool::new(false));
-    if let Err(error) = Signals::listen_beside(stop.clone()) {
+    if let Err(error) = Signals::listen_on_thread(stop.clone()) {
         complain(&error, None);
         return Exit::Infrastructure;
     }
@@ -50,12 +53,12 @@ pub(super) fn run(paths: &[PathBuf], arguments: &JudgeArguments, json: bool) -> 
     if json {
         print_results(&checked);
     } else {
-        print(&show::picture(&checked, &look()));
+        print(&show::details(&checked, &look()));
     }
     checked.exit()
 }
 
-/// Checks until there is a violation, `stop` turns true, or standard input ends.
+/// Checks new events until a violation is found, `stop` is set, or standard input ends.
 fn follow(source: &Source, spec: Spec, stop: &AtomicBool) -> Result<Checked, CheckError> {
     let task = Task::new(source, spec)?;
     let mut stream = match source.path() {
@@ -64,8 +67,8 @@ fn follow(source: &Source, spec: Spec, stop: &AtomicBool) -> Result<Checked, Che
     };
     let mut reported = Instant::now();
     while stream.violation().is_none() {
-        if reported.elapsed() >= REPORT {
-            talk!("{} operations so far, no violation", count(stream.size().0 as usize));
+        if reported.elapsed() >= PROGRESS_INTERVAL {
+            status!("{} operations so far, no violation", count(stream.size().0 as usize));
             reported = Instant::now();
         }
         match stream.poll()? {

@@ -1,7 +1,7 @@
-//! Finds out what a stored Maelstrom run required of its nodes.
+//! Determines which guarantees a stored Maelstrom run required.
 //!
-//! A history does not show that a counter was only meant to converge, or which isolation level its transactions
-//! were meant to have. The other files in the run's folder do.
+//! The history does not record that a counter only had to converge, or which isolation level
+//! transactions had to satisfy. The other files in the run's directory do.
 
 use std::fs::File;
 use std::io::Read;
@@ -15,8 +15,8 @@ use rashomon_checker::verdict::guarantees::Guarantees;
 use super::sources::JEPSEN_HISTORIES;
 use crate::cli::printable;
 
-/// How many bytes of `jepsen.log` and `results.edn` are searched.
-const HEAD: u64 = 1 << 20;
+/// Number of bytes searched at the start of `jepsen.log` and `results.edn`.
+const HEAD_BYTES: u64 = 1 << 20;
 
 /// The options of a Maelstrom run that decide how its history is checked.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,19 +24,22 @@ pub(super) struct Run {
     workload: String,
     /// The value of `--consistency-models`, if it is known to have been given.
     level: Option<String>,
-    /// Whether it is known to have had one client, whose final read has no other to be compared with.
+    /// Whether the run is known to have had a single client, so that there are no final reads to
+    /// compare with each other.
     has_one_client: bool,
 }
 
 impl Run {
-    /// Returns the run whose history is the file `history`, or `None` if it is not in the folder of one.
-    pub(super) fn beside(history: &Path) -> Option<Run> {
+    /// Returns the run that produced `history`, or `None` if the file is not in a Maelstrom run
+    /// directory.
+    pub(super) fn of_history(history: &Path) -> Option<Run> {
         history.file_name().filter(|name| JEPSEN_HISTORIES.iter().any(|it| name == it))?;
-        let logged = head(&history.with_file_name("jepsen.log"));
-        logged.as_deref().and_then(Run::from_log).or_else(|| Run::from_folder(history))
+        let logged = read_head(&history.with_file_name("jepsen.log"));
+        logged.as_deref().and_then(Run::from_log).or_else(|| Run::from_directory(history))
     }
 
-    /// Parses the command line that Jepsen logs first. Only Maelstrom's has `--bin`.
+    /// Parses the command line at the start of Jepsen's log. Only a Maelstrom command line has
+    /// `--bin`.
     fn from_log(log: &str) -> Option<Run> {
         let line = log.lines().skip_while(|line| !line.ends_with("Command line:")).nth(1)?;
         let words: Vec<&str> =
@@ -56,15 +59,18 @@ impl Run {
         })
     }
 
-    /// Takes the workload from the path `store/WORKLOAD/RUN`. Only Maelstrom's results count messages per operation.
-    fn from_folder(history: &Path) -> Option<Run> {
-        head(&history.with_file_name("results.edn")).filter(|it| it.contains(":msgs-per-op"))?;
+    /// Takes the workload from the path `store/WORKLOAD/RUN`. A Maelstrom run is recognised by
+    /// `:msgs-per-op` in its results.
+    fn from_directory(history: &Path) -> Option<Run> {
+        read_head(&history.with_file_name("results.edn"))
+            .filter(|it| it.contains(":msgs-per-op"))?;
         let history = history.canonicalize().ok()?;
         let workload = history.parent()?.parent()?.file_name()?.to_str()?;
         Some(Run { workload: workload.to_owned(), level: None, has_one_client: false })
     }
 
-    /// Makes the run's requirements the defaults of `spec`, and prints a note on them that names `file`.
+    /// Makes the run's requirements the defaults of `spec`, and prints a note about them, prefixed
+    /// with `file`.
     pub(super) fn apply(&self, spec: Spec, file: &str) -> Spec {
         let file = crate::cli::one_line(file);
         let workload = self.workload.as_str();
@@ -99,9 +105,14 @@ impl Run {
     }
 }
 
-/// Returns the beginning of a regular file, if it can be read.
-fn head(path: &Path) -> Option<String> {
+/// Returns the first [`HEAD_BYTES`] bytes of a regular file, if it is readable.
+fn read_head(path: &Path) -> Option<String> {
     let mut bytes = Vec::new();
-    path.is_file().then(|| File::open(path))?.ok()?.take(HEAD).read_to_end(&mut bytes).ok()?;
+    path.is_file()
+        .then(|| File::open(path))?
+        .ok()?
+        .take(HEAD_BYTES)
+        .read_to_end(&mut bytes)
+        .ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }

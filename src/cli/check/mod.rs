@@ -1,14 +1,14 @@
-//! `rashomon check`: a verdict on histories that somebody recorded.
+//! `rashomon check`: checks recorded histories.
 
 mod arguments;
 mod elle;
 mod follow;
-mod judge;
 mod maelstrom;
 pub(super) mod page;
 pub(super) mod shards;
 mod show;
 mod sources;
+mod task;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -26,49 +26,55 @@ use rashomon_report::cases::{self, Case, Suite};
 use super::{complain, complain_about, look, print, print_results, print_text};
 use crate::exit::Exit;
 use crate::output::Output;
-use arguments::JudgeArguments;
-use judge::{CheckError, Task};
+use arguments::SpecArguments;
 use show::{Document, Entry};
 use sources::{Reason, Skipped, Source, Sources};
+use task::{CheckError, Task};
 
-/// What transactions can be judged as, by the names for `--model`.
+/// Returns the `--model` names of the transactional models.
 pub(super) fn transaction_models() -> [&'static str; 3] {
     Transactions::names()
 }
 
-/// Judge recorded histories: whether they are linearizable, or keep weaker guarantees
+/// Check recorded histories for linearizability or weaker guarantees
 #[derive(Debug, Args)]
 pub(super) struct CheckArguments {
-    /// Histories in JSONL, EDN and other formats (docs/history.md), directories of them, or - for standard input
+    /// History files, directories that contain them, or `-` for standard input. JSONL, EDN and
+    /// other formats are accepted; see docs/history.md
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
     #[command(flatten)]
-    judging: JudgeArguments,
-    /// Read all files as one history, such as one file for each client, ordered by their times
+    spec_arguments: SpecArguments,
+    /// Merge all files into one history, ordered by time. Use this if each client wrote its own
+    /// file
     #[arg(long, conflicts_with_all = ["follow", "shard"])]
     merge: bool,
-    /// Judge one history while it is written, until a violation, Ctrl-C or the end of standard input
+    /// Check one history while it is being written. Stops at a violation, on Ctrl-C, or at the end
+    /// of standard input
     #[arg(long, conflicts_with_all = ["markdown", "junit", "witness", "dot"])]
     follow: bool,
-    /// Judge only a part of the keys of one history, such as 3/64; auto in a Slurm array, auto/64 in a Kubernetes Indexed Job. `rashomon merge` reads what each part leaves in --out (docs/checker.md)
+    /// Check only shard I of N of one history's keys, such as 3/64. Use `auto` in a Slurm array, or
+    /// `auto/64` in a Kubernetes Indexed Job. Combine the results in --out with `rashomon merge`.
+    /// See docs/checker.md
     #[arg(long, value_name = "I/N", value_parser = super::shard, requires = "out", conflicts_with_all = ["follow", "markdown", "junit", "witness", "dot", "no_partition"])]
     shard: Option<Shard>,
-    /// Directory for what each --shard leaves
+    /// Directory for the result file of each --shard
     #[arg(long, value_name = "DIR", requires = "shard")]
     out: Option<PathBuf>,
-    /// Print one JSON object on standard output, as docs/checker.md describes it
+    /// Print the results as one JSON object on standard output. See docs/checker.md
     #[arg(long, help_heading = "Output")]
     json: bool,
-    /// Print a table in Markdown on standard output, for the summary of a CI job
+    /// Print the results as a Markdown table on standard output, for a CI job summary
     #[arg(long, conflicts_with = "json", help_heading = "Output")]
     markdown: bool,
-    /// Write the verdicts to this file as JUnit's XML, which CI systems show as tests
+    /// Write a JUnit XML report with one test case per history
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     junit: Option<PathBuf>,
-    /// With --json, print the order that was found for each valid history, and for each isolation level that holds
+    /// With --json, include the witness (a valid order of operations) for each valid history and
+    /// each isolation level that holds
     #[arg(long, requires = "json", help_heading = "Output")]
     witness: bool,
-    /// Write the minimal violation of one history to this file, as a graph for Graphviz
+    /// Write the minimal counterexample of a single history as a Graphviz graph
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     dot: Option<PathBuf>,
     #[command(flatten)]
@@ -82,16 +88,16 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
             return Exit::Usage;
         }
     }
-    let mut judging = arguments.judging.clone();
-    judging.model = arguments.elle.apply(judging.model);
+    let mut spec_arguments = arguments.spec_arguments.clone();
+    spec_arguments.model = arguments.elle.apply(spec_arguments.model);
     if arguments.follow {
-        return follow::run(&arguments.paths, &judging, arguments.json);
+        return follow::run(&arguments.paths, &spec_arguments, arguments.json);
     }
     if let (Some(shard), Some(out)) = (arguments.shard, &arguments.out) {
-        return shards::run(&arguments.paths, &judging, (shard, out), arguments.json);
+        return shards::run(&arguments.paths, &spec_arguments, (shard, out), arguments.json);
     }
-    let began = Instant::now();
-    let Sources { mut taken, mut skipped } = match Sources::gather(&arguments.paths) {
+    let started = Instant::now();
+    let Sources { mut histories, mut skipped } = match Sources::gather(&arguments.paths) {
         Ok(sources) => sources,
         Err(error) => {
             complain(&error, None);
@@ -99,37 +105,39 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         }
     };
     let merged: Vec<PathBuf> = match arguments.merge {
-        true => taken.iter().filter_map(Source::path).map(Path::to_owned).collect(),
+        true => histories.iter().filter_map(Source::path).map(Path::to_owned).collect(),
         false => Vec::new(),
     };
-    if arguments.merge && merged.len() < taken.len() {
+    if arguments.merge && merged.len() < histories.len() {
         tell!("error: --merge takes files, not standard input");
         return Exit::Usage;
     }
     if let Some(first) = merged.first() {
-        taken = vec![Source::File(first.clone())];
+        histories = vec![Source::File(first.clone())];
     }
-    let is_one = taken.len() == 1;
+    let is_one = histories.len() == 1;
     if arguments.dot.is_some() && !is_one {
-        tell!("error: --dot draws one history, and {} were given", taken.len());
+        tell!("error: --dot draws one history, and {} were given", histories.len());
         return Exit::Usage;
     }
     let is_text = !arguments.json && !arguments.markdown;
-    let names = taken.iter().map(|source| source.name().chars().count());
-    let width = names.max().unwrap_or(0).min(MAX_NAME);
-    let (mut worst, mut entries, mut undrawn) = (Exit::Valid, Vec::new(), None);
+    let names = histories.iter().map(|source| source.name().chars().count());
+    let width = names.max().unwrap_or(0).min(MAX_NAME_WIDTH);
+    let (mut worst, mut entries, mut dot_message) = (Exit::Valid, Vec::new(), None);
     let mut single_clients = 0;
-    for source in &taken {
-        let checked = Task::new(source, judging.spec()).and_then(|task| match arguments.merge {
-            true => Ok(task.explain(task.spec.check_merged(&merged)?)),
-            false => task.check(),
-        });
+    for source in &histories {
+        let checked =
+            Task::new(source, spec_arguments.spec()).and_then(|task| match arguments.merge {
+                true => Ok(task.explain(task.spec.check_merged(&merged)?)),
+                false => task.check(),
+            });
         let entry = match checked {
             Ok(mut checked) => {
                 single_clients += usize::from(has_one_client(&checked.report.history));
                 worst = worst.worst(checked.exit());
-                undrawn = arguments.dot.as_ref().and_then(|dot| draw(&checked.report, dot));
-                // Only one history at a time is kept in memory.
+                dot_message =
+                    arguments.dot.as_ref().and_then(|dot| write_dot(&checked.report, dot));
+                // Keep only one history in memory at a time.
                 checked.report.history = History::default();
                 let checked = if arguments.witness { checked } else { checked.without_witness() };
                 Entry::Checked(Box::new(checked))
@@ -148,49 +156,49 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         };
         match &entry {
             _ if !is_text => {}
-            Entry::Checked(checked) if is_one => print(&show::picture(checked, &look())),
+            Entry::Checked(checked) if is_one => print(&show::details(checked, &look())),
             Entry::Failed(_) if is_one => {}
             entry => print_text(&show::line(entry, width)),
         }
         entries.push(entry);
     }
-    if let Some(why) = undrawn {
+    if let Some(why) = dot_message {
         tell!("{why}");
     }
     if single_clients > 1 && single_clients == entries.len() {
-        tell!("note: each file has one client; if together they are one history, say --merge");
+        tell!("note: each file has one client; if together they are one history, use --merge");
     }
     show::note_skipped(&skipped);
     if entries.is_empty() {
-        tell!("error: there is no history in what was given");
+        tell!("error: no history found in the given paths");
         worst = Exit::Usage;
     }
-    let told: Vec<Case> = match arguments.markdown || arguments.junit.is_some() {
+    let ci_cases: Vec<Case> = match arguments.markdown || arguments.junit.is_some() {
         true => {
-            let unread = skipped.iter().filter(|it| it.reason == Reason::Content);
-            entries.iter().map(Entry::case).chain(unread.map(skipped_case)).collect()
+            let without_history = skipped.iter().filter(|it| it.reason == Reason::Content);
+            entries.iter().map(Entry::case).chain(without_history.map(skipped_case)).collect()
         }
         false => Vec::new(),
     };
     if let Some(path) = &arguments.junit
         && let Err(error) =
-            fs::write(path, cases::junit(&[Suite { name: "rashomon check", cases: &told }]))
+            fs::write(path, cases::junit(&[Suite { name: "rashomon check", cases: &ci_cases }]))
     {
         tell!("error: cannot write {}: {error}", path.display());
         worst = worst.worst(Exit::Infrastructure);
     }
-    let document = Document::new(entries, skipped, began.elapsed().as_secs_f64() * 1e3);
+    let document = Document::new(entries, skipped, started.elapsed().as_secs_f64() * 1e3);
     if arguments.json {
         print_results(&document);
     } else if arguments.markdown {
-        print(&format!("{}\n{}", cases::markdown(&told), document.summary()));
+        print(&format!("{}\n{}", cases::markdown(&ci_cases), document.summary()));
     } else if !is_one {
         print_text(&document.summary());
     }
     worst
 }
 
-/// The row of a file that has the name of a history and holds none, so that CI shows it.
+/// Builds the CI test case for a file that is named like a history but does not contain one.
 fn skipped_case(skipped: &Skipped) -> Case {
     Case {
         name: skipped.file.clone(),
@@ -202,26 +210,29 @@ fn skipped_case(skipped: &Skipped) -> Case {
     }
 }
 
-/// Whether each operation begins after the one before it has ended or timed out, as those of one client do.
+/// Returns `true` if the history looks like that of a single client: the process changes only after
+/// an indeterminate operation.
 fn has_one_client(history: &History) -> bool {
-    let mut steps = history.operations().zip(history.operations().skip(1));
+    let mut pairs = history.operations().zip(history.operations().skip(1));
     !history.is_empty()
-        && steps
-            .all(|(one, next)| one.process() == next.process() || one.outcome() == Outcome::Info)
+        && pairs.all(|(previous, next)| {
+            previous.process() == next.process() || previous.outcome() == Outcome::Info
+        })
 }
 
-/// Longer names are not aligned.
-const MAX_NAME: usize = 60;
+/// Maximum width of the file name column. Longer names are not aligned.
+const MAX_NAME_WIDTH: usize = 60;
 
-/// Draws why no order is possible, or says why there is no drawing.
-fn draw(report: &Report, path: &Path) -> Option<String> {
+/// Writes the conflict graph of the counterexample to `path`. Returns a message if there is nothing
+/// to draw, or if writing fails.
+fn write_dot(report: &Report, path: &Path) -> Option<String> {
     let (Some(finding), Some(Subject::Object(model))) = (&report.counterexample, &report.subject)
     else {
         let why = match (&report.subject, report.verdict()) {
             (Some(Subject::Transactions(_) | Subject::Collection(_)), VerdictWord::Violation) => {
-                "it draws violations of single objects, and this one is told in full above"
+                "it only draws violations on single objects; this one is described in full above"
             }
-            _ => "no order was found to be impossible",
+            _ => "no linearizability violation was found",
         };
         return Some(format!("note: --dot has nothing to draw: {why}"));
     };
@@ -233,13 +244,15 @@ fn draw(report: &Report, path: &Path) -> Option<String> {
     written.err().map(|error| format!("warning: cannot write {}: {error}", path.display()))
 }
 
-/// A file of a directory that turns out to be something else.
+/// Returns a [`Skipped`] entry if `error` shows that a file found in a directory is not a history.
 fn not_a_history(source: &Source, error: &CheckError) -> Option<Skipped> {
     match (source, error) {
-        (Source::Perhaps(path), error) if error.unreadable().is_some_and(sources::is_none) => {
+        (Source::Candidate(path), error)
+            if error.unreadable().is_some_and(sources::is_not_a_history) =>
+        {
             Some(Skipped::new(path, Reason::Content))
         }
-        (Source::Perhaps(path), CheckError::Results { .. }) => {
+        (Source::Candidate(path), CheckError::Results { .. }) => {
             Some(Skipped::new(path, Reason::Content))
         }
         _ => None,

@@ -1,4 +1,4 @@
-//! `rashomon report`: the page of a run, for a history that anybody recorded.
+//! `rashomon report`: checks any recorded history and writes an HTML report.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,25 +10,26 @@ use rashomon_harness::judge::{coverage, functions};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::html::{Operations, Page, render_page, stride};
 
-use super::arguments::JudgeArguments;
-use super::judge::{Checked, check};
+use super::arguments::SpecArguments;
 use super::show;
 use super::sources::Source;
+use super::task::{Checked, check};
 use crate::cli::{complain_about, look, one_line, print, print_text};
 use crate::exit::Exit;
 use crate::output::Output;
 
-/// Judge a recorded history, and write a page about it: figure, timeline, latencies
+/// Check a history and write an HTML report with its timeline and latencies
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ReportArguments {
-    /// A history in any format that `rashomon check` reads, a run's directory, or - for standard input
+    /// History file in any format that `rashomon check` reads, a run directory, or `-` for standard
+    /// input
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// Where to write the page; beside the history if not given
+    /// Path of the HTML report. Default: next to the history, with the extension .html
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
     #[command(flatten)]
-    judging: JudgeArguments,
+    spec_arguments: SpecArguments,
 }
 
 pub(in crate::cli) fn run(arguments: &ReportArguments) -> Exit {
@@ -37,22 +38,22 @@ pub(in crate::cli) fn run(arguments: &ReportArguments) -> Exit {
         false if arguments.path.is_dir() => Source::File(RunDir::open(&arguments.path).history()),
         false => Source::File(arguments.path.clone()),
     };
-    let output = arguments.output.clone().unwrap_or_else(|| beside(&source));
+    let output = arguments.output.clone().unwrap_or_else(|| default_output(&source));
     if let Some(refusal) = Output::Page.refusal(&output) {
-        tell!("error: {refusal}; --output says where the page is written");
+        tell!("error: {refusal}; choose another path with --output");
         return Exit::Usage;
     }
-    let checked = match check(&source, arguments.judging.spec().keep_operations()) {
+    let checked = match check(&source, arguments.spec_arguments.spec().keep_operations()) {
         Ok(checked) => checked,
         Err(error) => {
             complain_about(&source.name(), &error, error.hint().as_deref());
             return error.exit();
         }
     };
-    print(&show::picture(&checked, &look()));
+    print(&show::details(&checked, &look()));
     if let Err(error) = fs::write(&output, render(&checked, &source)) {
         tell!(
-            "error: cannot write {}: {error}; choose another place with --output",
+            "error: cannot write {}: {error}; choose another path with --output",
             output.display()
         );
         return checked.exit().worst(Exit::Infrastructure);
@@ -61,11 +62,13 @@ pub(in crate::cli) fn run(arguments: &ReportArguments) -> Exit {
     checked.exit()
 }
 
-/// `jepsen/history.html` for `jepsen/history.edn.gz`.
-fn beside(source: &Source) -> PathBuf {
-    let (Source::File(path) | Source::Perhaps(path)) = source else { return "report.html".into() };
-    let is_packed = path.extension().is_some_and(|it| it == "gz" || it == "zst");
-    let plain = if is_packed { path.with_extension("") } else { path.clone() };
+/// Returns the default report path, such as `jepsen/history.html` for `jepsen/history.edn.gz`.
+fn default_output(source: &Source) -> PathBuf {
+    let (Source::File(path) | Source::Candidate(path)) = source else {
+        return "report.html".into();
+    };
+    let is_compressed = path.extension().is_some_and(|it| it == "gz" || it == "zst");
+    let plain = if is_compressed { path.with_extension("") } else { path.clone() };
     plain.with_extension("html")
 }
 
@@ -76,7 +79,7 @@ fn render(Checked { report: checked, cause }: &Checked, source: &Source) -> Stri
     let mut coverage = coverage(history);
     coverage.forget_transfers(history, Duration::MAX);
     let functions = functions(history);
-    let ends = history.operations().map(|operation| (operation.process(), operation.outcome()));
+    let outcomes = history.operations().map(|operation| (operation.process(), operation.outcome()));
     let name = Path::new(&checked.file).file_name().map(|name| name.to_string_lossy().into_owned());
     let keys = match checked.keys {
         0 | 1 => String::new(),
@@ -95,11 +98,11 @@ fn render(Checked { report: checked, cause }: &Checked, source: &Source) -> Stri
         guarantees: &rows,
         coverage: &coverage,
         functions: &functions,
-        stride: stride(ends),
+        stride: stride(outcomes),
         run: None,
     };
     let operations = Operations::of(history, checked.counterexample.as_ref());
-    // The message record belongs to the run's own history, not to another file in its directory.
+    // A run's message log belongs to that run's history, not to other files in the same directory.
     let run = source
         .path()
         .and_then(|path| Some(RunDir::open(path.parent()?)).filter(|run| run.history() == path));
@@ -114,11 +117,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_lies_beside_the_history() {
-        let of = |path: &str| beside(&Source::File(path.into()));
+    fn default_output_is_next_to_the_history() {
+        let of = |path: &str| default_output(&Source::File(path.into()));
         assert_eq!(of("a/history.edn.gz"), Path::new("a/history.html"));
         assert_eq!(of("a/history.edn"), Path::new("a/history.html"));
         assert_eq!(of("plain"), Path::new("plain.html"));
-        assert_eq!(beside(&Source::Stdin), Path::new("report.html"));
+        assert_eq!(default_output(&Source::Stdin), Path::new("report.html"));
     }
 }

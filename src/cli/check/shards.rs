@@ -1,7 +1,8 @@
-//! `rashomon check --shard`: a history too large for one machine, judged key by key on several.
+//! `rashomon check --shard`: splits a large history by key, so that several machines can check it.
 //!
-//! Each shard reads all of the history, keeps the operations on its keys, and leaves what it found. Together that
-//! is the verdict on the whole, so only what keys decide by themselves can be judged this way.
+//! Each shard reads the whole history, checks the operations on its own keys, and writes a result
+//! file. The merged results give the verdict for the whole history, so this works only for
+//! guarantees that can be checked one key at a time.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -12,44 +13,44 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::campaign::Shard;
 use serde::{Deserialize, Serialize};
 
-use super::arguments::JudgeArguments;
-use super::judge::{CheckError, Checked, Task};
+use super::arguments::SpecArguments;
 use super::show::{self, Document, Entry};
 use super::sources::{Source, Sources};
+use super::task::{CheckError, Checked, Task};
 use crate::cli::shards::{self, Merged};
 use crate::cli::{complain, look, print, print_results};
 use crate::exit::Exit;
 
-/// How the names of these files begin.
+/// File name prefix of the shard results.
 const STEM: &str = "keys";
 
 type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
-/// A history and what it is judged by, of which each shard has some keys.
+/// Identifies the history and the specification that all shards of one check share.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Whole {
+struct CheckIdentity {
     file: String,
-    /// How many invocations and certain completions there are, on whichever key.
+    /// Number of invocations and `ok` or `fail` completions, across all keys.
     events: u32,
     model: String,
     guarantees: String,
 }
 
-impl fmt::Display for Whole {
+impl fmt::Display for CheckIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Whole { file, events, model, guarantees } = self;
+        let CheckIdentity { file, events, model, guarantees } = self;
         write!(f, "{file} with {events} events as {model}, {guarantees}")
     }
 }
 
 pub(super) fn run(
     paths: &[PathBuf],
-    arguments: &JudgeArguments,
+    arguments: &SpecArguments,
     (shard, out): (Shard, &Path),
     json: bool,
 ) -> Exit {
-    let source = match Sources::gather(paths).map(|sources| sources.taken) {
-        Ok(taken) => match <[Source; 1]>::try_from(taken) {
+    let source = match Sources::gather(paths).map(|sources| sources.histories) {
+        Ok(histories) => match <[Source; 1]>::try_from(histories) {
             Ok([source]) => source,
             Err(several) => {
                 tell!("error: --shard divides one history, and {} were given", several.len());
@@ -61,7 +62,7 @@ pub(super) fn run(
             return Exit::Usage;
         }
     };
-    let (whole, checked) = match check(&source, arguments.spec(), shard) {
+    let (identity, checked) = match check(&source, arguments.spec(), shard) {
         Ok(checked) => checked,
         Err(error) => {
             complain(&error, error.hint().as_deref());
@@ -69,61 +70,61 @@ pub(super) fn run(
         }
     };
     let exit = if checked.report.operations == 0 {
-        tell!("there are fewer keys than shards, and none for this one");
+        tell!("this shard is empty: there are fewer keys than shards");
         Exit::Valid
     } else {
         checked.exit()
     };
-    if let Err(error) = shards::complete(out, STEM, (whole, shard, &checked)) {
+    if let Err(error) = shards::write_result(out, STEM, (identity, shard, &checked)) {
         complain(&*error, None);
         return exit.worst(Exit::Infrastructure);
     }
-    tell(checked, json);
+    print_checked(checked, json);
     exit
 }
 
-/// Checks the keys of a shard.
+/// Checks the keys that belong to one shard.
 fn check(
     source: &Source,
     spec: Spec,
     Shard { index, count }: Shard,
-) -> Result<(Whole, Checked), CheckError> {
+) -> Result<(CheckIdentity, Checked), CheckError> {
     let task = Task::new(source, spec.share(Share { index: index - 1, count }))?;
     let checked = task.check()?.without_witness();
     let (events, model) = (checked.report.history.ranks(), checked.report.model.clone());
     let guarantees = task.spec.required().to_string();
-    Ok((Whole { file: source.name(), events, model, guarantees }, checked))
+    Ok((CheckIdentity { file: source.name(), events, model, guarantees }, checked))
 }
 
-/// Tells what all shards in some directories came to; `None` if there are none.
+/// Merges and prints the shard results in `directories`. Returns `None` if there are none.
 pub(in crate::cli) fn merge(directories: &[PathBuf], json: bool) -> Fallible<Option<Exit>> {
-    let left = shards::read::<Whole, Checked>(directories, STEM)?;
-    let Some(Merged { summary: mut checked, missing, .. }) = shards::merge(left, Checked::add)?
+    let results = shards::read::<CheckIdentity, Checked>(directories, STEM)?;
+    let Some(Merged { summary: mut checked, missing, .. }) = shards::merge(results, Checked::add)?
     else {
         return Ok(None);
     };
     if !missing.is_empty() {
-        let missing = shards::not_complete(&missing);
+        let missing = shards::describe_missing(&missing);
         checked.report.add(Finding::new(FindingKind::MissingShards, &missing));
         tell!("{missing}");
     }
     let exit = checked.exit();
-    tell(checked, json);
+    print_checked(checked, json);
     Ok(Some(exit))
 }
 
-fn tell(checked: Checked, json: bool) {
+fn print_checked(checked: Checked, json: bool) {
     if json {
         let milliseconds = checked.report.milliseconds.total();
         let entries = vec![Entry::Checked(Box::new(checked))];
         print_results(&Document::new(entries, Vec::new(), milliseconds));
     } else {
-        print(&show::picture(&checked, &look()));
+        print(&show::details(&checked, &look()));
     }
 }
 
 impl Checked {
-    /// Adds what was found on other keys of the same history.
+    /// Merges in the result for other keys of the same history.
     fn add(&mut self, other: Checked) {
         if self.report.merge(other.report) {
             self.cause = other.cause;
@@ -143,7 +144,7 @@ mod tests {
     use super::*;
     use crate::cli::{Command, parse};
 
-    /// Clients write and read registers, and some reads return what was there before.
+    /// Generates a random register history in which some reads are stale.
     fn history(rng: &mut ChaCha8Rng) -> String {
         let keys = rng.random_range(1..6);
         let stale = [0.0, 0.1, 0.3][rng.random_range(0..3)];
@@ -171,8 +172,9 @@ mod tests {
         text
     }
 
-    /// What was found out. Of several keys that break a guarantee, another one may be told.
-    fn found(Checked { report: checked, .. }: &Checked) -> (VerdictWord, [usize; 2], String) {
+    /// Returns the parts of a result that sharding must preserve. If several keys violate a
+    /// guarantee, the reported key may differ.
+    fn comparable(Checked { report: checked, .. }: &Checked) -> (VerdictWord, [usize; 2], String) {
         let rows =
             checked.guarantees.iter().map(|row| format!("{} {:?}", row.guarantee, row.verdict));
         let rows: Vec<String> = rows.collect();
@@ -181,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_come_to_the_verdict_on_the_whole() {
+    fn merged_shards_give_the_same_verdict_as_one_check() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("history.jsonl");
         let source = Source::File(path.clone());
@@ -195,11 +197,11 @@ mod tests {
             let Ok(Command::Check(arguments)) = parse(words.into_iter().map(str::to_owned)) else {
                 panic!("a command");
             };
-            let spec = || arguments.judging.spec();
+            let spec = || arguments.spec_arguments.spec();
             for _ in 0..60 {
                 let text = history(&mut rng);
                 fs::write(&path, &text).expect("a file");
-                let whole = super::super::judge::check(&source, spec()).expect("a verdict");
+                let whole = super::super::task::check(&source, spec()).expect("a verdict");
                 *seen.entry(format!("{:?}", whole.report.verdict())).or_default() += 1;
                 for count in [1, 2, 3, 5] {
                     let shard = |index| {
@@ -209,8 +211,12 @@ mod tests {
                         all.add(next);
                         all
                     });
-                    let merged = merged.expect("there is one");
-                    assert_eq!(found(&merged), found(&whole), "{count} shards of\n{text}");
+                    let merged = merged.expect("at least one shard");
+                    assert_eq!(
+                        comparable(&merged),
+                        comparable(&whole),
+                        "{count} shards of\n{text}"
+                    );
                 }
             }
         }

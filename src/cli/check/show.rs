@@ -1,5 +1,5 @@
-//! What `rashomon check` prints: the full picture of one history, or a line for each of several and
-//! a summary; and both as data.
+//! Output of `rashomon check`: a detailed report for one history, or one line per history and a
+//! summary, as text or JSON.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -17,13 +17,14 @@ use rashomon_report::terminal::{
 };
 use serde::Serialize;
 
-use super::judge::{CheckError, Checked};
 use super::sources::{Skipped, Source};
+use super::task::{CheckError, Checked};
 
-/// The version of what `--json` prints. Fields may be added; what one means changes only with it.
+/// Schema version of the `--json` output. Adding a field keeps the version; changing a field's
+/// meaning increments it.
 const SCHEMA: u32 = 3;
 
-/// Everything that came out, as data; `docs/checker.md` describes it.
+/// The `--json` output, described in `docs/checker.md`.
 #[derive(Debug, Serialize)]
 pub(super) struct Document {
     schema: u32,
@@ -32,7 +33,7 @@ pub(super) struct Document {
     summary: Summary,
 }
 
-/// What came out for one history.
+/// The result for one history.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 pub(super) enum Entry {
@@ -40,17 +41,17 @@ pub(super) enum Entry {
     Failed(Failed),
 }
 
-/// A history without a verdict.
+/// A history that could not be checked.
 #[derive(Debug, Serialize)]
 pub(super) struct Failed {
     file: String,
-    /// `error`, where others have a verdict.
+    /// Always `"error"`.
     verdict: &'static str,
     why: String,
 }
 
 impl Entry {
-    /// The entry for continuous integration.
+    /// Converts the entry to a test case for CI reports.
     pub(super) fn case(&self) -> Case {
         match self {
             Entry::Checked(checked) => Case {
@@ -61,7 +62,7 @@ impl Entry {
                     VerdictWord::Unknown => Ending::Unknown,
                 },
                 why: checked.report.why().to_owned(),
-                details: shown(&checked.report),
+                details: violation_proof(&checked.report),
                 operations: checked.report.operations,
                 seconds: checked.report.milliseconds.total() / 1e3,
             },
@@ -81,7 +82,7 @@ impl Entry {
     }
 }
 
-/// All histories together.
+/// Totals over all histories.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Summary {
     histories: usize,
@@ -93,7 +94,7 @@ pub(super) struct Summary {
     errors: usize,
     skipped: usize,
     milliseconds: f64,
-    /// The most bytes of memory that the process ever had, as the system counts them.
+    /// Peak resident set size of the process, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     peak_rss: Option<usize>,
 }
@@ -124,7 +125,7 @@ impl Document {
         Document { schema: SCHEMA, histories, skipped, summary }
     }
 
-    /// The summary in a line.
+    /// Formats the totals as one line.
     pub(super) fn summary(&self) -> String {
         let summary = &self.summary;
         let certified = match summary.certified {
@@ -134,8 +135,8 @@ impl Document {
         };
         let mut text = format!(
             "{}, {}: {} valid{certified}",
-            counted(summary.histories, "history", "histories"),
-            counted(summary.operations, "operation", "operations"),
+            pluralise(summary.histories, "history", "histories"),
+            pluralise(summary.operations, "operation", "operations"),
             summary.valid,
         );
         let others = [
@@ -144,7 +145,7 @@ impl Document {
             (summary.errors, "error", "errors"),
         ];
         for (count, one, many) in others.into_iter().filter(|(count, ..)| *count > 0) {
-            text += &format!(", {}", counted(count, one, many));
+            text += &format!(", {}", pluralise(count, one, many));
         }
         text += &format!("; {}", duration(summary.milliseconds));
         if let Some(bytes) = summary.peak_rss {
@@ -154,8 +155,8 @@ impl Document {
     }
 }
 
-/// The one history that was asked about, with all there is to say.
-pub(super) fn picture(Checked { report: checked, cause }: &Checked, look: &Look) -> String {
+/// Formats the detailed report for a single history.
+pub(super) fn details(Checked { report: checked, cause }: &Checked, look: &Look) -> String {
     let keys = match checked.keys {
         0 | 1 => String::new(),
         keys => format!(", {keys} keys"),
@@ -172,7 +173,7 @@ pub(super) fn picture(Checked { report: checked, cause }: &Checked, look: &Look)
     let headline = format!(
         "{}  {}{keys}, {}{measured}",
         one_line(&checked.file),
-        counted(checked.operations, "operation", "operations"),
+        pluralise(checked.operations, "operation", "operations"),
         checked.model,
     );
     let headline = look.field(ink, checked.verdict().as_str(), &headline);
@@ -180,7 +181,7 @@ pub(super) fn picture(Checked { report: checked, cause }: &Checked, look: &Look)
         return headline;
     }
     let mut text = String::new();
-    // Linearizability alone needs no table.
+    // Omit the table of guarantees if only linearizability was checked.
     let rows = match &*checked.guarantees {
         [only] if only.guarantee == LINEARIZABLE => &[],
         rows => rows,
@@ -199,7 +200,7 @@ pub(super) fn picture(Checked { report: checked, cause }: &Checked, look: &Look)
     for row in rows {
         let _ = writeln!(text, "           {:width$} {}", row.guarantee, row.remark());
     }
-    for line in shown(checked).lines() {
+    for line in violation_proof(checked).lines() {
         let _ = writeln!(text, "           {line}");
     }
     let cause = cause.as_ref().map_or(String::new(), |cause| told(cause, look));
@@ -208,8 +209,8 @@ pub(super) fn picture(Checked { report: checked, cause }: &Checked, look: &Look)
     format!("{headline}{}{cause}{findings}{}", printable(&text), printable(&hint))
 }
 
-/// The operations that prove a violation.
-fn shown(checked: &Report) -> String {
+/// Formats the operations that prove a violation.
+fn violation_proof(checked: &Report) -> String {
     match (&checked.counterexample, guarantees::broken(&checked.guarantees)) {
         _ if !checked.proof.is_empty() => checked.proof.clone(),
         (Some(finding), _) => proof(finding),
@@ -218,7 +219,7 @@ fn shown(checked: &Report) -> String {
     }
 }
 
-/// One history among several; `width` is that of the longest name.
+/// Formats one line of the table of histories. `width` is the width of the file name column.
 pub(super) fn line(entry: &Entry, width: usize) -> String {
     let checked = match entry {
         Entry::Checked(checked) => &checked.report,
@@ -255,35 +256,35 @@ pub(super) fn line(entry: &Entry, width: usize) -> String {
     )
 }
 
-/// Returns the memory that the check held. Only the linearizability engines measure theirs.
+/// Returns the memory used by the check. Only the linearizability engines measure it.
 fn memory(report: &Report) -> Option<String> {
     (!report.engines.is_empty()).then(|| size(report.memory.history + report.memory.engines))
 }
 
-/// What was left out of directories, by reason.
+/// Prints the skipped files, grouped by reason.
 pub(super) fn note_skipped(skipped: &[Skipped]) {
     let mut reasons: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for file in skipped {
         reasons.entry(file.reason).or_default().push(&file.file);
     }
     for (reason, files) in reasons {
-        let more = files.len().saturating_sub(NAMED_MAX);
+        let more = files.len().saturating_sub(SKIPPED_NAMES_MAX);
         let named = one_line(files[..files.len() - more].join(", "));
         let more = if more == 0 { String::new() } else { format!(" and {more} more") };
-        let count = counted(files.len(), "file", "files");
+        let count = pluralise(files.len(), "file", "files");
         tell!("note: {count} skipped: {}: {named}{more}", reason.as_str());
     }
 }
 
-/// So many skipped files are named.
-const NAMED_MAX: usize = 5;
+/// Maximum number of skipped files listed for each reason.
+const SKIPPED_NAMES_MAX: usize = 5;
 
-/// The engines that decided something; empty if none was needed.
+/// Joins the names of the engines that were used. Empty if none was needed.
 fn engines(engines: &BTreeMap<Engine, usize>) -> String {
     engines.keys().map(|engine| engine.as_str()).collect::<Vec<_>>().join("+")
 }
 
-fn counted(count: usize, one: &str, many: &str) -> String {
+fn pluralise(count: usize, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
 
@@ -294,7 +295,7 @@ fn duration(milliseconds: f64) -> String {
     }
 }
 
-/// The most memory that this process ever had, where the system tells.
+/// Returns the peak resident set size of this process in bytes, if `/proc` provides it.
 fn peak_rss() -> Option<usize> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;

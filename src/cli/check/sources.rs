@@ -1,10 +1,9 @@
-//! What `rashomon check` was given to check: files, directories with histories in them, and
+//! Finds the histories to check in the arguments of `rashomon check`: files, directories and
 //! standard input.
 //!
-//! Of a directory, everything that is a history is taken, in the order of the names, and what is
-//! skipped is counted with its reason: a history must not be missed without a word. A run's or a
-//! test's directory holds other files too, some of which are only known for what they are once
-//! somebody tries to read them.
+//! Directories are searched recursively in name order. Every skipped file is recorded with a
+//! reason, so that no history is missed silently. Run directories also hold other files, and some
+//! of those can only be recognised by trying to parse them.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
@@ -15,61 +14,61 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_stores::observe::trace::Event;
 use serde::Serialize;
 
-/// Stands for standard input.
+/// The argument that means standard input.
 const STDIN: &str = "-";
 
-/// The files in which a Jepsen run stores its history, best first.
+/// File names of a Jepsen run's history, in order of preference.
 pub(super) const JEPSEN_HISTORIES: [&str; 3] = ["history.edn", "history.edn.gz", "history.txt"];
 
-/// Where one history comes from.
+/// The source of one history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Source {
     /// Standard input.
     Stdin,
-    /// A file that is a history, or an error.
+    /// A file that must be a history. Failing to parse it is an error.
     File(PathBuf),
-    /// A file of a directory that may be anything.
-    Perhaps(PathBuf),
+    /// A file found in a directory. It is skipped if it turns out not to be a history.
+    Candidate(PathBuf),
 }
 
 impl Source {
-    /// Its file, if it is one.
+    /// Returns the path, or `None` for standard input.
     pub(super) fn path(&self) -> Option<&Path> {
         match self {
             Source::Stdin => None,
-            Source::File(path) | Source::Perhaps(path) => Some(path),
+            Source::File(path) | Source::Candidate(path) => Some(path),
         }
     }
 
-    /// What it is called in messages and results.
+    /// Returns the name used in messages and results.
     pub(super) fn name(&self) -> String {
         match self {
             Source::Stdin => "<stdin>".to_owned(),
-            Source::File(path) | Source::Perhaps(path) => path.display().to_string(),
+            Source::File(path) | Source::Candidate(path) => path.display().to_string(),
         }
     }
 }
 
-/// Why a file of a directory is not checked.
+/// The reason for skipping a file in a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Reason {
-    /// Its name is not one that histories have.
+    /// The name is not that of a history file.
     Name,
-    /// Its name may be a history's, but its content is none's.
+    /// The name could be that of a history file, but the content is not a history.
     Content,
-    /// It is hidden.
+    /// The name starts with a dot.
     Hidden,
-    /// It is a link to a directory, or no file at all.
+    /// A symlink to a directory, or anything else that is not a regular file.
     Kind,
-    /// It is the trace of a node.
+    /// A node trace.
     Trace,
-    /// It belongs to a Jepsen or Maelstrom run whose history is checked.
+    /// Another file of a Jepsen or Maelstrom run whose history is checked.
     SameRun,
 }
 
 impl Reason {
-    /// What is wrong with several files, to follow their number.
+    /// Returns the text printed after "N files skipped:".
     pub(super) fn as_str(self) -> &'static str {
         match self {
             Reason::Name => {
@@ -78,13 +77,13 @@ impl Reason {
             Reason::Content => "no history inside",
             Reason::SameRun => "part of a Jepsen run whose history is checked",
             Reason::Hidden => "hidden",
-            Reason::Kind => "a link to a directory, or no file",
+            Reason::Kind => "a link to a directory, or not a regular file",
             Reason::Trace => "a node's trace, for `rashomon trace`",
         }
     }
 }
 
-/// A file of a directory that is not checked.
+/// A skipped file in a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Skipped {
     pub(super) file: String,
@@ -97,7 +96,7 @@ impl Skipped {
     }
 }
 
-/// Why there is nothing to check.
+/// An error in the paths given to `rashomon check`.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SourceError {
     #[error("`-` stands for standard input, which can be read only once")]
@@ -108,35 +107,35 @@ pub(super) enum SourceError {
     NoHistory(PathBuf, usize),
 }
 
-/// Everything there is to check, and what is not.
+/// The histories to check, and the skipped files.
 #[derive(Debug, Default)]
 pub(super) struct Sources {
-    pub(super) taken: Vec<Source>,
+    pub(super) histories: Vec<Source>,
     pub(super) skipped: Vec<Skipped>,
 }
 
 impl Sources {
-    /// Looks into directories, the order of names being that of the results.
+    /// Expands `paths` into sources. Directories are searched recursively in name order.
     ///
     /// # Errors
-    /// When a directory cannot be listed or holds nothing to check.
+    /// Fails if a directory cannot be listed or contains no history, or if `-` is given twice.
     pub(super) fn gather(paths: &[PathBuf]) -> Result<Self, SourceError> {
         let mut sources = Sources::default();
         for path in paths {
             if path.as_os_str() == STDIN {
-                if sources.taken.contains(&Source::Stdin) {
+                if sources.histories.contains(&Source::Stdin) {
                     return Err(SourceError::StdinTwice);
                 }
-                sources.taken.push(Source::Stdin);
+                sources.histories.push(Source::Stdin);
             } else if path.is_dir() {
-                let (taken, skipped) = (sources.taken.len(), sources.skipped.len());
+                let (histories, skipped) = (sources.histories.len(), sources.skipped.len());
                 sources.walk(path)?;
-                if sources.taken.len() == taken {
+                if sources.histories.len() == histories {
                     let skipped = sources.skipped.len() - skipped;
                     return Err(SourceError::NoHistory(path.clone(), skipped));
                 }
             } else {
-                sources.taken.push(Source::File(path.clone()));
+                sources.histories.push(Source::File(path.clone()));
             }
         }
         Ok(sources)
@@ -150,7 +149,7 @@ impl Sources {
         if let Some(history) = jepsen_history(directory, &entries) {
             let others = entries.iter().map(fs::DirEntry::path).filter(|path| *path != history);
             others.for_each(|path| self.skip(&path, Reason::SameRun));
-            self.taken.push(Source::File(history));
+            self.histories.push(Source::File(history));
             return Ok(());
         }
         for entry in entries {
@@ -158,33 +157,33 @@ impl Sources {
             let kind = entry.file_type().map_err(failed)?;
             if entry.file_name().as_encoded_bytes().starts_with(b".") {
                 self.skip(&path, Reason::Hidden);
-            } else if is_other_record(&path) {
+            } else if is_other_run_file(&path) {
                 self.skip(&path, Reason::Name);
             } else if kind.is_dir() {
                 self.walk(&path)?;
             } else if !path.is_file() {
-                // A link may lead to what was seen already, or round in a circle.
+                // Do not follow symlinks to directories: they can cause duplicates or cycles.
                 self.skip(&path, Reason::Kind);
             } else {
-                self.take(path);
+                self.add_file(path);
             }
         }
         Ok(())
     }
 
-    fn take(&mut self, path: PathBuf) {
-        let is_packed = path.extension().is_some_and(|it| it == "gz" || it == "zst");
-        let plain = if is_packed { path.with_extension("") } else { path.clone() };
+    fn add_file(&mut self, path: PathBuf) {
+        let is_compressed = path.extension().is_some_and(|it| it == "gz" || it == "zst");
+        let plain = if is_compressed { path.with_extension("") } else { path.clone() };
         let extension = plain.extension().map(|it| it.to_string_lossy().to_lowercase());
         let is_history = plain.file_stem().is_some_and(|stem| stem == "history");
         match extension.as_deref() {
             Some("jsonl") if is_trace(&path) => self.skip(&path, Reason::Trace),
-            Some("jsonl" | "ndjson" | "rash") => self.taken.push(Source::File(path)),
+            Some("jsonl" | "ndjson" | "rash") => self.histories.push(Source::File(path)),
             Some("edn" | "json" | "csv" | "tsv" | "txt") if is_history => {
-                self.taken.push(Source::File(path));
+                self.histories.push(Source::File(path));
             }
             Some("edn" | "json" | "csv" | "tsv" | "log" | "txt") => {
-                self.taken.push(Source::Perhaps(path));
+                self.histories.push(Source::Candidate(path));
             }
             _ => self.skip(&path, Reason::Name),
         }
@@ -195,9 +194,9 @@ impl Sources {
     }
 }
 
-/// Whether `path` is a part of a run that may look like a history: its messages, its crash points, its cleanup journal,
-/// or a node's data.
-fn is_other_record(path: &Path) -> bool {
+/// Returns `true` if `path` is a part of a run that could be mistaken for a history: the message
+/// log, the crash points, the cleanup journal, or a node's data.
+fn is_other_run_file(path: &Path) -> bool {
     let run = |depth| path.ancestors().nth(depth).map(RunDir::open);
     let node = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
     let of_run = run(1).filter(|run| {
@@ -207,8 +206,8 @@ fn is_other_record(path: &Path) -> bool {
     of_run.or_else(of_node).is_some_and(|run| run.plan().is_file())
 }
 
-/// Returns the history of a Jepsen or Maelstrom run, if `directory` is the folder of one. The folder also holds the
-/// same events as text, in the log, and key by key under `independent/`.
+/// Returns the history file if `directory` holds a Jepsen or Maelstrom run. Such a directory
+/// repeats the same events as text, in the log, and per key under `independent/`.
 fn jepsen_history(directory: &Path, entries: &[fs::DirEntry]) -> Option<PathBuf> {
     let has = |name: &&str| entries.iter().any(|entry| entry.file_name() == *name);
     let markers = ["results.edn", "jepsen.log", "test.jepsen", "test.fressian", "independent"];
@@ -216,25 +215,26 @@ fn jepsen_history(directory: &Path, entries: &[fs::DirEntry]) -> Option<PathBuf>
     markers.iter().any(has).then(|| directory.join(history))
 }
 
-/// Whether a file begins like the trace of a node.
+/// Returns `true` if the first line of `path` is a node trace event.
 pub(super) fn is_trace(path: &Path) -> bool {
-    /// No event of a trace is longer, so that nothing else is read whole.
-    const LONGEST: u64 = 1 << 16;
+    /// Upper bound on the length of a trace event, in bytes. Avoids reading all of a file that has
+    /// no newlines.
+    const EVENT_BYTES_MAX: u64 = 1 << 16;
     let mut line = String::new();
-    let read =
-        File::open(path).and_then(|file| BufReader::new(file.take(LONGEST)).read_line(&mut line));
+    let read = File::open(path)
+        .and_then(|file| BufReader::new(file.take(EVENT_BYTES_MAX)).read_line(&mut line));
     read.is_ok() && serde_json::from_str::<Event>(&line).is_ok()
 }
 
-/// The history that lies beside the results of a run, if a file is these.
-pub(super) fn beside_results(path: &Path) -> Option<PathBuf> {
+/// If `path` is the results file of a run, returns that run's history.
+pub(super) fn history_of_results(path: &Path) -> Option<PathBuf> {
     let directory = RunDir::open(path.parent()?);
     Some(directory.history()).filter(|history| directory.results() == path && history.is_file())
 }
 
-/// Whether nothing of a file was a history, not even its beginning: what goes wrong later goes
-/// wrong in a history.
-pub(super) fn is_none(error: &LoadError) -> bool {
+/// Returns `true` if `error` means that the file is not a history at all. An error after the first
+/// line means a malformed history instead.
+pub(super) fn is_not_a_history(error: &LoadError) -> bool {
     let LoadError::Read(error) = error else { return false };
     match error.problem {
         Problem::UnknownFormat | Problem::Empty => true,

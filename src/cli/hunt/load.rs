@@ -1,73 +1,77 @@
-//! The machine's load, which limits a hunt's jobs and can explain a store that does not recover.
+//! Measures system load, which limits the number of hunt jobs and can explain a slow recovery.
 
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use rashomon_harness::campaign::{Ending, Record};
 
-/// The load for each processor above which healthy nodes miss their own timeouts. A hunt alone stays well below it.
+/// Load average per CPU above which healthy nodes miss their timeouts. A hunt by itself stays well
+/// below this.
 const OVERLOAD: f64 = 12.0;
 
-/// The idle processor time for which another job is admitted, in processors.
-const SPARE: f64 = 0.5;
-/// The shortest time over which idleness is measured.
+/// Idle capacity required to start another job, in CPUs.
+const SPARE_CPUS: f64 = 0.5;
+/// Minimum interval over which idle time is measured.
 const WINDOW: Duration = Duration::from_secs(2);
 
-/// Measures whether processors are idle. The load average would lag by a minute, and also counts threads that wait for disks.
+/// Measures CPU idle time. The load average is unsuitable: it lags by a minute and counts threads
+/// blocked on disk I/O.
 #[derive(Debug)]
 pub(super) struct IdleMeter {
     since: Instant,
-    idle_then: Option<f64>,
+    idle_at_start: Option<f64>,
 }
 
 impl IdleMeter {
     pub(super) fn start() -> Self {
-        IdleMeter { since: Instant::now(), idle_then: idle_seconds() }
+        IdleMeter { since: Instant::now(), idle_at_start: idle_seconds() }
     }
 
-    /// Whether there was room for another job in a window that has just ended. Begins the next window then.
-    pub(super) fn has_room(&mut self) -> bool {
+    /// Returns `true` if a measurement window has just ended with enough idle CPU time for another
+    /// job. Starts a new window whenever one has ended.
+    pub(super) fn has_capacity(&mut self) -> bool {
         let elapsed = self.since.elapsed();
         if elapsed < WINDOW {
             return false;
         }
-        let then = std::mem::replace(self, IdleMeter::start()).idle_then;
-        let idle = self.idle_then.zip(then).map_or(0.0, |(now, then)| now - then);
-        idle / elapsed.as_secs_f64() >= SPARE + unusable_processors()
+        let then = std::mem::replace(self, IdleMeter::start()).idle_at_start;
+        let idle = self.idle_at_start.zip(then).map_or(0.0, |(now, then)| now - then);
+        idle / elapsed.as_secs_f64() >= SPARE_CPUS + unusable_cpus()
     }
 }
 
-/// Returns the idle time of all processors since the machine started, where it is known.
+/// Returns the total idle time of all CPUs since boot, if `/proc` provides it.
 fn idle_seconds() -> Option<f64> {
     fs::read_to_string("/proc/uptime").ok()?.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// Returns the number of processors that an affinity mask or a quota keeps from this process. They may be idle too.
-fn unusable_processors() -> f64 {
+/// Returns the number of CPUs that this process cannot use because of an affinity mask or a quota.
+/// Their idle time is not spare capacity.
+fn unusable_cpus() -> f64 {
     let times = fs::read_to_string("/proc/stat").unwrap_or_default();
-    // The first such line is the sum.
+    // The first `cpu` line is the total.
     let all = times.lines().filter(|line| line.starts_with("cpu")).count().saturating_sub(1);
-    all.saturating_sub(processors()) as f64
+    all.saturating_sub(cpus()) as f64
 }
 
-fn processors() -> usize {
+fn cpus() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Returns the machine's load over the last minute, where it is known.
+/// Returns the one-minute load average, if `/proc` provides it.
 fn load_average() -> Option<f64> {
     fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()
 }
 
-/// Makes a run inconclusive if its store only failed to recover in time, and the machine is overloaded.
-pub(super) fn doubt_if_overloaded(record: &mut Record) {
-    doubt(record, load_average().unwrap_or(0.0) / processors() as f64);
+/// Downgrades a recovery timeout from VIOLATION to UNKNOWN if the machine is overloaded.
+pub(super) fn downgrade_if_overloaded(record: &mut Record) {
+    downgrade(record, load_average().unwrap_or(0.0) / cpus() as f64);
 }
 
-fn doubt(record: &mut Record, load: f64) {
+fn downgrade(record: &mut Record, load: f64) {
     if load > OVERLOAD && record.kind.take_if(|kind| kind.guarantee == "recovery").is_some() {
         record.ending = Ending::Unknown;
-        record.why = format!("with a load of {load:.0} per processor, {}", record.why);
+        record.why = format!("with a load of {load:.0} per CPU, {}", record.why);
     }
 }
 
@@ -78,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn overload_explains_only_a_late_recovery() {
+    fn overload_downgrades_only_recovery_timeouts() {
         let cell = &rashomon_harness::hunt::plan("etcd", None, 1, Shard::WHOLE).parts[0].cell;
         for (guarantee, load, expected) in [
             ("recovery", 20.0, Ending::Unknown),
@@ -88,7 +92,7 @@ mod tests {
         ] {
             let mut record = Record::new(cell, 1, Ending::Violation, String::new(), String::new());
             record.kind = Some(Signature { guarantee: guarantee.into(), cause: String::new() });
-            doubt(&mut record, load);
+            downgrade(&mut record, load);
             assert_eq!(
                 (record.ending, record.kind.is_some()),
                 (expected, expected == Ending::Violation)

@@ -1,4 +1,4 @@
-//! `rashomon hunt`: a campaign that chooses its own runs, and minimises what it finds.
+//! `rashomon hunt`: a campaign that chooses its own runs and minimises the violations it finds.
 
 mod hunter;
 mod load;
@@ -18,8 +18,8 @@ use rashomon_harness::shell::quote;
 use rashomon_harness::system::System;
 
 use super::campaign::cells::{Job, Work};
-use super::campaign::crew::{Bounds, Crew};
-use super::campaign::{Failure, directory, exit_of, write_junit};
+use super::campaign::executor::{Executor, Limits};
+use super::campaign::{Failure, directory, report_failure, write_junit};
 use super::live::RecoveryTimeout;
 use super::system::{self, Chosen};
 use super::test::StoreOptions;
@@ -27,47 +27,49 @@ use super::{complain, duration, print_json, print_text, printable, tell_text};
 use crate::exit::Exit;
 pub(super) use hunter::Hunter;
 
-/// Search a store for bugs without hints, and print a short schedule that reproduces each
+/// Search a store for bugs, and minimise a fault schedule that reproduces each
 #[derive(Clone, Debug, Args)]
 #[command(disable_version_flag = true)]
 pub(super) struct HuntArguments {
     #[command(flatten)]
     store: StoreOptions,
-    /// A bug to plant in a built-in store, such as stale-read; see `rashomon list bugs`
+    /// Bug to plant in a built-in store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME", help_heading = "Store")]
     bug: Option<String>,
-    /// Use only this cluster size; if not given, 1, 3 and 5 where the store allows them
+    /// Test only this cluster size. Default: 1, 3 and 5 nodes, where the store supports them
     #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Store")]
     nodes: Option<u16>,
-    /// Start no run after this time
-    #[arg(long, default_value = "10m", value_parser = duration::parse, help_heading = "How far")]
+    /// Stop starting new runs after this time
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration::parse, help_heading = "Limits")]
     time_budget: Duration,
-    /// Seed of the hunt's choices
-    #[arg(long, default_value_t = 1, help_heading = "How far")]
+    /// Seed for the hunt's random choices
+    #[arg(long, default_value_t = 1, help_heading = "Limits")]
     seed: u32,
-    /// Stop when the first finding has been minimised
-    #[arg(long, help_heading = "How far")]
+    /// Stop once the first violation has been minimised
+    #[arg(long, help_heading = "Limits")]
     until_violation: bool,
-    /// Number of runs at the same time; if not given, one per processor, more while the machine is idle, and at most 8
-    #[arg(long, help_heading = "How far")]
+    /// Number of concurrent runs. Default: one per CPU, more while CPUs are idle, and at most 8
+    #[arg(long, value_name = "N", help_heading = "Limits")]
     jobs: Option<NonZeroU16>,
-    /// Make only a part of the runs, such as 3/64, for `rashomon merge` (docs/campaigns.md)
-    #[arg(long, value_name = "I/N", value_parser = super::shard, help_heading = "How far")]
+    /// Execute only shard I of N, such as 3/64. Combine the results with `rashomon merge`. See
+    /// docs/campaigns.md
+    #[arg(long, value_name = "I/N", value_parser = super::shard, help_heading = "Limits")]
     shard: Option<Shard>,
     #[command(flatten)]
     recovery: RecoveryTimeout,
-    /// Directory of the hunt; the same command resumes it. A new one below runs/ if not given
+    /// Output directory. Repeat the command with the same directory to resume. Default: a new
+    /// directory in runs/
     #[arg(long, value_name = "DIR", help_heading = "Output")]
     out: Option<PathBuf>,
     /// Print the summary as JSON on standard output
     #[arg(long, help_heading = "Output")]
     json: bool,
-    /// Write every run to this file as JUnit XML
+    /// Write a JUnit XML report with one test case per run
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     junit: Option<PathBuf>,
 }
 
-/// The most runs at the same time, unless `--jobs` asks for more.
+/// Maximum number of concurrent runs, unless `--jobs` is given.
 const JOBS_MAX: usize = 8;
 
 pub(super) fn run(arguments: &HuntArguments) -> Exit {
@@ -82,13 +84,13 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
         complain(&error, None);
         return Exit::Infrastructure;
     }
-    // In a sandbox the command starts again, so nothing is printed before.
+    // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
     stores[0].enter_sandbox(false).unwrap_or_else(|| {
-        carry_out(arguments, stores, space).unwrap_or_else(|error| exit_of(&error))
+        execute(arguments, stores, space).unwrap_or_else(|error| report_failure(&error))
     })
 }
 
-/// Returns the store followed by its stress variants, and the choices that they offer.
+/// Returns the store followed by its stress variants, and the search space over them.
 fn stores(arguments: &HuntArguments) -> Result<(Vec<Chosen>, Space), Failure> {
     let store = arguments.store.chosen()?;
     store.check_bug(arguments.bug.as_deref())?;
@@ -104,11 +106,7 @@ fn stores(arguments: &HuntArguments) -> Result<(Vec<Chosen>, Space), Failure> {
     Ok((stores, space))
 }
 
-fn carry_out(
-    arguments: &HuntArguments,
-    stores: Vec<Chosen>,
-    space: Space,
-) -> Result<Exit, Failure> {
+fn execute(arguments: &HuntArguments, stores: Vec<Chosen>, space: Space) -> Result<Exit, Failure> {
     let directory = directory(arguments.out.as_deref(), Path::new("runs"), "hunt")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let mut plan =
@@ -116,74 +114,84 @@ fn carry_out(
     if let Some(nodes) = arguments.nodes {
         plan.parts[0].command += &format!(" --nodes {nodes}");
     }
-    // A campaign may gain stores and seeds, but the summary of a hunt would then lose the earlier findings.
+    // A campaign can be resumed with more stores and seeds, but a hunt cannot: its summary would
+    // lose the earlier findings.
     if let Ok(earlier) = Loaded::read(&directory)
         && earlier.plan.parts != plan.parts
     {
         let command = earlier.plan.parts.first().map_or("", |part| &part.command);
         let error = Failure::from(format!("{} belongs to `{command}`", directory.display()));
-        complain(&*error, Some("give that command, or another directory with --out"));
+        complain(&*error, Some("repeat that command, or choose another directory with --out"));
         return Ok(Exit::Usage);
     }
     let (log, known) = Log::open(&directory, &plan, shard)?;
-    let places = [directory.clone()];
-    let processors = thread::available_parallelism().map_or(1, usize::from);
-    let asked = arguments.jobs.map(|jobs| usize::from(jobs.get()));
-    let steady = asked.unwrap_or(processors.min(JOBS_MAX));
-    // Runs that wait for elections leave room for others.
-    let jobs = asked.unwrap_or((3 * processors).min(JOBS_MAX));
-    let bounds = Bounds {
+    let directories = [directory.clone()];
+    let cpus = thread::available_parallelism().map_or(1, usize::from);
+    let requested = arguments.jobs.map(|jobs| usize::from(jobs.get()));
+    let base_jobs = requested.unwrap_or(cpus.min(JOBS_MAX));
+    // Allow more jobs than CPUs, because runs are idle while they wait for elections.
+    let jobs = requested.unwrap_or((3 * cpus).min(JOBS_MAX));
+    let limits = Limits {
         until_violation: arguments.until_violation,
-        ..Bounds::of_hunt(jobs, arguments.time_budget, arguments.recovery.timeout)
+        ..Limits::of_hunt(jobs, arguments.time_budget, arguments.recovery.timeout)
     };
-    talk!(
+    status!(
         "hunting {} for {}, in {}",
         plan.parts[0].cell.system(),
-        text::time(arguments.time_budget),
+        text::format_time(arguments.time_budget),
         directory.display()
     );
-    let hunter =
-        Hunter::new(stores, space, read(&plan, &places)?, arguments.time_budget, bounds, steady);
+    let hunter = Hunter::new(
+        stores,
+        space,
+        read(&plan, &directories)?,
+        arguments.time_budget,
+        limits,
+        base_jobs,
+    );
     let jobs = [Job { part: plan.parts[0].clone(), work: Work::Hunt(Box::new(hunter)) }];
-    let crew = Crew::new(&directory, &jobs, bounds)?;
-    let (records, written) = crew.work(&plan, shard, log, known);
-    let signal = crew.signal();
+    let executor = Executor::new(&directory, &jobs, limits)?;
+    let (records, written) = executor.work(&plan, shard, log, known);
+    let signal = executor.signal();
     let summary = campaign::Summary::of(&plan, shard, &records);
     let saved = written.and_then(|()| match signal {
         None => summary.complete(&directory, shard),
         Some(_) => Ok(()),
     });
-    let [Job { work: Work::Hunt(hunter), .. }] = &jobs else { unreachable!("it is a hunt") };
+    let [Job { work: Work::Hunt(hunter), .. }] = &jobs else {
+        unreachable!("the only job is the hunt")
+    };
     let output = (arguments.json, arguments.junit.as_deref());
-    let mut exit = report(&hunter.state(), &summary, &runs_of(&plan, &records), &places, output);
+    let mut exit =
+        report(&hunter.state(), &summary, &runs_of(&plan, &records), &directories, output);
     if let Err(error) = &saved {
         complain(error, None);
         exit = exit.worst(Exit::Infrastructure);
     }
-    talk!("to hunt further, give the same command with --out {}", quote(directory.display()));
+    status!("to continue the hunt, repeat the command with --out {}", quote(directory.display()));
     Ok(signal.map_or(exit, |signal| signal.worst(exit)))
 }
 
-/// Rebuilds the state of the hunt `plan` from the logs in `places`.
-pub(super) fn read(plan: &campaign::Plan, places: &[PathBuf]) -> Result<Hunt, LogError> {
+/// Rebuilds the state of the hunt `plan` from the logs in `directories`.
+pub(super) fn read(plan: &campaign::Plan, directories: &[PathBuf]) -> Result<Hunt, LogError> {
     let mut hunt = Hunt::default();
-    for place in places {
-        let entries: Vec<hunt::Entry> = Loaded::lines_of(place, &plan.parts[0].cell, "hunt")?;
+    for directory in directories {
+        let entries: Vec<hunt::Entry> = Loaded::lines_of(directory, &plan.parts[0].cell, "hunt")?;
         entries.into_iter().for_each(|entry| hunt.add(entry));
     }
     Ok(hunt)
 }
 
-/// Prints the summary of a hunt whose directories are `places`, and returns the exit code.
+/// Prints the summary of the hunt stored in `directories`, and returns the exit code.
 pub(super) fn report(
     hunt: &Hunt,
     campaign: &campaign::Summary,
     runs: &[&Record],
-    places: &[PathBuf],
+    directories: &[PathBuf],
     (json, junit): (bool, Option<&Path>),
 ) -> Exit {
     let summary = hunt.summary(campaign);
-    let text = text::summary(&summary, places);
+    let text = text::summary(&summary, directories);
     if json {
         tell_text(&printable(&text));
         print_json(&summary);

@@ -12,12 +12,12 @@ use rashomon_harness::run::run_dir::RunDir;
 use super::replay::Replay;
 use super::text;
 use crate::cli::again::{announce_commands, read_plan};
-use crate::cli::campaign::crew::{Bounds, Crew};
-use crate::cli::campaign::{Failure, directory, exit_of};
+use crate::cli::campaign::executor::{Executor, Limits};
+use crate::cli::campaign::{Failure, directory, report_failure};
 use crate::cli::{complain, print_json, print_text};
 use crate::exit::Exit;
 
-/// Minimises the live run in `run`, and starts no run after `budget`.
+/// Minimises the violation of the live run in directory `run`. No new run starts after `budget`.
 pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     let (run, mut runs) = (RunDir::open(run), PathBuf::from("runs"));
     let read = results(&run).and_then(|results| {
@@ -42,24 +42,29 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     let shrink = || -> Result<Exit, Failure> {
         warnings.iter().for_each(|warning| tell!("warning: {warning}"));
         announce_commands(&store);
-        let place = directory(None, &runs, "shrink")?;
-        talk!("minimising {signature} for at most {}, in {}", text::time(budget), place.display());
-        let crew = Crew::new(&place, &[], Bounds::of_hunt(1, budget, stored.recovery_timeout()))?;
+        let out = directory(None, &runs, "shrink")?;
+        status!(
+            "minimising {signature} for at most {}, in {}",
+            text::format_time(budget),
+            out.display()
+        );
+        let executor =
+            Executor::new(&out, &[], Limits::of_hunt(1, budget, stored.recovery_timeout()))?;
         let timeline = Timeline::of(plan);
         let outcome = Outcome::of(&timeline, &run, &results, &mut record);
-        let mut replay = Replay::new(&crew, &cell, (&*store.0, plan), &signature, budget);
+        let mut replay = Replay::new(&executor, &cell, (&*store.0, plan), &signature, budget);
         replay.counts_documented = true;
         let reproduction = replay.minimise(&timeline, &outcome);
         if json {
             print_json(&reproduction);
         } else {
-            print_text(&text::reproduction(&signature, &reproduction, &place));
+            print_text(&text::reproduction(&signature, &reproduction, &out));
         }
         Ok(Exit::Violation)
     };
-    // In a sandbox the command starts again, so nothing is printed before.
+    // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
     let entered = store.enter_sandbox(plan.faults.needs_disks());
-    entered.map_or_else(shrink, Ok).unwrap_or_else(|error| exit_of(&error))
+    entered.map_or_else(shrink, Ok).unwrap_or_else(|error| report_failure(&error))
 }
 
 fn results(run: &RunDir) -> Result<Results, Failure> {

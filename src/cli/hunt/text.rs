@@ -1,4 +1,4 @@
-//! The progress and the summary of a hunt, as text.
+//! Formats the progress and the summary of a hunt as text.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,10 +10,10 @@ use rashomon_harness::hunt::{Covered, Finding, PointCounts, Reproduction, Summar
 use rashomon_harness::plan::as_given;
 use rashomon_report::campaign::short;
 
-use crate::cli::shards::not_complete;
+use crate::cli::shards::describe_missing;
 
 /// Formats a time in whole seconds: `9m 05s`.
-pub(super) fn time(time: Duration) -> String {
+pub(super) fn format_time(time: Duration) -> String {
     match time.as_secs() {
         seconds @ ..60 => format!("{seconds}s"),
         seconds => format!("{}m {:02}s", seconds / 60, seconds % 60),
@@ -29,13 +29,13 @@ pub(super) fn rate(reproduced: u32, runs: u32) -> String {
 
 pub(super) fn progress(left: Duration, runs: usize, findings: usize, covered: &Covered) -> String {
     let (runs, findings) = (many(runs, "run"), many(findings, "finding"));
-    let mut line = format!("{} left: {runs}, {findings}", time(left));
+    let mut line = format!("{} left: {runs}, {findings}", format_time(left));
     let (calls, functions) = (covered.disk_calls, covered.functions);
     if calls.seen + functions.seen > 0 {
         let tried = |it: PointCounts| format!("{} of {}", count(it.hit), count(it.seen));
         line += &format!(
             "; {}, at {} disk calls and {} functions or log lines",
-            many(covered.crashes_hit, "aimed fault"),
+            many(covered.crashes_hit, "crash point fault"),
             tried(calls),
             tried(functions)
         );
@@ -49,9 +49,9 @@ fn field(label: &str, lines: impl IntoIterator<Item = impl AsRef<str>>) -> Strin
     labels.zip(lines).map(|(label, line)| format!("{label:11}{}\n", line.as_ref())).collect()
 }
 
-/// Returns the path of the report of `run`, which is in one of `places`.
-fn report(run: &str, places: &[PathBuf]) -> String {
-    let mut reports = places.iter().map(|place| place.join(run).join("report.html"));
+/// Returns the path of the HTML report of `run`, which is in one of `directories`.
+fn report_path(run: &str, directories: &[PathBuf]) -> String {
+    let mut reports = directories.iter().map(|directory| directory.join(run).join("report.html"));
     reports
         .find(|it| it.is_file())
         .map_or_else(|| format!("{run} (missing)"), |it| it.display().to_string())
@@ -61,25 +61,32 @@ fn schedule(lines: &[String]) -> String {
     if lines.is_empty() { field("schedule", ["no faults"]) } else { field("schedule", lines) }
 }
 
-fn others(others: &[(Signature, String)], places: &[PathBuf]) -> String {
-    field("also seen", others.iter().map(|(it, run)| format!("{it}: {}", report(run, places))))
+fn others(others: &[(Signature, String)], directories: &[PathBuf]) -> String {
+    field(
+        "also seen",
+        others.iter().map(|(it, run)| format!("{it}: {}", report_path(run, directories))),
+    )
 }
 
-/// Returns the result of `rashomon shrink RUN`.
-pub(super) fn reproduction(signature: &Signature, found: &Reproduction, place: &Path) -> String {
-    let (minimised, places) = (&found.minimised, [place.to_owned()]);
+/// Formats the result of `rashomon shrink RUN`.
+pub(super) fn reproduction(
+    signature: &Signature,
+    found: &Reproduction,
+    directory: &Path,
+) -> String {
+    let (minimised, directories) = (&found.minimised, [directory.to_owned()]);
     [
         field("VIOLATION", [signature.to_string()]),
         schedule(&minimised.timeline.lines()),
         field("again", [&found.command]),
         field("rate", [rate(minimised.reproduced, minimised.runs)]),
-        field("report", found.run.iter().map(|run| report(run, &places))),
-        others(&found.others, &places),
+        field("report", found.run.iter().map(|run| report_path(run, &directories))),
+        others(&found.others, &directories),
     ]
     .concat()
 }
 
-fn finding(number: usize, finding: &Finding, places: &[PathBuf]) -> String {
+fn finding(number: usize, finding: &Finding, directories: &[PathBuf]) -> String {
     let point = finding.point.as_ref().map_or(String::new(), |it| format!(" when a node {it}"));
     let seen = many(finding.seen, "run");
     [
@@ -88,8 +95,8 @@ fn finding(number: usize, finding: &Finding, places: &[PathBuf]) -> String {
         schedule(&finding.schedule),
         field("again", [&finding.command]),
         field("rate", [rate(finding.reproduced, finding.attempts)]),
-        field("report", finding.run.iter().map(|run| report(run, places))),
-        others(&finding.others, places),
+        field("report", finding.run.iter().map(|run| report_path(run, directories))),
+        others(&finding.others, directories),
     ]
     .concat()
 }
@@ -97,7 +104,7 @@ fn finding(number: usize, finding: &Finding, places: &[PathBuf]) -> String {
 fn weakness(seen: &WeaknessSeen) -> String {
     let weakness = &seen.weakness;
     let source = match &*weakness.sources {
-        [] => field("allowed", ["the store does not give this guarantee with these settings"]),
+        [] => field("allowed", ["the store does not claim this guarantee with these settings"]),
         sources => field("documented", sources),
     };
     let title = format!("{}, seen in {}\n", weakness.anomaly, many(seen.seen, "run"));
@@ -139,11 +146,11 @@ fn coverage(covered: &Covered) -> String {
     text + &field("aimed", [aimed])
 }
 
-/// Returns the summary of a hunt whose directories are `places`.
-pub(super) fn summary(summary: &Summary, places: &[PathBuf]) -> String {
+/// Formats the summary of the hunt stored in `directories`.
+pub(super) fn summary(summary: &Summary, directories: &[PathBuf]) -> String {
     let mut text = String::new();
     for (index, found) in summary.findings.iter().enumerate() {
-        text += &finding(index + 1, found, places);
+        text += &finding(index + 1, found, directories);
     }
     if !summary.weaknesses.is_empty() {
         let weaknesses: Vec<String> = summary.weaknesses.iter().map(weakness).collect();
@@ -163,7 +170,7 @@ pub(super) fn summary(summary: &Summary, places: &[PathBuf]) -> String {
         (findings, _) => format!("{} in {runs}", many(findings, "finding")),
     };
     if !summary.missing.is_empty() {
-        sentence += &format!("; {}", not_complete(&summary.missing));
+        sentence += &format!("; {}", describe_missing(&summary.missing));
     }
     format!("{text}{}\n{:10} {sentence}\n", coverage(&summary.coverage), summary.verdict.as_str())
 }

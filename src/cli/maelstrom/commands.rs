@@ -9,7 +9,7 @@ use crate::exit::Exit;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Show all runs in a browser, like `rashomon serve`
+    /// Browse all runs in a web browser, like `rashomon serve`
     Serve {
         /// Host name or address to listen on. Anyone who can reach it can read all runs
         #[arg(short = 'b', long, default_value = "127.0.0.1")]
@@ -17,7 +17,7 @@ pub(super) enum Command {
         /// Port to listen on; 0 picks a free one
         #[arg(short, long, default_value_t = 8080)]
         port: u16,
-        /// Directory of the runs
+        /// Directory that contains the runs
         #[arg(long, default_value = "runs", value_name = "DIR")]
         out: PathBuf,
     },
@@ -38,8 +38,8 @@ impl Command {
         match self {
             Command::Serve { host, port, out } => return serve::listen(out, host, *port),
             Command::Demo(_) => tell!(
-                "error: Maelstrom's demo nodes are not included; run one from a copy of Maelstrom, as in \
-                 `rashomon maelstrom test -w echo --bin demo/ruby/echo.rb`"
+                "error: Maelstrom's demo nodes are not included; run one from a Maelstrom checkout, \
+                 as in `rashomon maelstrom test -w echo --bin demo/ruby/echo.rb`"
             ),
             Command::Doc(_) => tell!(
                 "error: `doc` regenerates Maelstrom's own documentation; see `rashomon maelstrom test --help`, \

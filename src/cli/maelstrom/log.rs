@@ -15,13 +15,14 @@ pub(super) struct LogArguments {
     /// Print each message when it is delivered
     #[arg(long, help_heading = "Output")]
     log_net_recv: bool,
-    /// Print what nodes write to standard error, which is always kept in the run's directory
+    /// Print the nodes' standard error. It is always saved in the run directory
     #[arg(long, help_heading = "Output")]
     log_stderr: bool,
 }
 
 impl LogArguments {
-    /// Returns `store` with the requested logging. It is not part of the plan, since it does not affect the run.
+    /// Returns `store` with the requested logging enabled. Logging is not part of the plan, because
+    /// it does not affect the run.
     pub(super) fn apply(&self, store: Chosen) -> Result<Chosen, String> {
         if !(self.log_net_send || self.log_net_recv || self.log_stderr) {
             return Ok(store);

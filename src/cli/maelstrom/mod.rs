@@ -1,5 +1,6 @@
-//! `rashomon maelstrom test`: the words of `./maelstrom test`, for nodes that speak its protocol. They come to a
-//! plan like any other, which `rashomon again` repeats.
+//! `rashomon maelstrom test`: tests nodes that speak Maelstrom's protocol, with the same options as
+//! `./maelstrom test`. The options are translated into an ordinary plan, which `rashomon again` can
+//! repeat.
 
 mod commands;
 mod log;
@@ -19,7 +20,7 @@ use rashomon_systems::maelstrom::{
     Latency, NODES_MAX, Protocol, RECOVERY_S, Setup, Spread, Topology, find, share,
 };
 
-use super::live::{Output, carry_out};
+use super::live::{Output, execute_plan};
 use super::system::Chosen;
 use super::test;
 use super::{complain, duration};
@@ -29,96 +30,97 @@ use workload::WorkloadArguments;
 
 /// Maelstrom's default for `--nemesis-interval`.
 const NEMESIS_INTERVAL: Duration = Duration::from_secs(10);
-/// The most intervals in a run. Every fault is a line of the plan.
+/// Maximum number of nemesis intervals in a run. Each fault adds a line to the plan.
 const INTERVALS_MAX: u32 = 100_000;
 
-/// Test nodes that speak Maelstrom's protocol, with the words of `./maelstrom test`
+/// Test Maelstrom and Gossip Glomers nodes, with Maelstrom's own options
 #[derive(Debug, Args)]
 pub(super) struct MaelstromArguments {
     #[command(subcommand)]
-    what: What,
+    command: MaelstromCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum MaelstromCommand {
     Test(Box<TestArguments>),
     #[command(flatten)]
     Other(commands::Command),
 }
 
-/// Run nodes, break the network between them, and judge what clients saw
+/// Run the nodes, inject network faults, and check the client history
 #[derive(Debug, Args)]
 #[command(args_override_self = true)]
 struct TestArguments {
-    /// What clients ask the nodes
-    #[arg(short, long, default_value = "lin-kv", value_parser = names(&Protocol::NAMES))]
+    /// Workload to run against the nodes
+    #[arg(short, long, default_value = "lin-kv", value_parser = possible_values(&Protocol::NAMES))]
     workload: String,
-    /// The program that is a node
+    /// Path to the node binary
     #[arg(long, value_name = "FILE")]
     bin: String,
-    /// Arguments of that program
+    /// Arguments for the node binary
     #[arg(value_name = "ARGUMENT")]
     words: Vec<String>,
-    /// More arguments of that program, which may begin with a hyphen
+    /// More arguments for the node binary. These follow `--` and may start with a hyphen
     #[arg(last = true)]
     arguments: Vec<String>,
-    /// Number of nodes, which are named n0, n1 and so on; overrides --nodes
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
+    /// Number of nodes, named n0, n1 and so on. Overrides --nodes
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     node_count: Option<u16>,
-    /// Names of the nodes, with commas; n1 to n5 if not given
+    /// Comma-separated node names. Default: n1 to n5
     #[arg(long, value_name = "NAMES", value_delimiter = ',', action = ArgAction::Set)]
     nodes: Vec<String>,
-    /// Name of one node; may be repeated
+    /// Name of one node. May be repeated
     #[arg(short, long, value_name = "NAME")]
     node: Vec<String>,
-    /// A file with the name of a node on each line
+    /// File with one node name per line
     #[arg(long, value_name = "FILE")]
     nodes_file: Option<PathBuf>,
-    /// Number of runs; the first that is not valid is the last
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    /// Number of runs. Stops after the first run that is not valid
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     test_count: u32,
-    /// How long clients work: seconds, or a time such as 2m
-    #[arg(long, default_value = "60", value_parser = duration::parse)]
+    /// Duration of the workload, in seconds or with a unit, such as 2m
+    #[arg(long, value_name = "TIME", default_value = "60", value_parser = duration::parse)]
     time_limit: Duration,
-    /// Operations per second, all clients together; 0 runs the nodes without operations
-    #[arg(long, default_value_t = 5.0, value_parser = rate)]
+    /// Total operations per second, across all clients. With 0, the nodes run without client
+    /// operations
+    #[arg(long, value_name = "OPS", default_value_t = 5.0, value_parser = rate)]
     rate: f64,
-    /// Number of clients; 2n is two for each node
-    #[arg(long, default_value = "1n")]
+    /// Number of concurrent clients. The suffix n means per node, so 2n is two clients per node
+    #[arg(long, value_name = "N", default_value = "1n")]
     concurrency: String,
-    /// Kinds of fault, with commas: partition, link
-    #[arg(long, default_value = "none")]
+    /// Comma-separated fault kinds: partition, link, or none
+    #[arg(long, value_name = "KINDS", default_value = "none")]
     nemesis: FaultKinds,
-    /// Mean seconds that a partition lasts, and between partitions; 10 if not given
+    /// Mean duration of a partition, and mean time between partitions, in seconds. Default: 10
     #[arg(long, value_name = "SECONDS", value_parser = duration::parse)]
     nemesis_interval: Option<Duration>,
     /// Mean latency of messages between nodes, in milliseconds
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, value_name = "MS", default_value_t = 0)]
     latency: u32,
-    /// How latencies vary
-    #[arg(long, default_value = "constant", value_parser = names(&Spread::NAMES))]
+    /// Distribution of message latencies
+    #[arg(long, value_name = "NAME", default_value = "constant", value_parser = possible_values(&Spread::NAMES))]
     latency_dist: String,
-    /// Network topology that is sent to the nodes of `broadcast`
-    #[arg(long, default_value = "grid", value_parser = names(&Topology::NAMES))]
+    /// Network topology sent to the nodes in the broadcast workload
+    #[arg(long, default_value = "grid", value_parser = possible_values(&Topology::NAMES))]
     topology: String,
-    /// The share of operations that must succeed: total, or a number from 0 to 1
-    #[arg(long, value_parser = share)]
+    /// Fraction of operations that must succeed: `total`, or a number from 0 to 1
+    #[arg(long, value_name = "FRACTION", value_parser = share)]
     availability: Option<f64>,
     #[command(flatten)]
     options: WorkloadArguments,
-    /// Seconds to wait between the work and the final reads
+    /// Seconds to wait between the end of the workload and the final reads
     #[arg(long, value_name = "SECONDS", default_value_t = RECOVERY_S)]
     recovery: u16,
     #[command(flatten)]
     log: LogArguments,
-    /// Seed of operations, latencies and faults; drawn if not given
+    /// Seed for operations, latencies and faults. Default: random
     #[arg(long, value_parser = test::seed)]
     seed: Option<u64>,
     #[command(flatten)]
     output: Output,
 }
 
-fn names<T>(known: &[(&'static str, T)]) -> PossibleValuesParser {
+fn possible_values<T>(known: &[(&'static str, T)]) -> PossibleValuesParser {
     PossibleValuesParser::new(known.iter().map(|(name, _)| *name))
 }
 
@@ -130,9 +132,9 @@ fn rate(text: &str) -> Result<f64, String> {
 }
 
 pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
-    let arguments = match &arguments.what {
-        What::Test(arguments) => arguments,
-        What::Other(command) => return command.run(),
+    let arguments = match &arguments.command {
+        MaelstromCommand::Test(arguments) => arguments,
+        MaelstromCommand::Other(command) => return command.run(),
     };
     for index in 0..arguments.test_count {
         let seed = arguments.seed.map_or_else(random_seed, |seed| seed.wrapping_add(index.into()));
@@ -149,10 +151,10 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
         if let (0, Ok(workload)) = (index, find("workload", &Protocol::NAMES, &arguments.workload))
         {
             for note in arguments.options.notes(workload) {
-                talk!("--consistency-models: {note}");
+                status!("--consistency-models: {note}");
             }
         }
-        let exit = carry_out(&*store.0, &plan, &arguments.output, |runner| runner);
+        let exit = execute_plan(&*store.0, &plan, &arguments.output, |runner| runner);
         if !matches!(exit, Exit::Valid) {
             return exit;
         }
@@ -182,10 +184,11 @@ fn plan(arguments: &TestArguments, seed: u64) -> Result<(Chosen, Plan), String> 
     }
     let mut request = Request::default();
     request.nodes = Some(nodes);
-    request.workload = Some(setup.workload.workload().parse().expect("there is such a workload"));
+    request.workload =
+        Some(setup.workload.workload().parse().expect("every protocol has a workload"));
     request.concurrency = concurrency(&arguments.concurrency, nodes)?;
     let has_operations = arguments.rate > 0.0;
-    // A request needs a positive rate.
+    // `Request` requires a positive rate. The real rate is set on the plan below.
     request.rate = if has_operations { arguments.rate } else { 0.01 };
     request.time_limit = time;
     request.nemesis = Some(Nemesis::Kinds(kinds));
@@ -195,15 +198,17 @@ fn plan(arguments: &TestArguments, seed: u64) -> Result<(Chosen, Plan), String> 
     plan.rate = arguments.rate;
     plan.operations = (!has_operations).then(Script::default);
     let kinds = plan.faults.kinds();
-    // Maelstrom has no `link`, which keeps the timing of `rashomon test` unless an interval is given.
+    // Maelstrom has no `link` faults, so they use the timing of `rashomon test` unless an interval
+    // is given.
     let default = (!kinds.0.contains(&FaultKind::Link)).then_some(NEMESIS_INTERVAL);
     if let Some(interval) = arguments.nemesis_interval.or(default).filter(|_| !kinds.0.is_empty()) {
-        plan.faults = schedule(&shapes(&kinds, nodes), interval, time, seed)?;
+        plan.faults = schedule(&fault_steps(&kinds, nodes), interval, time, seed)?;
     }
     Ok((arguments.log.apply(store)?, plan))
 }
 
-/// Returns the names of `--nodes-file`, `--nodes` and `--node`, in Maelstrom's order, or else its default.
+/// Returns the node names from `--nodes-file`, `--nodes` and `--node`, in the order that Maelstrom
+/// uses. The default is n1 to n5.
 fn node_names(arguments: &TestArguments) -> Result<Vec<String>, String> {
     let mut names = Vec::new();
     if let Some(path) = &arguments.nodes_file {
@@ -235,7 +240,7 @@ fn setup(arguments: &TestArguments) -> Result<Setup, String> {
     }
     let mut bin = arguments.bin.clone();
     if !Path::new(&bin).is_file() {
-        return Err(format!("--bin {bin}: there is no such file"));
+        return Err(format!("--bin {bin}: no such file"));
     }
     if !bin.contains('/') {
         bin = format!("./{bin}");
@@ -257,10 +262,12 @@ fn setup(arguments: &TestArguments) -> Result<Setup, String> {
     Ok(setup)
 }
 
-/// Reads a number of clients, or one for each node, as in `2n`.
+/// Parses a number of clients, either in total (`10`) or per node (`2n`).
 fn concurrency(text: &str, nodes: u16) -> Result<u16, String> {
     let count = match text.strip_suffix('n') {
-        Some(each) => each.parse::<u16>().ok().and_then(|each| each.checked_mul(nodes)),
+        Some(per_node) => {
+            per_node.parse::<u16>().ok().and_then(|per_node| per_node.checked_mul(nodes))
+        }
         None => text.parse().ok(),
     };
     let count = count.filter(|count| (1..=1000).contains(count));
@@ -269,29 +276,29 @@ fn concurrency(text: &str, nodes: u16) -> Result<u16, String> {
 
 /// Returns the faults to choose from, for at least two nodes. The partitions are those of Jepsen's combined
 /// nemesis (one node, a majority, less than a third, a ring), except where one would cut no link.
-fn shapes(kinds: &FaultKinds, nodes: u16) -> Vec<String> {
-    let mut shapes = Vec::new();
+fn fault_steps(kinds: &FaultKinds, nodes: u16) -> Vec<String> {
+    let mut fault_steps = Vec::new();
     if kinds.0.contains(&FaultKind::Partition) {
         let sizes = [1, nodes / 2, (nodes - 1) / 3].into_iter().filter(|size| *size > 0);
-        shapes.extend(sizes.map(|size| format!("cut random {size} | rest")));
+        fault_steps.extend(sizes.map(|size| format!("cut random {size} | rest")));
         match nodes {
             ..=2 => {}
-            // Each node hears only one of the other two.
-            3 => shapes.push("cut n1 -> n2 and n2 -> n3 and n3 -> n1".into()),
-            _ => shapes.push("cut ring".into()),
+            // Each node receives from only one of the other two.
+            3 => fault_steps.push("cut n1 -> n2 and n2 -> n3 and n3 -> n1".into()),
+            _ => fault_steps.push("cut ring".into()),
         }
     }
     if kinds.0.contains(&FaultKind::Link) {
-        shapes.push("slow random 1 | rest by 100ms".into());
-        shapes.push("lose random 1 | rest at 30%".into());
+        fault_steps.push("slow random 1 | rest by 100ms".into());
+        fault_steps.push("lose random 1 | rest at 30%".into());
     }
-    shapes
+    fault_steps
 }
 
-/// Returns Maelstrom's timing: a fault at once, then healing and faults in turn, with gaps that are uniform
-/// between zero and twice `interval`.
+/// Builds a schedule with Maelstrom's timing: a fault at time zero, then alternating heals and
+/// faults, with gaps uniformly distributed between zero and twice `interval`.
 fn schedule(
-    shapes: &[String],
+    fault_steps: &[String],
     interval: Duration,
     time: Duration,
     seed: u64,
@@ -305,8 +312,11 @@ fn schedule(
     let mut steps = vec![format!("seed {seed}")];
     let (mut at, mut is_healed) = (0, true);
     while at < time.as_millis() {
-        let step =
-            if is_healed { shapes[rng.random_range(0..shapes.len())].as_str() } else { "heal" };
+        let step = if is_healed {
+            fault_steps[rng.random_range(0..fault_steps.len())].as_str()
+        } else {
+            "heal"
+        };
         steps.push(format!("at {at}ms {step}"));
         at += rng.random_range(1..=2 * interval.as_millis());
         is_healed = !is_healed;
@@ -323,10 +333,10 @@ mod tests {
     use crate::cli::{Command, parse};
 
     fn planned(words: &str) -> Result<Plan, String> {
-        // Any file will do for a program that is not run.
+        // The binary is never executed, so any existing file works.
         let words = format!("maelstrom test --bin Cargo.toml {words}");
         match parse(words.split_whitespace().map(str::to_owned)) {
-            Ok(Command::Maelstrom(MaelstromArguments { what: What::Test(it) })) => {
+            Ok(Command::Maelstrom(MaelstromArguments { command: MaelstromCommand::Test(it) })) => {
                 plan(&it, 1).map(|(_, plan)| plan)
             }
             other => panic!("{words}: {other:?}"),
@@ -334,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn the_commands_of_gossip_glomers_are_understood() {
+    fn accepts_the_gossip_glomers_commands() {
         for (words, workload, clients) in [
             ("-w echo --node-count 1 --time-limit 10", "echo", 1),
             (
@@ -365,18 +375,18 @@ mod tests {
             let again: Chosen = plan.store.parse().expect("the plan names its system");
             assert_eq!(again.to_string(), plan.store);
             let command = plan.command();
-            // What is quoted holds no quotes.
-            let parts = command.split('\'').enumerate().flat_map(|(place, part)| {
-                if place % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
+            // Quoted arguments contain no quotes themselves.
+            let parts = command.split('\'').enumerate().flat_map(|(position, part)| {
+                if position % 2 == 1 { vec![part] } else { part.split_whitespace().collect() }
             });
             let command = parse(parts.skip(1).map(str::to_owned));
             assert!(matches!(command, Ok(Command::Test(_))), "{}", plan.command());
         }
     }
 
-    /// Every combination of options in Maelstrom's README and tutorial has one of these shapes.
+    /// Covers every form of command line in Maelstrom's README and tutorial.
     #[test]
-    fn the_options_of_maelstrom_are_understood() {
+    fn accepts_maelstrom_options() {
         for (words, nodes, clients, settings) in [
             ("-w g-set", 5, 5, ",names=n1+n2+n3+n4+n5"),
             ("-w echo --nodes n1 --time-limit 10 --log-stderr", 1, 1, ",names=n1"),
@@ -440,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused() {
+    fn rejects_invalid_options() {
         for (words, why) in [
             ("--nemesis kill", "cannot have that; it can have partition,link"),
             ("--concurrency many", "write a number"),
@@ -449,7 +459,7 @@ mod tests {
             let error = planned(words).expect_err(words);
             assert!(error.contains(why), "{error}");
         }
-        let plan = planned("--nemesis partition --nemesis-interval 3").expect("it can be planned");
+        let plan = planned("--nemesis partition --nemesis-interval 3").expect("valid options");
         assert!(matches!(plan.faults, FaultPlan::Given(_)));
     }
 }

@@ -8,17 +8,19 @@ use rashomon_systems::maelstrom::{Protocol, WorkloadOptions};
 
 #[derive(Debug, Args)]
 pub(super) struct WorkloadArguments {
-    /// Consistency models that transactions must satisfy, with commas; strict-serializable if not given
+    /// Comma-separated consistency models that transactions must satisfy. Default:
+    /// strict-serializable
     #[arg(long, value_name = "MODELS", value_parser = Required::parse)]
     consistency_models: Option<Required>,
-    /// Number of keys that transactions and logs use at a time
-    #[arg(long, default_value_t = KeyOptions::default().key_count, value_parser = value_parser!(u32).range(1..))]
+    /// Number of keys in use at any time, in transaction and log workloads
+    #[arg(long, value_name = "N", default_value_t = KeyOptions::default().key_count, value_parser = value_parser!(u32).range(1..))]
     key_count: u32,
-    /// Maximum number of steps in a transaction
-    #[arg(long, default_value_t = KeyOptions::default().max_txn_length, value_parser = value_parser!(u32).range(1..))]
+    /// Maximum number of reads and writes in a transaction
+    #[arg(long, value_name = "N", default_value_t = KeyOptions::default().max_txn_length, value_parser = value_parser!(u32).range(1..))]
     max_txn_length: u32,
-    /// Number of writes after which transactions and logs replace a key
-    #[arg(long, default_value_t = KeyOptions::default().max_writes_per_key.into(), value_parser = value_parser!(u64).range(1..))]
+    /// Number of writes after which a key is replaced by a new one, in transaction and log
+    /// workloads
+    #[arg(long, value_name = "N", default_value_t = KeyOptions::default().max_writes_per_key.into(), value_parser = value_parser!(u64).range(1..))]
     max_writes_per_key: u64,
 }
 
@@ -26,7 +28,8 @@ pub(super) struct WorkloadArguments {
 #[derive(Clone, Debug)]
 struct Required {
     models: Vec<ConsistencyModel>,
-    /// The guarantees of `rashomon test --expect` that are not models of transactions, such as `convergence`.
+    /// Guarantees that are not transactional models, such as `convergence`, as for `rashomon test
+    /// --expect`.
     guarantees: Option<Guarantees>,
 }
 
@@ -56,7 +59,7 @@ impl WorkloadArguments {
         let mut options = WorkloadOptions::default();
         options.keys.key_count = self.key_count;
         options.keys.max_txn_length = self.max_txn_length;
-        // No run has more writes than this.
+        // Saturating is safe, because no run has more than `u32::MAX` writes.
         options.keys.max_writes_per_key = self.max_writes_per_key.try_into().unwrap_or(u32::MAX);
         options.models.extend(self.required(workload).into_iter().flat_map(|it| &it.models));
         options
@@ -66,13 +69,14 @@ impl WorkloadArguments {
         self.required(workload)?.guarantees.clone()
     }
 
-    /// Returns a line for each model that is checked through another, or not at all.
+    /// Returns a note for each requested model that is checked by means of another model, or not at
+    /// all.
     pub(super) fn notes(&self, workload: Protocol) -> Vec<String> {
         if self.consistency_models.is_some() && self.required(workload).is_none() {
             return vec![format!("it has no effect on {workload}, which has no transactions")];
         }
         let note = |model: ConsistencyModel| match model {
-            // This one is checked exactly as in Elle.
+            // Read committed is checked exactly as in Elle, so it needs no note.
             _ if model.to_string().ends_with("read-committed") => None,
             ConsistencyModel::Elle(level) => Some(level.note()),
             _ => None,

@@ -1,4 +1,4 @@
-//! `rashomon sim`: many simulated runs, or one replayed.
+//! `rashomon sim`: simulates a range of seeds, or replays one seed or scenario.
 
 mod progress;
 mod settings;
@@ -37,36 +37,39 @@ pub(super) use settings::SettingsArguments;
 use shards::Seeds;
 use summary::Summary;
 
-/// Simulate runs of a built-in store in virtual time, one per seed
+/// Run a built-in store in the deterministic simulator, once per seed
 #[derive(Clone, Debug, Args)]
 pub(super) struct SimArguments {
     #[command(flatten)]
     settings: SettingsArguments,
-    /// Seeds to run, such as 1..1000, both included
-    #[arg(long, value_parser = seeds, default_value = "1..100")]
+    /// Inclusive range of seeds to run, such as 1..1000
+    #[arg(long, value_name = "RANGE", value_parser = seeds, default_value = "1..100")]
     seeds: RangeInclusive<u64>,
-    /// One seed to run
+    /// Run only this seed
     #[arg(long, value_parser = seed, conflicts_with = "seeds")]
     seed: Option<u64>,
-    /// Run the scenario in this file, which holds every setting
+    /// Replay a scenario file, which contains all settings
     #[arg(long, value_name = "FILE", conflicts_with_all = ["SettingsArguments", "seeds", "seed", "jobs", "keep_going"])]
     scenario: Option<PathBuf>,
-    /// Number of threads; if not given, one per processor
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    /// Number of threads. Default: one per CPU
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// Go on after the first violation
+    /// Continue after the first violation
     #[arg(long)]
     keep_going: bool,
-    /// Run only a part of the seeds, such as 3/64; auto in a Slurm array, auto/64 in a Kubernetes Indexed Job. `rashomon merge` reads what each part leaves in --out (docs/campaigns.md)
+    /// Run only shard I of N of the seeds, such as 3/64. Use `auto` in a Slurm array, or `auto/64`
+    /// in a Kubernetes Indexed Job. Combine the results in --out with `rashomon merge`. See
+    /// docs/campaigns.md
     #[arg(long, value_name = "I/N", value_parser = super::shard, requires = "out", conflicts_with_all = ["seed", "scenario"])]
     shard: Option<Shard>,
-    /// Print every message, change of state and operation of one run
+    /// Print every message, state change and operation. Requires --seed or --scenario
     #[arg(long, conflicts_with = "json", help_heading = "Output")]
     trace: bool,
-    /// Write the node traces of one run to this directory, or to one file named *.jsonl; see `rashomon trace`
+    /// Write node traces to this directory, or to a single file if the name ends in .jsonl.
+    /// Requires --seed or --scenario. See `rashomon trace`
     #[arg(long, value_name = "DIR|FILE", help_heading = "Output")]
     trace_nodes: Option<PathBuf>,
-    /// Directory for runs: keep the first violation there, or the one seed, with a report
+    /// Save the first violating run (or the only run) in this directory, with a report
     #[arg(long, value_name = "DIR", help_heading = "Output")]
     out: Option<PathBuf>,
     /// Print the results as JSON on standard output
@@ -81,30 +84,30 @@ pub(super) struct SimArguments {
 #[derive(Clone, Debug)]
 pub(super) struct Again {
     pub(super) stored: Stored,
-    /// Whether it was part of a comparison, whose waiver applies.
+    /// Whether the run was part of a comparison, in which case the comparison's waiver applies.
     pub(super) is_compared: bool,
-    /// The directory for a run with another seed.
+    /// Directory in which to save the run if it has to use a different seed.
     pub(super) out: PathBuf,
 }
 
-/// Reads `A..B`, both included: nobody who writes 1..100 wants 99.
+/// Parses a seed range `A..B`. Both ends are inclusive.
 ///
 /// # Errors
-/// What to write instead.
+/// Returns a message that shows the expected syntax.
 pub fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
-    const HOW: &str = "write it as 1..1000, both included";
-    let (from, to) = text.split_once("..").ok_or(HOW)?;
-    let number = |text: &str| text.trim_start_matches('=').parse::<u64>().map_err(|_| HOW);
+    const SYNTAX: &str = "write it as 1..1000, both included";
+    let (from, to) = text.split_once("..").ok_or(SYNTAX)?;
+    let number = |text: &str| text.trim_start_matches('=').parse::<u64>().map_err(|_| SYNTAX);
     let (from, to) = (number(from)?, number(to)?);
-    // Far from the end of numbers, so that counting on does not begin again at 0.
-    if from > to || to > u64::MAX / 2 { Err(HOW.into()) } else { Ok(from..=to) }
+    // Stay far below `u64::MAX`, so that seed counters cannot wrap around.
+    if from > to || to > u64::MAX / 2 { Err(SYNTAX.into()) } else { Ok(from..=to) }
 }
 
-/// What is to be run.
+/// The work requested on the command line.
 enum Task {
-    /// A scenario, the command that runs it again, and what an earlier run of it showed.
+    /// A scenario, the command that replays it, and the stored outcome of an earlier run.
     One(Box<Scenario>, String, Stored),
-    /// All seeds that were asked for.
+    /// A range of seeds with these settings.
     Many(Box<Settings>),
 }
 
@@ -126,7 +129,7 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
     })
 }
 
-/// Repeats the run of a scenario from its file.
+/// Replays a stored simulated run from its `scenario` file.
 pub(super) fn again(scenario: &Path, json: bool, again: Again) -> Exit {
     let scenario = format!("--scenario={}", scenario.display());
     let mut words = vec!["sim", &scenario];
@@ -154,11 +157,10 @@ fn task(arguments: &SimArguments) -> Result<Task, Box<dyn std::error::Error>> {
             Ok(Task::One(scenario, settings.command(seed), Stored::default()))
         }
         None if arguments.trace => {
-            Err("--trace tells the story of one run: give it with --seed or --scenario".into())
+            Err("--trace applies to a single run: add --seed or --scenario".into())
         }
         None if arguments.trace_nodes.is_some() => {
-            Err("--trace-nodes traces the nodes of one run: give it with --seed or --scenario"
-                .into())
+            Err("--trace-nodes applies to a single run: add --seed or --scenario".into())
         }
         None => Ok(Task::Many(Box::new(settings))),
     }
@@ -168,7 +170,7 @@ fn scenario_command(file: &Path) -> String {
     format!("rashomon sim --scenario {}", quote(file.display()))
 }
 
-/// Reads a scenario of a built-in store, and warns of keys that have no effect.
+/// Reads a scenario file for a built-in store, and warns about ignored keys.
 fn read_scenario(path: &Path) -> Result<ScenarioFile, Box<dyn std::error::Error>> {
     let file = ScenarioFile::read(path)?;
     let profile = Stores.profile(&file.scenario.store, file.scenario.nodes)?;
@@ -179,8 +181,8 @@ fn read_scenario(path: &Path) -> Result<ScenarioFile, Box<dyn std::error::Error>
     Ok(file)
 }
 
-/// How many threads run seeds if nobody says how many.
-fn processors() -> usize {
+/// Returns the number of CPUs, which is the default number of threads.
+fn cpus() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
@@ -192,11 +194,11 @@ fn run_one(
     stored: &Stored,
     arguments: &SimArguments,
 ) -> Outcome {
-    let began = Instant::now();
+    let started = Instant::now();
     let node_traces = arguments.trace_nodes.is_some();
-    let told = RecordOptions { story: arguments.trace, node_traces, ..RecordOptions::NOTHING };
-    let mut run = run_scenario(&Stores, scenario, told)?;
-    let took = began.elapsed();
+    let record = RecordOptions { story: arguments.trace, node_traces, ..RecordOptions::NOTHING };
+    let mut run = run_scenario(&Stores, scenario, record)?;
+    let elapsed = started.elapsed();
     let seed = run.seed;
     compare_with_stored(stored, &mut run)?;
     if arguments.again.as_ref().is_some_and(|again| again.is_compared) {
@@ -215,7 +217,7 @@ fn run_one(
     if let Some(story) = run.recorded.story.take() {
         print_text(&story);
     }
-    // No existing file repeats a run with another seed, so that run is always saved.
+    // A run with a different seed has no scenario file yet, so always save it.
     let is_new = run.seed != seed;
     let default_out = arguments.again.as_ref().map_or(Path::new("runs"), |again| &again.out);
     exit = exit.worst(save(
@@ -232,22 +234,24 @@ fn run_one(
         }
         print(&terminal::render(results, &look()));
     }
-    say_speed(run.recorded.virtual_ns, run.recorded.simulated, took);
+    print_speed(run.recorded.virtual_ns, run.recorded.simulated, elapsed);
     Ok(exit)
 }
 
-/// Reports how `run` differs from the stored run, and searches for a stored violation that it lacks.
+/// Reports how `run` differs from the stored run. If the stored violation is gone, searches other
+/// seeds for it.
 fn compare_with_stored(stored: &Stored, run: &mut Seed) -> Result<(), SeedError> {
-    let by = stored.version().map_or(String::new(), |it| format!(", stored by rashomon {it},"));
+    let stored_by =
+        stored.version().map_or(String::new(), |it| format!(", stored by rashomon {it},"));
     if let Some(line) = stored.first_difference(run) {
         tell!(
-            "note: this simulation{by} no longer replays identically: its history differs from line {line} on"
+            "note: this simulation{stored_by} no longer replays identically: its history differs from line {line} on"
         );
     }
     match stored.search(&Stores, run)? {
         None => {}
         Some(Search { violation, found: true, .. }) => {
-            // The verdict names only the most important finding, which may be another one.
+            // The verdict names only the most severe finding, which may be a different one.
             let breach = run.recorded.breach.as_ref().filter(|it| it.invariant == violation);
             let breach = breach.map_or(String::new(), |it| format!(": {it}"));
             tell!(
@@ -263,11 +267,11 @@ fn compare_with_stored(stored: &Stored, run: &mut Seed) -> Result<(), SeedError>
 }
 
 fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
-    let began = Instant::now();
+    let started = Instant::now();
     let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let signals = Signals::listen_beside(stop.clone())?;
-    let manner = explore::Manner {
-        jobs: arguments.jobs.map_or_else(processors, usize::from),
+    let signals = Signals::listen_on_thread(stop.clone())?;
+    let options = explore::Manner {
+        jobs: arguments.jobs.map_or_else(cpus, usize::from),
         keep_going: arguments.keep_going,
         stop: &stop,
         done: &done,
@@ -278,22 +282,22 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
         None => Some(arguments.seeds.clone()),
     };
     let Some(seeds) = seeds else {
-        tell!("there are fewer seeds than shards, and none for this one");
+        tell!("this shard is empty: there are fewer seeds than shards");
         return Ok(Exit::Valid);
     };
     let progress = Progress::begin(&seeds, done.clone());
-    let explored = explore(settings, seeds, manner);
+    let explored = explore(settings, seeds, options);
     progress.end();
     let mut exploration = explored?;
-    let took = began.elapsed();
+    let elapsed = started.elapsed();
     let out = arguments.out.as_deref();
     let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save(first, out, false));
     let summary = Summary::of(exploration);
-    summary::tell(&summary, arguments.json);
-    say_speed(summary.coverage.virtual_ns, summary.coverage.events, took);
+    summary::print_summary(&summary, arguments.json);
+    print_speed(summary.coverage.virtual_ns, summary.coverage.events, elapsed);
     let mut exit = saved.worst(summary.verdict.into());
     if let (Some(shard), Some(out), None) = (arguments.shard, &arguments.out, signals.exit())
-        && let Err(error) = all.complete(out, shard, summary)
+        && let Err(error) = all.write_result(out, shard, summary)
     {
         complain(&*error, None);
         exit = exit.worst(Exit::Infrastructure);
@@ -301,7 +305,8 @@ fn run_many(settings: &Settings, arguments: &SimArguments) -> Outcome {
     Ok(signals.exit().map_or(exit, |signal| signal.worst(exit)))
 }
 
-/// Writes the traces of nodes, each into a file of its own unless the path names one.
+/// Writes one trace file per node to the directory `path`, or a single file if `path` ends in
+/// `.jsonl`.
 fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
     let write = |file: &Path, trace: &[u8]| {
         Output::Traces.check(file).and_then(|()| fs::write(file, trace))
@@ -314,8 +319,9 @@ fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
     traces.iter().try_for_each(|(node, trace)| write(&path.join(format!("{node}.jsonl")), trace))
 }
 
-/// Saves a run below `out`, if given. If it `is_new`, the saved scenario becomes the way to repeat it. A failure is
-/// reported and returned as an exit code, so that the verdict is still printed.
+/// Saves `run` under `out`, if given. If `is_new`, the replay command is changed to use the saved
+/// scenario. A failure is printed and returned as an exit code, so that the verdict is still
+/// printed.
 fn save(run: &mut Seed, out: Option<&Path>, is_new: bool) -> Exit {
     let Some(out) = out else { return Exit::Valid };
     if let Err(error) = run.add_messages(&Stores) {
@@ -333,7 +339,7 @@ fn save(run: &mut Seed, out: Option<&Path>, is_new: bool) -> Exit {
     saved.map_or_else(
         |error| {
             complain(&*error, None);
-            // There is no report to point to.
+            // Do not print the path of a report that was not saved.
             run.judged.results.run.clear();
             Exit::Infrastructure
         },
@@ -341,13 +347,14 @@ fn save(run: &mut Seed, out: Option<&Path>, is_new: bool) -> Exit {
     )
 }
 
-/// On standard error, because it is never the same twice.
-fn say_speed(virtual_ns: u64, events: u64, took: Duration) {
-    let (simulated, took) = (virtual_ns as f64 / 1e9, took.as_secs_f64());
-    talk!(
-        "{simulated:.0} virtual seconds in {took:.2} s: {:.0} a second, {:.0} events a second",
-        simulated / took,
-        events as f64 / took,
+/// Prints the simulation speed. It goes to standard error so that standard output stays
+/// deterministic.
+fn print_speed(virtual_ns: u64, events: u64, elapsed: Duration) {
+    let (simulated, elapsed) = (virtual_ns as f64 / 1e9, elapsed.as_secs_f64());
+    status!(
+        "{simulated:.0} virtual seconds in {elapsed:.2} s: {:.0}x real time, {:.0} events/s",
+        simulated / elapsed,
+        events as f64 / elapsed,
     );
 }
 
@@ -356,7 +363,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seeds_are_a_range_with_both_ends() {
+    fn seed_ranges_are_inclusive() {
         assert_eq!(seeds("1..10"), Ok(1..=10));
         assert_eq!(seeds("5..=5"), Ok(5..=5));
         for text in ["", "5", "10..1", "a..b", "1..18446744073709551615"] {

@@ -1,4 +1,4 @@
-//! How far an exploration is: a bar on a terminal, silence otherwise.
+//! Progress display for a range of seeds.
 
 use std::io::{self, IsTerminal};
 use std::ops::RangeInclusive;
@@ -9,34 +9,34 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// A bar on a terminal, silence otherwise.
+/// A progress bar, hidden with `--quiet` or if standard error is not a terminal.
 pub(super) struct Progress {
     bar: ProgressBar,
-    over: Arc<AtomicBool>,
+    finished: Arc<AtomicBool>,
 }
 
 impl Progress {
     pub(super) fn begin(seeds: &RangeInclusive<u64>, done: Arc<AtomicU64>) -> Self {
-        let over = Arc::new(AtomicBool::new(false));
+        let finished = Arc::new(AtomicBool::new(false));
         if !io::stderr().is_terminal() || crate::cli::is_quiet() {
-            return Progress { bar: ProgressBar::hidden(), over };
+            return Progress { bar: ProgressBar::hidden(), finished };
         }
         let style =
             ProgressStyle::with_template("{elapsed:>4} {wide_bar} {pos}/{len} seeds, {eta}");
         let bar = ProgressBar::new(seeds.end() - seeds.start() + 1)
             .with_style(style.expect("the template is well-formed"));
-        let (own_bar, own_over) = (bar.clone(), over.clone());
+        let (thread_bar, thread_finished) = (bar.clone(), finished.clone());
         thread::spawn(move || {
-            while !own_over.load(Ordering::Relaxed) {
-                own_bar.set_position(done.load(Ordering::Relaxed));
+            while !thread_finished.load(Ordering::Relaxed) {
+                thread_bar.set_position(done.load(Ordering::Relaxed));
                 thread::sleep(Duration::from_millis(100));
             }
         });
-        Progress { bar, over }
+        Progress { bar, finished }
     }
 
     pub(super) fn end(&self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.finished.store(true, Ordering::Relaxed);
         self.bar.finish_and_clear();
     }
 }

@@ -1,4 +1,4 @@
-//! What a simulated run is made of, on the command line of every command that simulates.
+//! Command-line options shared by all commands that simulate runs.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -20,36 +20,38 @@ use rashomon_simulator::Settings;
 use rashomon_simulator::choices::{ANY, Choices};
 use rashomon_simulator::environment::suiting;
 
-/// What a seed's scenario is drawn from.
+/// The settings from which each seed's scenario is generated.
 #[derive(Clone, Debug, Args)]
 pub(in crate::cli) struct SettingsArguments {
-    /// The built-in store to test, with its settings, as in eventual:r=2,w=2; see `rashomon list stores`
-    #[arg(long, default_value = "raft", value_parser = simulated, help_heading = "Store")]
+    /// Built-in store with optional settings, such as eventual:r=2,w=2. See `rashomon list stores`
+    #[arg(long, default_value = "raft", value_parser = parse_simulated_store, help_heading = "Store")]
     store: String,
-    /// Number of nodes; if not given, drawn, or with a workload the store's usual number
-    #[arg(long, value_parser = system::count, help_heading = "Store")]
+    /// Number of nodes. Default: random, or the store's default with --workload or --schedule
+    #[arg(long, value_name = "N", value_parser = system::count, help_heading = "Store")]
     nodes: Option<u16>,
-    /// A bug to plant in the store, such as stale-read; see `rashomon list bugs`
+    /// Bug to plant in the store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME", help_heading = "Store")]
     bug: Option<String>,
-    /// What the clients do; with any, every seed draws it, and all else that is not given; see `rashomon list workloads`
+    /// Client workload. With `any`, each seed picks a random workload and random values for unset
+    /// options. See `rashomon list workloads`
     #[arg(long, default_value = ANY, help_heading = "Workload")]
-    workload: Work,
-    /// Number of clients that work at the same time; if not given, drawn, or with a workload 10
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
+    workload: WorkloadChoice,
+    /// Number of concurrent clients. Default: random, or 10 with --workload
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000), help_heading = "Workload")]
     concurrency: Option<u16>,
-    /// Operations per second, all clients together; if not given, drawn, or with a workload 100
-    #[arg(long, value_parser = rate, help_heading = "Workload")]
+    /// Total operations per second, across all clients. Default: random, or 100 with --workload
+    #[arg(long, value_name = "OPS", value_parser = rate, help_heading = "Workload")]
     rate: Option<f64>,
-    /// How long the clients work, in virtual time
-    #[arg(long, default_value = TIME_LIMIT, value_parser = duration::parse, help_heading = "Workload")]
+    /// Duration of the workload, in virtual time
+    #[arg(long, value_name = "TIME", default_value = TIME_LIMIT, value_parser = duration::parse, help_heading = "Workload")]
     time_limit: Duration,
-    /// Kinds of fault that a seed may have, with commas; all, none or swarm; see `rashomon list faults`
-    ///
-    /// swarm gives every seed the schedule that `rashomon test --nemesis swarm` draws from it
-    #[arg(long, default_value = "all", help_heading = "Faults")]
+    /// Comma-separated fault kinds that a seed may inject, or `all`, `none` or `swarm`. With
+    /// `swarm`, each seed gets the same schedule as in `rashomon test --nemesis swarm`. See
+    /// `rashomon list faults`
+    #[arg(long, default_value = "all", value_name = "KINDS", help_heading = "Faults")]
     nemesis: Nemesis,
-    /// Faults at given times, as in 'at 2s cut leader | rest; at 4s heal', or a file with such steps; if not given, every seed draws its own
+    /// Fault schedule, such as 'at 2s cut leader | rest; at 4s heal', or a file that contains one.
+    /// Default: random for each seed
     #[arg(long, value_name = "STEPS", value_parser = system::schedule, help_heading = "Faults")]
     schedule: Option<Schedule>,
     /// Deprecated: use --store raft:reads=MODE
@@ -63,8 +65,8 @@ pub(in crate::cli) struct SettingsArguments {
     corpus: Option<PathBuf>,
 }
 
-/// Reads a store that can be simulated.
-fn simulated(text: &str) -> Result<String, String> {
+/// Parses `--store`, and rejects stores that cannot be simulated.
+fn parse_simulated_store(text: &str) -> Result<String, String> {
     text.parse().map(|_: Store| text.to_owned()).map_err(|error: UnknownName| {
         match rashomon_systems::find(text) {
             Ok(system) => {
@@ -76,23 +78,23 @@ fn simulated(text: &str) -> Result<String, String> {
     })
 }
 
-/// A workload, or none if every seed draws its own.
+/// The value of `--workload`: a workload, or `None` if each seed picks one at random.
 #[derive(Clone, Copy, Debug)]
-struct Work(Option<WorkloadName>);
+struct WorkloadChoice(Option<WorkloadName>);
 
-impl FromStr for Work {
+impl FromStr for WorkloadChoice {
     type Err = UnknownWorkload;
 
     fn from_str(name: &str) -> Result<Self, UnknownWorkload> {
-        (name != ANY).then(|| name.parse()).transpose().map(Work)
+        (name != ANY).then(|| name.parse()).transpose().map(WorkloadChoice)
     }
 }
 
-/// Which kinds of fault seeds may have, and how their schedules come about.
+/// The value of `--nemesis`: the allowed fault kinds, and the way schedules are generated.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Nemesis {
     kinds: FaultKinds,
-    /// Whether they are drawn from mixtures, as live runs draw them.
+    /// Whether schedules are generated from a random fault mix, as in live swarm runs.
     swarm: bool,
     /// Whether the deprecated `guided` or `guided:KINDS` was given.
     guided: bool,
@@ -111,17 +113,18 @@ impl FromStr for Nemesis {
     }
 }
 
-/// The longest simulated run.
+/// Maximum duration of a simulated workload.
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(3600);
 
-/// A simulated run keeps all its operations in memory.
+/// Maximum number of operations in a simulated run, which keeps them all in memory.
 const OPERATIONS_MAX: f64 = 10e6;
 
-/// How long clients work by default.
+/// Default duration of the workload.
 const TIME_LIMIT: &str = "20s";
 
 impl SettingsArguments {
-    /// Returns the settings of one cell of a campaign. What is not given has the default of `rashomon sim`.
+    /// Returns the settings for one job of a campaign. Unset options take the defaults of `rashomon
+    /// sim`.
     pub(in crate::cli) fn of_campaign(
         store: &system::Chosen,
         bug: Option<&str>,
@@ -130,7 +133,7 @@ impl SettingsArguments {
         size: &Size,
     ) -> Result<Settings, Box<dyn std::error::Error>> {
         let arguments = SettingsArguments {
-            store: simulated(&store.to_string())?,
+            store: parse_simulated_store(&store.to_string())?,
             nodes: size.nodes,
             bug: bug.map(str::to_owned),
             workload: workload.parse()?,
@@ -146,8 +149,8 @@ impl SettingsArguments {
         Ok(arguments.settings()?)
     }
 
-    /// Returns `true` if schedules come from the swarm search, which also replaces the guided search. Prints a note
-    /// about each option of that search.
+    /// Returns `true` if schedules come from the swarm search. The deprecated options of the guided
+    /// search also select it, and print a note.
     fn uses_swarm(&self) -> bool {
         let options = [
             ("--nemesis guided", self.nemesis.guided),
@@ -158,7 +161,8 @@ impl SettingsArguments {
         if given.is_empty() {
             return self.nemesis.swarm;
         }
-        // The swarm search has every kind of fault, so it cannot honour a list of kinds or a schedule.
+        // The swarm search uses every fault kind, so it cannot honour a list of kinds or a
+        // schedule.
         let swarm = self.schedule.is_none() && self.nemesis.kinds.0.len() == FaultKind::ALL.len();
         let instead = if swarm { "--nemesis swarm" } else { "the given faults" };
         tell!(
@@ -168,13 +172,15 @@ impl SettingsArguments {
         swarm
     }
 
-    /// The settings asked for.
+    /// Validates the options and converts them to simulator settings.
     pub(super) fn settings(&self) -> Result<Settings, String> {
         let chosen: system::Chosen = self.store.parse().map_err(|error| format!("{error}"))?;
         let chosen = chosen.with_raft_options(self.reads, None)?;
         let store = if self.reads.is_some() { chosen.to_string() } else { self.store.clone() };
         if self.reads == Some(ReadMode::Local) {
-            tell!("note: {store} is not checked for linearizability; --bug stale-read is");
+            tell!(
+                "note: {store} is not checked for linearizability; for that, use --bug stale-read"
+            );
         }
         chosen.check_bug(self.bug.as_deref())?;
         let (nodes, profile) = chosen.on(self.nodes)?;
@@ -188,13 +194,13 @@ impl SettingsArguments {
             ));
         }
         if self.schedule.is_some() && self.nemesis.swarm {
-            return Err("--schedule says what strikes: swarm has nothing to draw".into());
+            return Err("--nemesis swarm generates its own schedule; remove --schedule".into());
         }
         if let Some(schedule) = &self.schedule {
             schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))?;
             check_schedule(schedule, &profile, nodes, self.time_limit).map_err(|error| error.0)?;
         }
-        // A schedule names nodes.
+        // A schedule refers to nodes by name, so the cluster size must not be random.
         let given = self.nodes.or(self.schedule.as_ref().map(|_| nodes));
         let choices = Choices::new(&store, given, self.concurrency, self.rate);
         Ok(Settings {

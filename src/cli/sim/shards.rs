@@ -1,4 +1,4 @@
-//! Seeds in several parts, each on a machine of its own: what each leaves, and what they come to together.
+//! `rashomon sim --shard`: splits a seed range across machines, and merges the results.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -9,17 +9,17 @@ use rashomon_harness::campaign::Shard;
 use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
 
-use super::summary::{Summary, tell};
+use super::summary::{Summary, print_summary};
 use crate::cli::shards::{self, Merged};
 use crate::exit::Exit;
 
-/// How the names of these files begin.
+/// File name prefix of the shard results.
 const STEM: &str = "seeds";
 
-/// All seeds, of which each shard has a part.
+/// The full seed range and the settings that all shards share.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Seeds {
-    /// The command that runs seed 0: it holds every setting.
+    /// The command that runs seed 0, which includes every setting.
     command: String,
     first: u64,
     last: u64,
@@ -36,37 +36,37 @@ impl Seeds {
         Seeds { command: settings.command(0), first: *seeds.start(), last: *seeds.end() }
     }
 
-    /// Those of a shard, if there are any.
+    /// Returns the seeds of `shard`, or `None` if it has none.
     pub(super) fn of_shard(&self, shard: Shard) -> Option<RangeInclusive<u64>> {
         shard.slice(self.first, self.last).map(|(first, last)| first..=last)
     }
 
-    /// Leaves what came of a shard.
-    pub(super) fn complete(
+    /// Writes the result file of `shard` to `directory`.
+    pub(super) fn write_result(
         self,
         directory: &Path,
         shard: Shard,
         summary: Summary,
     ) -> Result<(), Box<dyn std::error::Error>> {
-        shards::complete(directory, STEM, (self, shard, summary))
+        shards::write_result(directory, STEM, (self, shard, summary))
     }
 }
 
-/// Tells what all shards in some directories came to; `None` if there are none.
+/// Merges and prints the shard results in `directories`. Returns `None` if there are none.
 pub(in crate::cli) fn merge(
     directories: &[PathBuf],
     json: bool,
 ) -> Result<Option<Exit>, Box<dyn std::error::Error>> {
-    let left = shards::read::<Seeds, Summary>(directories, STEM)?;
-    let Some(merged) = shards::merge(left, Summary::add)? else { return Ok(None) };
+    let results = shards::read::<Seeds, Summary>(directories, STEM)?;
+    let Some(merged) = shards::merge(results, Summary::add)? else { return Ok(None) };
     let Merged { work, mut summary, mut missing } = merged;
     missing.retain(|shard| work.of_shard(*shard).is_some());
     if !missing.is_empty() {
         summary.verdict = summary.verdict.worst(FindingKind::MissingShards.verdict());
     }
-    tell(&summary, json);
+    print_summary(&summary, json);
     if !missing.is_empty() {
-        tell!("{}", shards::not_complete(&missing));
+        tell!("{}", shards::describe_missing(&missing));
     }
     Ok(Some(summary.verdict.into()))
 }

@@ -1,4 +1,4 @@
-//! `rashomon shrink`: from a simulated run with a violation to the smallest that shows the same.
+//! `rashomon shrink`: minimises a simulated scenario while preserving its violation.
 
 use std::fs;
 use std::ops::RangeInclusive;
@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::progress::Progress;
 use super::settings::SettingsArguments;
 use super::summary::SCHEMA;
-use super::{processors, read_scenario, seeds};
+use super::{cpus, read_scenario, seeds};
 use crate::cli::signals::Signals;
 use crate::cli::test::seed;
 use crate::cli::{complain, duration, hunt, print_results, print_text};
@@ -27,30 +27,33 @@ use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::shrink::{Shrunk, Size, shrink_until};
 use rashomon_simulator::{Scenario, Settings, Stores};
 
-/// Find the smallest scenario that still shows a simulated violation, or a short schedule for a live one
+/// Minimise a violation to a small scenario or a short fault schedule
+///
+/// Without RUN, finds a violation in the simulator and writes the smallest scenario that reproduces
+/// it. With RUN, repeats that run on real processes to find a short fault schedule.
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ShrinkArguments {
-    /// The directory of a live run, such as runs/latest; it is minimised by running it again
+    /// Directory of a run on real processes, such as runs/latest
     #[arg(value_name = "RUN", conflicts_with_all = ["SettingsArguments", "seeds", "seed", "scenario", "tries", "out"])]
     run: Option<PathBuf>,
-    /// Start no live run after this time; 5m if not given
-    #[arg(long, requires = "run", value_parser = duration::parse)]
+    /// With RUN, stop starting new runs after this time. Default: 5m
+    #[arg(long, value_name = "TIME", requires = "run", value_parser = duration::parse)]
     time_budget: Option<Duration>,
     #[command(flatten)]
     settings: SettingsArguments,
-    /// Seeds to search for a violation, such as 1..1000, both included
-    #[arg(long, value_parser = seeds, default_value = "1..1000")]
+    /// Inclusive range of seeds to search for a violation
+    #[arg(long, value_name = "RANGE", value_parser = seeds, default_value = "1..1000")]
     seeds: RangeInclusive<u64>,
-    /// The seed to shrink
+    /// Shrink the scenario of this seed
     #[arg(long, value_parser = seed, conflicts_with = "seeds")]
     seed: Option<u64>,
     /// Shrink the scenario in this file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["SettingsArguments", "seeds", "seed"])]
     scenario: Option<PathBuf>,
-    /// The most scenarios to try
-    #[arg(long, default_value_t = 5_000)]
+    /// Maximum number of scenarios to try
+    #[arg(long, value_name = "N", default_value_t = 5_000)]
     tries: usize,
-    /// File for the smallest scenario; if not given, STORE-BUG-SEED.toml
+    /// Output file for the minimised scenario. Default: STORE-BUG-SEED.toml
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     out: Option<PathBuf>,
     /// Print the results as JSON on standard output
@@ -59,7 +62,7 @@ pub(in crate::cli) struct ShrinkArguments {
 }
 
 impl ShrinkArguments {
-    /// Returns the reason why the smallest scenario must not be written to `file`, if there is one.
+    /// Returns an error message if the minimised scenario must not be written to `file`.
     fn refusal(&self, file: &Path) -> Option<String> {
         let input = self.scenario.as_ref().and_then(|input| input.canonicalize().ok());
         if input.is_some() && input == file.canonicalize().ok() {
@@ -74,41 +77,40 @@ impl ShrinkArguments {
 
 type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
-/// Runs the command.
 pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
     if let Some(run) = &arguments.run {
         let budget = arguments.time_budget.unwrap_or(Duration::from_secs(300));
         return hunt::shrink::run(run, budget, arguments.json);
     }
-    let fails = |exit: Exit| {
+    let fail_with = |exit: Exit| {
         move |error: Box<dyn std::error::Error>| {
             complain(&*error, None);
             exit
         }
     };
     if let Some(refusal) = arguments.out.as_deref().and_then(|out| arguments.refusal(out)) {
-        return fails(Exit::Usage)(refusal.into());
+        return fail_with(Exit::Usage)(refusal.into());
     }
     let stop = Arc::new(AtomicBool::new(false));
-    let signals = match Signals::listen_beside(stop.clone()) {
+    let signals = match Signals::listen_on_thread(stop.clone()) {
         Ok(signals) => signals,
-        Err(error) => return fails(Exit::Infrastructure)(error.into()),
+        Err(error) => return fail_with(Exit::Infrastructure)(error.into()),
     };
     let scenario = match scenario(arguments, &stop) {
         Ok(Some(scenario)) => scenario,
         Ok(None) => return signals.exit().unwrap_or_else(nothing_to_shrink),
-        Err(error) => return fails(Exit::Usage)(error),
+        Err(error) => return fail_with(Exit::Usage)(error),
     };
     let seed = scenario.seed;
     match shrink_until(&Stores, scenario, arguments.tries.max(1), &stop) {
         Ok(Some(shrunk)) => {
             let name = || file_name(arguments, &shrunk.run.scenario, seed);
             let file = arguments.out.clone().unwrap_or_else(name);
-            let shown = show(shrunk, &file, arguments.json, signals.received());
-            shown.unwrap_or_else(fails(Exit::Infrastructure))
+            let shown = save_and_print(shrunk, &file, arguments.json, signals.received());
+            shown.unwrap_or_else(fail_with(Exit::Infrastructure))
         }
         Ok(None) => nothing_to_shrink(),
-        Err(error) => fails(Exit::Bug)(error.into()),
+        Err(error) => fail_with(Exit::Bug)(error.into()),
     }
 }
 
@@ -117,7 +119,7 @@ fn nothing_to_shrink() -> Exit {
     Exit::Valid
 }
 
-/// What is to be shrunk, if any seed has a violation.
+/// Returns the scenario to shrink, or `None` if the search finds no violating seed.
 fn scenario(arguments: &ShrinkArguments, stop: &AtomicBool) -> Fallible<Option<Scenario>> {
     if let Some(file) = &arguments.scenario {
         return read_scenario(file).map(|file| Some(file.scenario));
@@ -125,24 +127,25 @@ fn scenario(arguments: &ShrinkArguments, stop: &AtomicBool) -> Fallible<Option<S
     let settings = arguments.settings.settings()?;
     match arguments.seed {
         Some(seed) => Ok(Some(Scenario::generate(seed, &settings))),
-        None => find(&settings, arguments.seeds.clone(), stop),
+        None => find_violation(&settings, arguments.seeds.clone(), stop),
     }
 }
 
-fn find(
+fn find_violation(
     settings: &Settings,
     seeds: RangeInclusive<u64>,
     stop: &AtomicBool,
 ) -> Fallible<Option<Scenario>> {
     let done = Arc::new(AtomicU64::new(0));
-    let manner = Manner { jobs: processors(), keep_going: false, stop, done: &done };
+    let options = Manner { jobs: cpus(), keep_going: false, stop, done: &done };
     let progress = Progress::begin(&seeds, done.clone());
-    let explored = explore(settings, seeds, manner);
+    let explored = explore(settings, seeds, options);
     progress.end();
     Ok(explored?.first.map(|first| first.scenario))
 }
 
-/// Returns the default name of the output, with a number if that name may not be used.
+/// Returns the default output file name, with a numeric suffix if that file must not be
+/// overwritten.
 fn file_name(arguments: &ShrinkArguments, scenario: &Scenario, seed: u64) -> PathBuf {
     let bug = scenario.bug.as_ref().map_or(String::new(), |bug| format!("-{bug}"));
     let stem = format!("{}{bug}-{seed}", scenario.store);
@@ -154,7 +157,7 @@ fn file_name(arguments: &ShrinkArguments, scenario: &Scenario, seed: u64) -> Pat
     file
 }
 
-/// What came out, for programs.
+/// The `--json` output.
 #[derive(Serialize)]
 struct Summary<'a> {
     schema: u32,
@@ -167,7 +170,12 @@ struct Summary<'a> {
     results: &'a Results,
 }
 
-fn show(mut shrunk: Shrunk, file: &Path, json: bool, signal: Option<&str>) -> Fallible<Exit> {
+fn save_and_print(
+    mut shrunk: Shrunk,
+    file: &Path,
+    json: bool,
+    signal: Option<&str>,
+) -> Fallible<Exit> {
     let text = format!(
         "{SHRUNK}# {}\n{}",
         shrunk.run.judged.results.why.replace('\n', " "),
@@ -200,16 +208,16 @@ fn show(mut shrunk: Shrunk, file: &Path, json: bool, signal: Option<&str>) -> Fa
         );
     }
     let minimal = match signal {
-        _ if shrunk.is_minimal => "nothing more can go".to_owned(),
+        _ if shrunk.is_minimal => "nothing more can be removed".to_owned(),
         Some(signal) => format!("stopped by {signal}"),
         None => "--tries was reached".to_owned(),
     };
     out += &format!("tried       {} scenarios; {minimal}\n\n", shrunk.tries);
     out += &format!("VIOLATION   {} ({})\n", results.why, results.model);
     if let Some(cause) = &results.cause {
-        for (name, told) in [("why", cause.told()), ("look for", cause.hints())] {
-            if !told.is_empty() {
-                out += &format!("{name:12}{told}\n");
+        for (name, line) in [("why", cause.told()), ("look for", cause.hints())] {
+            if !line.is_empty() {
+                out += &format!("{name:12}{line}\n");
             }
         }
     }

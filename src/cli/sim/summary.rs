@@ -1,4 +1,4 @@
-//! What is said of many seeds, for programs and for people. It depends on the seeds alone.
+//! Summary of a range of seeds, as text or JSON. The output is deterministic for the given seeds.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,10 +13,10 @@ use rashomon_report::terminal::{self, Detail, Ink, Look, printable};
 use rashomon_simulator::Scenario;
 use rashomon_simulator::explore::{Coverage, Exploration};
 
-/// The version of what `--json` prints, for many seeds and for a scenario that was shrunk.
+/// Schema version of the `--json` output of `rashomon sim --seeds` and `rashomon shrink`.
 pub(super) const SCHEMA: u32 = 2;
 
-/// What came out of many seeds, for programs.
+/// The results of a range of seeds, as printed by `--json`.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Summary {
     schema: u32,
@@ -24,13 +24,13 @@ pub(super) struct Summary {
     pub(super) coverage: Coverage,
     violations: Vec<u64>,
     unknown: Vec<(u64, String)>,
-    /// The results of the least seed with a violation.
+    /// Results of the lowest seed with a violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     first: Option<Box<Results>>,
-    /// The invariant that it broke, if one did.
+    /// The invariant violation in that run, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     broken: Option<String>,
-    /// The command that replays it, exactly.
+    /// The command that replays that run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replay: Option<String>,
 }
@@ -53,7 +53,7 @@ impl Summary {
         }
     }
 
-    /// Adds what came of later seeds.
+    /// Merges in the summary of a later range of seeds.
     pub(super) fn add(&mut self, later: Summary) {
         self.coverage.add(later.coverage);
         self.verdict = verdict(&self.coverage);
@@ -65,7 +65,8 @@ impl Summary {
     }
 }
 
-/// What all seeds come to. One that tested nothing says nothing of the others.
+/// Returns the overall verdict. Seeds that tested nothing do not affect it, unless no seed is
+/// valid.
 fn verdict(coverage: &Coverage) -> VerdictWord {
     match (coverage.violations, coverage.unknown, coverage.valid) {
         (1.., _, _) => VerdictWord::Violation,
@@ -74,29 +75,29 @@ fn verdict(coverage: &Coverage) -> VerdictWord {
     }
 }
 
-/// What a scenario holds, in a few lines.
+/// Describes `scenario` in a few lines.
 pub(super) fn of_scenario(scenario: &Scenario) -> String {
     let Scenario { seed, nodes, climate, store, workload, sessionless, .. } = scenario;
     let operations = &scenario.operations;
     let values = format!("{:?}", scenario.values).to_lowercase();
-    let limits = if scenario.small_limits { "small" } else { "usual" };
+    let limits = if scenario.small_limits { "small" } else { "default" };
     format!(
-        "scenario   seed {seed}: {} operations of {} clients on {nodes} nodes, {} steps of faults\n\
+        "scenario   seed {seed}: {} operations by {} clients on {nodes} nodes, {} fault steps\n\
          store      {store} with {limits} limits\n\
          clients    {workload}; values: {values}; {sessionless} without a session\n\
-         climate    {climate}\n",
+         conditions {climate}\n",
         operations.operations().len(),
         operations.clients(),
         scenario.schedule.steps().len(),
-    ) + &scenario.mixture.as_ref().map_or(String::new(), |it| format!("mixture    {it}\n"))
+    ) + &scenario.mixture.as_ref().map_or(String::new(), |it| format!("fault mix  {it}\n"))
 }
 
-/// Prints it.
-pub(super) fn tell(summary: &Summary, json: bool) {
+/// Prints `summary` as text or JSON.
+pub(super) fn print_summary(summary: &Summary, json: bool) {
     if json { print_results(summary) } else { print(&text(summary, &look())) }
 }
 
-/// The summary of many seeds, and the first violation.
+/// Formats the summary and the first violation.
 fn text(summary: &Summary, look: &Look) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail.
@@ -123,20 +124,21 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
     };
     writeln!(out, "{untested}")?;
     for (guarantee, shown) in &coverage.not_guaranteed {
-        writeln!(out, "not kept   {guarantee} in {shown} of {seeds} seeds (not guaranteed)")?;
+        writeln!(out, "violated   {guarantee} in {shown} of {seeds} seeds (not guaranteed)")?;
     }
     let Coverage { operations, ok, fail, info, overlapping, .. } = coverage;
-    writeln!(out, "operations {operations}: {ok} done, {fail} refused, {info} unknown")?;
+    writeln!(out, "operations {operations}: {ok} ok, {fail} failed, {info} indeterminate")?;
     let faults: Vec<String> = coverage
         .faults
         .iter()
-        .map(|(kind, (struck, effective))| format!("{struck} {kind}, {effective} with effect"))
+        .map(|(kind, (injected, effective))| format!("{injected} {kind}, {effective} took effect"))
         .collect();
     let faults = if faults.is_empty() { "none".to_owned() } else { faults.join("; ") };
-    writeln!(out, "faults     {faults}; {overlapping} operations overlapped one")?;
+    writeln!(out, "faults     {faults}; {overlapping} operations overlapped a fault")?;
     writeln!(
         out,
-        "messages   {}: {} lost, {} stopped by cuts, {} twice, {} late, {} waited for a heal",
+        "messages   {}: {} lost, {} dropped by link faults, {} duplicated, {} delayed, {} held \
+         until healed",
         traffic.sent,
         traffic.lost,
         traffic.stopped,
@@ -158,17 +160,18 @@ fn write_coverage(out: &mut String, coverage: &Coverage) -> std::fmt::Result {
     write_rarest(out, &coverage.sometimes)
 }
 
-/// What was looked out for and was seen never or least: that may not have been tested enough. All of it is in the data.
+/// Writes the coverage events that occurred never or least often, since they may be undertested.
+/// The JSON output lists all of them.
 fn write_rarest(out: &mut String, seen: &BTreeMap<Cow<'static, str>, u64>) -> std::fmt::Result {
     const SHOWN: usize = 5;
-    let mut seen: Vec<(u64, &str)> = seen.iter().map(|(what, count)| (*count, &**what)).collect();
+    let mut seen: Vec<(u64, &str)> = seen.iter().map(|(event, count)| (*count, &**event)).collect();
     seen.sort_unstable();
     let never: Vec<&str> =
-        seen.extract_if(.., |(count, _)| *count == 0).map(|(_, what)| what).collect();
+        seen.extract_if(.., |(count, _)| *count == 0).map(|(_, event)| event).collect();
     if !never.is_empty() {
         writeln!(out, "never      {}", never.join(", "))?;
     }
-    let rarest = seen.iter().take(SHOWN).map(|(count, what)| format!("{count} {what}"));
+    let rarest = seen.iter().take(SHOWN).map(|(count, event)| format!("{count} {event}"));
     let rarest = rarest.collect::<Vec<_>>().join(", ");
     match seen.len().saturating_sub(SHOWN) {
         _ if seen.is_empty() => Ok(()),
@@ -179,7 +182,7 @@ fn write_rarest(out: &mut String, seen: &BTreeMap<Cow<'static, str>, u64>) -> st
 
 const SHOWN: usize = 10;
 
-/// Which seeds have no verdict, and which a violation, if there are several.
+/// Lists the seeds with an UNKNOWN verdict, and the violating seeds if there is more than one.
 fn write_seeds(out: &mut String, summary: &Summary) -> std::fmt::Result {
     for (seed, why) in summary.unknown.iter().take(SHOWN) {
         writeln!(out, "unknown    seed {seed}: {why}")?;
@@ -192,7 +195,8 @@ fn write_seeds(out: &mut String, summary: &Summary) -> std::fmt::Result {
     Ok(())
 }
 
-/// The verdict on all seeds, why the first violation happened, and how to see it again.
+/// Formats the overall verdict, with the cause of the first violation and the command that replays
+/// it.
 fn verdict_line(summary: &Summary, look: &Look) -> String {
     let word = summary.verdict.as_str();
     let Some(results) = &summary.first else {
@@ -222,18 +226,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_what_was_looked_out_for_the_rarest_is_told() {
-        let told = |seen: &[(&'static str, u64)]| {
+    fn lists_the_rarest_coverage_events() {
+        let render = |seen: &[(&'static str, u64)]| {
             let mut text = String::new();
-            let seen = seen.iter().map(|(what, count)| (Cow::from(*what), *count)).collect();
+            let seen = seen.iter().map(|(event, count)| (Cow::from(*event), *count)).collect();
             write_rarest(&mut text, &seen).expect("a string");
             text
         };
-        assert_eq!(told(&[]), "");
-        assert_eq!(told(&[("leases", 9), ("votes", 0)]), "never      votes\nrarest     9 leases\n");
+        assert_eq!(render(&[]), "");
+        assert_eq!(
+            render(&[("leases", 9), ("votes", 0)]),
+            "never      votes\nrarest     9 leases\n"
+        );
         let many = [("a", 6), ("b", 5), ("c", 4), ("d", 3), ("e", 2), ("f", 1), ("g", 0)];
         assert_eq!(
-            told(&many),
+            render(&many),
             "never      g\nrarest     1 f, 2 e, 3 d, 4 c, 5 b; 1 more with --json\n"
         );
     }

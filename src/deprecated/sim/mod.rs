@@ -79,7 +79,8 @@ impl From<&Settings> for current::Settings {
 pub(super) fn profile(name: &str, nodes: u16) -> Profile {
     let store = name.parse::<Store>().ok();
     match (store, store.and_then(|store| builtin::profile(store, nodes).ok())) {
-        // Callers expect stale local reads to be a violation, although Raft now declares them.
+        // Callers of this API expect stale local reads to be a violation, although Raft's profile
+        // allows them.
         (Some(Store::Raft(raft)), Some(profile)) if raft.reads == ReadMode::Local => {
             Profile { guarantees: Guarantees::linearizable(), ..profile }
         }

@@ -1,4 +1,4 @@
-//! How a campaign goes: a table that fills on a terminal, and a few lines elsewhere.
+//! Progress display of a campaign: a live table on a terminal, or periodic lines otherwise.
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
@@ -13,11 +13,11 @@ use rashomon_report::campaign::{short, table};
 
 use crate::cli::printable;
 
-/// How often a plain log says how far the campaign is.
+/// Interval between progress lines when standard error is not a terminal.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Shows how a campaign goes.
-pub(super) struct Board {
+/// Progress display of a campaign.
+pub(super) struct Progress {
     bar: ProgressBar,
     state: Mutex<State>,
 }
@@ -25,13 +25,13 @@ pub(super) struct Board {
 struct State {
     cells: Vec<Row>,
     planned: u64,
-    /// What has been told of already: the 400th failure of a kind is no news.
-    told: BTreeSet<String>,
-    last: Instant,
+    /// Kinds of failure already reported. Each is printed only once.
+    reported: BTreeSet<String>,
+    last_printed: Instant,
 }
 
-impl Board {
-    /// Says what is about to be done.
+impl Progress {
+    /// Prints the campaign's header line and starts the display.
     pub(super) fn begin(plan: &Plan, shard: Shard, directory: &Path) -> Self {
         let planned = plan.runs_in(shard);
         let part = if shard == Shard::WHOLE { String::new() } else { format!(", shard {shard}") };
@@ -56,36 +56,37 @@ impl Board {
             counts: Counts::default(),
         };
         let cells = plan.parts.iter().map(row).collect();
-        let state = State { cells, planned, told: BTreeSet::new(), last: Instant::now() };
-        Board { bar, state: Mutex::new(state) }
+        let state =
+            State { cells, planned, reported: BTreeSet::new(), last_printed: Instant::now() };
+        Progress { bar, state: Mutex::new(state) }
     }
 
-    /// Counts a run that was made earlier.
-    pub(super) fn known(&self, record: &Record) {
+    /// Counts a run that finished before the campaign was resumed.
+    pub(super) fn count_earlier(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.count(record);
         self.bar.inc(1);
     }
 
-    /// Counts a run, and tells of it if nothing like it has been seen.
-    pub(super) fn finished(&self, record: &Record) {
+    /// Counts a finished run, and prints it if it is the first failure of its kind.
+    pub(super) fn count_finished(&self, record: &Record) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.count(record);
         if record.ending != Ending::Valid {
-            let what = record.kind.as_ref().map_or(String::new(), |kind| format!(" {kind}:"));
+            let kind_label = record.kind.as_ref().map_or(String::new(), |kind| format!(" {kind}:"));
             let system = record.cell.system();
-            if state.told.insert(format!("{system} {:?}{what}", record.ending)) {
+            if state.reported.insert(format!("{system} {:?}{kind_label}", record.ending)) {
                 let (word, seed) = (record.ending.as_str(), record.seed);
                 let why = short(&record.why);
-                let line = format!("{word:10} {system}, seed {seed}:{what} {why}");
-                self.say(&printable(&line));
+                let line = format!("{word:10} {system}, seed {seed}:{kind_label} {why}");
+                self.print_line(&printable(&line));
             }
         }
         if !self.bar.is_hidden() {
             self.bar.set_message(printable(&table(&state.cells)).into_owned());
             self.bar.inc(1);
-        } else if state.last.elapsed() >= PLAIN_INTERVAL {
-            state.last = Instant::now();
+        } else if state.last_printed.elapsed() >= PLAIN_INTERVAL {
+            state.last_printed = Instant::now();
             let sum =
                 |of: &dyn Fn(&Counts) -> u64| state.cells.iter().map(|it| of(&it.counts)).sum();
             let (runs, violations): (u64, u64) = (sum(&Counts::runs), sum(&|it| it.violations));
@@ -98,7 +99,7 @@ impl Board {
         }
     }
 
-    fn say(&self, line: &str) {
+    fn print_line(&self, line: &str) {
         if self.bar.is_hidden() { tell!("{line}") } else { self.bar.println(line) }
     }
 

@@ -1,4 +1,4 @@
-//! Makes the runs of a campaign, several at a time, and writes each down when it ends.
+//! Executes the runs of a campaign in parallel, and logs each one when it finishes.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -29,39 +29,39 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
 use super::cells::{Job, Work, live_plan};
-use super::show::Board;
+use super::progress::Progress;
 use super::{CampaignArguments, Failure};
 use crate::cli::signals::Signals;
 use crate::exit::Exit;
 
-/// How far a campaign goes.
+/// Concurrency, stop conditions and retry policy of a campaign.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::cli) struct Bounds {
-    /// How many runs are made at the same time.
+pub(in crate::cli) struct Limits {
+    /// Number of concurrent runs.
     pub(in crate::cli) jobs: usize,
-    /// When no run is begun any more.
+    /// Time after which no new run starts.
     pub(in crate::cli) deadline: Option<Instant>,
-    /// Whether a violation is the end.
+    /// Whether the campaign stops at the first violation.
     pub(in crate::cli) until_violation: bool,
-    /// How often a run is tried whose infrastructure fails.
+    /// Maximum number of attempts for a run that hits an infrastructure failure.
     pub(in crate::cli) tries: u32,
-    /// Whether the directories of valid runs are kept.
+    /// Whether to keep the directories of valid runs.
     pub(in crate::cli) keep_valid: bool,
     /// Whether a live run ends at its first violation.
     pub(in crate::cli) ends_runs_early: bool,
     pub(in crate::cli) recovery_timeout: Option<Duration>,
 }
 
-impl Bounds {
+impl Limits {
     pub(super) fn of(arguments: &CampaignArguments) -> Self {
-        let processors = thread::available_parallelism().map_or(1, usize::from);
-        // The nodes and clients of a live run keep more than one processor busy.
-        let usual = match arguments.manner() {
-            Manner::Sim => processors,
-            Manner::Live => (processors / 2).max(1),
+        let cpus = thread::available_parallelism().map_or(1, usize::from);
+        // The nodes and clients of a live run use more than one CPU.
+        let default_jobs = match arguments.manner() {
+            Manner::Sim => cpus,
+            Manner::Live => (cpus / 2).max(1),
         };
-        Bounds {
-            jobs: arguments.jobs.map_or(usual, |jobs| jobs.get().into()),
+        Limits {
+            jobs: arguments.jobs.map_or(default_jobs, |jobs| jobs.get().into()),
             deadline: arguments.time_budget.map(|budget| Instant::now() + budget),
             until_violation: arguments.until_violation,
             tries: arguments.retries.map_or(3, |retries| u32::from(retries) + 1),
@@ -71,13 +71,14 @@ impl Bounds {
         }
     }
 
-    /// Returns the bounds of a hunt. Its runs end at their first violation, so that the last fault is near the cause.
+    /// Returns the limits for a hunt. Each run ends at its first violation, so that the last fault
+    /// is close to the cause.
     pub(in crate::cli) fn of_hunt(
         jobs: usize,
         budget: Duration,
         recovery_timeout: Option<Duration>,
     ) -> Self {
-        Bounds {
+        Limits {
             jobs,
             deadline: Instant::now().checked_add(budget),
             until_violation: false,
@@ -89,31 +90,40 @@ impl Bounds {
     }
 }
 
-/// Those who make the runs.
-pub(in crate::cli) struct Crew<'a> {
+/// Worker pool that executes the runs of a campaign.
+pub(in crate::cli) struct Executor<'a> {
     directory: &'a Path,
     jobs: &'a [Job],
-    bounds: Bounds,
+    limits: Limits,
     runtime: Runtime,
     signals: Signals,
     stop: watch::Receiver<bool>,
-    /// Whether there was a violation.
-    found: AtomicBool,
+    /// Whether any run has found a violation.
+    has_violation: AtomicBool,
 }
 
-impl<'a> Crew<'a> {
+impl<'a> Executor<'a> {
     pub(in crate::cli) fn new(
         directory: &'a Path,
         jobs: &'a [Job],
-        bounds: Bounds,
+        limits: Limits,
     ) -> Result<Self, Failure> {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let (signals, stop) = runtime.block_on(async { Signals::listen() });
-        Ok(Crew { directory, jobs, bounds, runtime, signals, stop, found: AtomicBool::new(false) })
+        Ok(Executor {
+            directory,
+            jobs,
+            limits,
+            runtime,
+            signals,
+            stop,
+            has_violation: AtomicBool::new(false),
+        })
     }
 
-    /// Makes all runs of a shard that are not known yet. Gives all records, also those that could not be written
-    /// down: nothing more is begun then, but what was seen was seen.
+    /// Executes the runs of `shard` that have no verdict in `known`. Returns all records, and the
+    /// result of writing the log. After a write error no new run starts, but the records of
+    /// finished runs are still returned.
     pub(in crate::cli) fn work(
         &self,
         plan: &Plan,
@@ -122,85 +132,92 @@ impl<'a> Crew<'a> {
         known: Vec<Record>,
     ) -> (Vec<Record>, Result<(), LogError>) {
         // A hunt reports its own progress.
-        let board = (!is_hunt(plan)).then(|| Board::begin(plan, shard, self.directory));
+        let progress = (!is_hunt(plan)).then(|| Progress::begin(plan, shard, self.directory));
         let key = |slot: &Slot| (&plan.parts[slot.part].cell, slot.seed, slot.round);
-        // Other shards may have left their records in the same directory.
+        // The directory may also hold the records of other shards.
         let done: BTreeMap<(&Cell, u64, u32), &Record> = runs_of_shard(plan, shard, &known)
             .into_iter()
             .filter(|record| record.ending.is_verdict())
             .map(|record| ((&record.cell, record.seed, record.round), record))
             .collect();
-        board.iter().for_each(|board| done.values().for_each(|record| board.known(record)));
+        progress
+            .iter()
+            .for_each(|progress| done.values().for_each(|record| progress.count_earlier(record)));
         let is_violated = known.iter().any(|record| record.ending == Ending::Violation);
-        self.found.store(is_violated, Ordering::Relaxed);
+        self.has_violation.store(is_violated, Ordering::Relaxed);
         let slots = plan.slots(shard).filter(|slot| !done.contains_key(&key(slot)));
         let output = Mutex::new((log, Vec::new(), Ok(())));
-        let output_now = || output.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock_output = || output.lock().unwrap_or_else(PoisonError::into_inner);
         let save = |record: &Record, entry: Option<&Entry>| {
-            let (log, made, written) = &mut *output_now();
-            board.iter().for_each(|board| board.finished(record));
-            self.found.fetch_or(record.ending == Ending::Violation, Ordering::Relaxed);
-            // After half a line no other may follow.
+            let (log, records, written) = &mut *lock_output();
+            progress.iter().for_each(|progress| progress.count_finished(record));
+            self.has_violation.fetch_or(record.ending == Ending::Violation, Ordering::Relaxed);
+            // A failed write may have left a partial line, so nothing more may be appended.
             if written.is_ok() {
                 *written = match entry {
                     Some(entry) => log.append_line(entry),
                     None => log.append(record),
                 };
             }
-            made.push(record.clone());
+            records.push(record.clone());
         };
         let run = |slot| self.run(slot, &|entry| save(&entry.record, Some(entry)));
         let keep = |record: Option<Record>| {
             record.iter().for_each(|record| save(record, None));
-            if output_now().2.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            if lock_output().2.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
-        pool::unordered(self.bounds.jobs, slots, || self.is_over(), run, keep);
-        board.iter().for_each(Board::end);
-        let (_, made, written) = output.into_inner().unwrap_or_else(PoisonError::into_inner);
-        (known.into_iter().chain(made).collect(), written)
+        pool::unordered(self.limits.jobs, slots, || self.should_stop(), run, keep);
+        progress.iter().for_each(Progress::end);
+        let (_, records, written) = output.into_inner().unwrap_or_else(PoisonError::into_inner);
+        (known.into_iter().chain(records).collect(), written)
     }
 
-    /// The signal that ended it early, if one did.
+    /// Returns the exit code of the signal that stopped the campaign, if any.
     pub(in crate::cli) fn signal(&self) -> Option<Exit> {
         self.signals.exit()
     }
 
-    /// Whether a signal has asked to stop.
+    /// Returns `true` if a signal has requested a stop.
     pub(in crate::cli) fn is_stopped(&self) -> bool {
         *self.stop.borrow()
     }
 
-    /// Returns the directory that holds those of the runs.
+    /// Returns the parent directory of the run directories.
     pub(in crate::cli) fn directory(&self) -> &Path {
         self.directory
     }
 
     pub(in crate::cli) fn recovery_timeout(&self) -> Option<Duration> {
-        self.bounds.recovery_timeout
+        self.limits.recovery_timeout
     }
 
-    /// Whether no more runs are to begin.
-    pub(in crate::cli) fn is_over(&self) -> bool {
-        let is_late = self.bounds.deadline.is_some_and(|deadline| Instant::now() >= deadline);
+    /// Returns `true` if no new run should start.
+    pub(in crate::cli) fn should_stop(&self) -> bool {
+        let is_past_deadline =
+            self.limits.deadline.is_some_and(|deadline| Instant::now() >= deadline);
         let must_minimise = |job: &Job| matches!(&job.work, Work::Hunt(it) if it.must_minimise());
-        let is_found = self.bounds.until_violation
-            && self.found.load(Ordering::Relaxed)
+        let stops_at_violation = self.limits.until_violation
+            && self.has_violation.load(Ordering::Relaxed)
             && !self.jobs.iter().any(must_minimise);
-        let is_hopeless = |job: &Job| matches!(&job.work, Work::Hunt(it) if it.is_hopeless());
-        is_late || is_found || self.is_stopped() || self.jobs.iter().any(is_hopeless)
+        let is_untestable = |job: &Job| matches!(&job.work, Work::Hunt(it) if it.is_untestable());
+        is_past_deadline
+            || stops_at_violation
+            || self.is_stopped()
+            || self.jobs.iter().any(is_untestable)
     }
 
-    /// Makes a run. `None` if it was stopped before it came to anything, or is a hunt's, which goes to `log`.
+    /// Executes one run and returns its record. Returns `None` if the run was interrupted without a
+    /// result, or if it belongs to a hunt, which reports through `log`.
     fn run(&self, slot: Slot, log: &dyn Fn(&Entry)) -> Option<Record> {
         let Job { part, work } = &self.jobs[slot.part];
-        let began = Instant::now();
-        // One run that fails takes no other with it.
+        let started = Instant::now();
+        // A panic in one run must not abort the others.
         let run = catch_unwind(AssertUnwindSafe(|| match work {
             Work::Sim(settings) => Some(simulate(&part.cell, settings, slot.seed)),
             Work::Live(store, request) => match live_plan(store, request, slot.seed) {
-                Ok(plan) => self.live(&part.cell, &*store.0, &plan, &mut |_, _, _| {}),
+                Ok(plan) => self.run_live(&part.cell, &*store.0, &plan, &mut |_, _, _| {}),
                 Err(error) => {
-                    Some(failed(&part.cell, slot.seed, Ending::Bug, &*error, &part.command))
+                    Some(failed_record(&part.cell, slot.seed, Ending::Bug, &*error, &part.command))
                 }
             },
             Work::Hunt(hunter) => {
@@ -209,15 +226,16 @@ impl<'a> Crew<'a> {
             }
         }));
         let record = run.unwrap_or_else(|_| {
-            let why = "a panic, whose message is on standard error".into();
+            let why = "the run panicked; see standard error for the message".into();
             Some(Record::new(&part.cell, slot.seed, Ending::Bug, why, part.command.clone()))
         })?;
-        Some(Record { round: slot.round, seconds: seconds(began.elapsed()), ..record })
+        Some(Record { round: slot.round, seconds: seconds(started.elapsed()), ..record })
     }
 
-    /// Makes a run with real processes, again and again as long as its infrastructure fails. A violation is
-    /// never tried again. `review` sees the run's files before they are removed, and may change its record.
-    pub(in crate::cli) fn live(
+    /// Executes a run on real processes, and retries it after infrastructure failures. A violation
+    /// is never retried. `review` can inspect the run's files before they are removed, and may
+    /// modify the record.
+    pub(in crate::cli) fn run_live(
         &self,
         cell: &Cell,
         system: &dyn System,
@@ -228,14 +246,15 @@ impl<'a> Crew<'a> {
         loop {
             let directory = RunDir::create_for(plan, self.directory);
             let ended = match &directory {
-                Ok(directory) => self.live_once(system, plan, directory),
+                Ok(directory) => self.run_live_once(system, plan, directory),
                 Err(error) => Err((Ending::Infrastructure, error.to_string().into())),
             };
             let name = || directory.as_ref().map_or(String::new(), RunDir::name);
             let remove = || directory.as_ref().map(|it| fs::remove_dir_all(it.path()));
             match ended {
                 Ok(None) => return None,
-                // What was stopped early is made again, unless it has shown something.
+                // Discard an interrupted run, unless it found a violation. Resuming the campaign
+                // repeats it.
                 Ok(Some(results))
                     if *self.stop.borrow() && results.verdict != VerdictWord::Violation =>
                 {
@@ -243,9 +262,9 @@ impl<'a> Crew<'a> {
                     return None;
                 }
                 Ok(Some(results)) => {
-                    let mut record = Record { tries, ..told(cell, &results) };
+                    let mut record = Record { tries, ..checked_record(cell, &results) };
                     directory.iter().for_each(|it| review(it, &results, &mut record));
-                    if record.ending == Ending::Valid && !self.bounds.keep_valid {
+                    if record.ending == Ending::Valid && !self.limits.keep_valid {
                         let _ = remove();
                     } else {
                         record.run = Some(name());
@@ -253,13 +272,13 @@ impl<'a> Crew<'a> {
                     return Some(record);
                 }
                 Err((Ending::Infrastructure, _))
-                    if tries < self.bounds.tries && !*self.stop.borrow() =>
+                    if tries < self.limits.tries && !*self.stop.borrow() =>
                 {
                     let _ = remove();
                     tries += 1;
                 }
                 Err((ending, error)) => {
-                    let record = failed(cell, plan.seed, ending, &*error, &plan.command());
+                    let record = failed_record(cell, plan.seed, ending, &*error, &plan.command());
                     return Some(Record { tries, run: Some(name()), ..record });
                 }
             }
@@ -267,15 +286,15 @@ impl<'a> Crew<'a> {
     }
 
     /// Returns the results of one attempt. A violation counts even if the run or its report failed afterwards.
-    fn live_once(
+    fn run_live_once(
         &self,
         system: &dyn System,
         plan: &RunPlan,
         directory: &RunDir,
     ) -> Result<Option<Results>, (Ending, Failure)> {
         let runner = Runner::new(system, plan).stop_on(self.stop.clone());
-        let runner = runner.until_violation(self.bounds.ends_runs_early);
-        let run = runner.recovery_timeout(self.bounds.recovery_timeout).run(directory);
+        let runner = runner.until_violation(self.limits.ends_runs_early);
+        let run = runner.recovery_timeout(self.limits.recovery_timeout).run(directory);
         let Finished { judged, failure, .. } = match self.runtime.block_on(run) {
             Ok(finished) => finished,
             Err(RunnerError::Stopped) => return Ok(None),
@@ -295,27 +314,34 @@ impl<'a> Crew<'a> {
 fn simulate(cell: &Cell, settings: &Settings, seed: u64) -> Record {
     match run_seed(settings, seed, RecordOptions::NOTHING) {
         Ok(run) => {
-            let mut record = told(cell, &run.judged.results);
-            // One bug shows clients many faces; what broke first inside is closer to it.
+            let mut record = checked_record(cell, &run.judged.results);
+            // One bug can cause many client-visible anomalies, so group by the first invariant
+            // violation, which is closer to the cause.
             if let Some(breach) = &run.recorded.breach {
                 record.kind = Some(Signature::invariant(breach.invariant));
             }
             record
         }
-        Err(error) => failed(cell, seed, Ending::Bug, &error, &settings.command(seed)),
+        Err(error) => failed_record(cell, seed, Ending::Bug, &error, &settings.command(seed)),
     }
 }
 
-/// The record of a run that was judged.
-fn told(cell: &Cell, results: &Results) -> Record {
+/// Builds the record of a run that has a verdict.
+fn checked_record(cell: &Cell, results: &Results) -> Record {
     let record = Record::of(cell, results);
     let is_violation = record.ending == Ending::Violation;
     let proof = if is_violation { terminal::shown(results) } else { String::new() };
     Record { proof, ..record }
 }
 
-/// The record of a run that failed, with all causes.
-fn failed(cell: &Cell, seed: u64, ending: Ending, error: &dyn Error, command: &str) -> Record {
+/// Builds the record of a run that failed with `error`, including the error's causes.
+fn failed_record(
+    cell: &Cell,
+    seed: u64,
+    ending: Ending,
+    error: &dyn Error,
+    command: &str,
+) -> Record {
     Record::new(cell, seed, ending, with_causes(error), command.to_owned())
 }
 

@@ -1,4 +1,4 @@
-//! Checks one source, with the plan of its run if it has one.
+//! Checks one history, using the plan of its run if there is one.
 
 use std::io;
 
@@ -27,31 +27,31 @@ pub(super) struct Checked {
     pub(super) cause: Option<Cause>,
 }
 
-/// Why there is no verdict.
+/// An error that prevents a verdict.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CheckError {
     #[error(transparent)]
     Check(#[from] verdict::CheckError),
     #[error(transparent)]
     Plan(#[from] PlanFileError),
-    #[error("{file}: these are results; the history is {history} beside them")]
+    #[error("{file}: this is a results file; the history is {history} in the same directory")]
     Results { file: String, history: String },
     #[error(
         "{0}: the model of this run is a program, which is run only if you name it: --model-program COMMAND"
     )]
     NeedsProgram(String),
-    #[error("{0}: this is the trace of a node; `rashomon trace` reads it")]
+    #[error("{0}: this is a node trace; read it with `rashomon trace`")]
     Trace(String),
 }
 
 impl CheckError {
-    /// Suggests a remedy, where the message has none.
+    /// Returns a suggested remedy, for errors whose message does not include one.
     pub(super) fn hint(&self) -> Option<String> {
         match self {
             CheckError::Check(error) => error.hint(),
             CheckError::Plan(_) => Some(
-                "the plan says which guarantees apply; correct it, or copy the history elsewhere and \
-                 name them with --model and --guarantees"
+                "the plan determines which guarantees apply; correct it, or copy the history \
+                 elsewhere and name them with --model and --guarantees"
                     .to_owned(),
             ),
             _ => None,
@@ -79,7 +79,7 @@ impl CheckError {
     }
 }
 
-/// A source, and the specification that applies to it.
+/// A history to check, and the specification that applies to it.
 pub(super) struct Task<'a> {
     source: &'a Source,
     pub(super) spec: Spec,
@@ -88,10 +88,11 @@ pub(super) struct Task<'a> {
 }
 
 impl<'a> Task<'a> {
-    /// Completes `spec` with the plan or the Maelstrom run beside the source, if there is one.
+    /// Completes `spec` from the plan or the Maelstrom run in the source's directory, if there is
+    /// one.
     pub(super) fn new(source: &'a Source, spec: Spec) -> Result<Self, CheckError> {
         let Some(claims) = source.path().map(Claims::beside).transpose()?.flatten() else {
-            let spec = match source.path().and_then(maelstrom::Run::beside) {
+            let spec = match source.path().and_then(maelstrom::Run::of_history) {
                 Some(run) if !spec.is_explicit() => run.apply(spec, &source.name()),
                 _ => spec,
             };
@@ -102,28 +103,26 @@ impl<'a> Task<'a> {
         }
         if claims.guarantees.is_none() {
             let file = one_line(source.name());
-            tell!(
-                "warning: {file}: the plan beside it names no guarantees; the default is linearizable"
-            );
+            tell!("warning: {file}: its plan names no guarantees; the default is linearizable");
         }
         Ok(Task { source, spec: claims.apply(spec), system: claims.store })
     }
 
-    /// Reads the source to its end, and checks it.
+    /// Reads the whole history and checks it.
     pub(super) fn check(&self) -> Result<Checked, CheckError> {
         let report = match self.source.path() {
             Some(path) => self.spec.check_file(path),
             None => self.spec.check_reader(io::stdin(), &self.source.name()),
         };
-        let mut report = report.map_err(|error| self.identify(error))?;
+        let mut report = report.map_err(|error| self.refine_error(error))?;
         if report.verdict() == verdict::VerdictWord::Valid {
             report.warnings.extend(self.unrecorded_violation());
         }
         Ok(self.explain(report))
     }
 
-    /// Returns a warning if the history's run had a violation that only its results record. Earlier releases did not
-    /// write broken invariants or a failed recovery into the history.
+    /// Returns a warning if the run's results record a violation that its history does not. Earlier
+    /// releases did not write invariant violations or failed recoveries to the history.
     fn unrecorded_violation(&self) -> Option<String> {
         let path = self.source.path().filter(|_| !self.system.is_empty())?;
         let results = Results::read(&RunDir::open(path.parent()?)).ok()??;
@@ -152,13 +151,14 @@ impl<'a> Task<'a> {
         Checked { report, cause: cause.flatten() }
     }
 
-    /// Says what an unreadable file is, if it is another kind of file that Rashomon writes.
-    fn identify(&self, error: verdict::CheckError) -> CheckError {
+    /// Replaces a parse error with a more specific one if the file is a results file or a node
+    /// trace.
+    fn refine_error(&self, error: verdict::CheckError) -> CheckError {
         let (error, file) = (CheckError::from(error), self.source.name());
         let Some(path) = self.source.path().filter(|_| error.unreadable().is_some()) else {
             return error;
         };
-        if let Some(history) = sources::beside_results(path) {
+        if let Some(history) = sources::history_of_results(path) {
             let history = history.file_name().unwrap_or_default().display().to_string();
             return CheckError::Results { file, history };
         }
@@ -166,7 +166,7 @@ impl<'a> Task<'a> {
     }
 }
 
-/// Checks a source against `spec` and the plan beside it.
+/// Checks `source` against `spec` and the plan in its directory.
 pub(super) fn check(source: &Source, spec: Spec) -> Result<Checked, CheckError> {
     Task::new(source, spec)?.check()
 }
@@ -176,7 +176,7 @@ impl Checked {
         self.report.verdict().into()
     }
 
-    /// Drops the orders that prove a valid verdict, which are as long as the history.
+    /// Drops the witness orders of a valid verdict, which are as long as the history.
     pub(super) fn without_witness(mut self) -> Self {
         (self.report.witness, self.report.orders) = (None, Vec::new());
         self

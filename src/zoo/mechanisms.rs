@@ -1,12 +1,12 @@
-//! Whether the causes that reports tell name the mechanism that a planted bug breaks.
+//! Measures whether the cause in a report names the mechanism that a planted bug breaks.
 //!
-//! The catalogue says what each bug breaks, and a cause says what to look for, by the names of
-//! [`rashomon_harness::cause::suspects`]. This table brings the two together. It is only for measuring: no
-//! report knows which bug was planted.
+//! The catalogue describes what each bug breaks, and a cause lists suspects from
+//! [`rashomon_harness::cause::suspects`]. The table here maps one to the other. It is used only for
+//! this measurement: reports never know which bug was planted.
 
 use rashomon_harness::cause::Cause;
 
-/// What can be suspected, each with bugs whose mechanism it names. Some are named by two.
+/// Maps each suspect to the bugs whose mechanism it describes. A bug may appear under two suspects.
 const MECHANISMS: &str = r"
 election: second-vote vote-unchecked length-first half-is-enough vote-counted-twice
 election: old-vote-counted term-adopted transfer-unchecked vote-erased own-vote-unrecorded
@@ -53,13 +53,13 @@ anti-entropy: leaf-skipped hint-restamped older-repaired
 session: token-ignored
 ";
 
-/// The suspects that name the mechanism of a bug.
-pub(super) fn mechanisms(bug: &str) -> impl Iterator<Item = &'static str> {
+/// Returns the suspects that describe the mechanism of `bug`.
+pub(super) fn suspects_of(bug: &str) -> impl Iterator<Item = &'static str> {
     let lines = MECHANISMS.lines().filter_map(|line| line.split_once(": "));
     lines.filter(move |(_, bugs)| bugs.split(' ').any(|it| it == bug)).map(|(suspect, _)| suspect)
 }
 
-/// Whether what a cause says to look for names the mechanism of a bug.
-pub(super) fn names(cause: &Cause, bug: &str) -> bool {
-    mechanisms(bug).any(|mechanism| cause.look_for.iter().any(|suspect| suspect.name == mechanism))
+/// Returns `true` if one of the suspects in `cause` describes the mechanism of `bug`.
+pub(super) fn is_named_by(cause: &Cause, bug: &str) -> bool {
+    suspects_of(bug).any(|mechanism| cause.look_for.iter().any(|suspect| suspect.name == mechanism))
 }

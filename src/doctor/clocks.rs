@@ -1,0 +1,32 @@
+//! Probes clock faults for external stores.
+
+use std::time::Duration;
+
+use rashomon_nemesis::{CleanupJournal, ForeignClock};
+
+use super::nodes::start_idle_process;
+use super::{Area, Finding, ProbeResult, fail};
+
+pub(super) async fn findings(journal: &CleanupJournal) -> Vec<Finding> {
+    vec![Finding::of(Area::Clocks, "leap, drift", clock(journal).await)]
+}
+
+async fn clock(journal: &CleanupJournal) -> ProbeResult {
+    const HOUR_NS: i64 = 3_600_000_000_000;
+    let mut process = start_idle_process(journal)?;
+    let Some(pid) = process.pid() else { return fail("the test process exited immediately") };
+    // Wait for the child to call `exec`, which would reset a modified clock.
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    let mut clock = ForeignClock::of(pid)?;
+    clock.jump(HOUR_NS)?;
+    let ahead = clock.ahead_ns()?;
+    clock.reset()?;
+    let after_reset = clock.ahead_ns()?;
+    process.kill().await?;
+    if ahead < HOUR_NS / 2 || after_reset != 0 {
+        return fail(format!(
+            "the clock was {ahead} ns ahead after a 1 h jump, and {after_reset} ns after a reset"
+        ));
+    }
+    Ok("a process's clock jumped an hour ahead, and was reset".to_owned())
+}
