@@ -8,14 +8,15 @@ use rashomon_harness::campaign::{Loaded, LogError, Summary, runs_of};
 use rashomon_harness::hunt::is_hunt;
 use rashomon_report::campaign::link;
 
-use super::campaign::SummaryOptions;
+use super::campaign::{SummaryOptions, pages};
 use super::{check, complain, hunt, sim};
 use crate::exit::Exit;
 
 /// Combine the results of --shard runs into one summary
 ///
 /// Reads the output of `campaign`, `hunt`, `sim` or `check` with --shard, prints one summary with
-/// one exit code, and lists any missing shards.
+/// one exit code, and lists any missing shards. If a campaign's shards shared one directory, also
+/// writes the campaign's index.html there.
 #[derive(Debug, Args)]
 pub(super) struct MergeArguments {
     /// The output directory that the shards shared, a parent of their separate directories, or each
@@ -58,6 +59,10 @@ fn merge(arguments: &MergeArguments) -> Result<Exit, Failure> {
     if let Some(output) = arguments.summary_options.of_hunt().filter(|_| is_hunt(&merged.plan)) {
         let state = hunt::read(&merged.plan, &paths)?;
         return Ok(hunt::report(&state, &summary, &runs, &paths, output));
+    }
+    // The page links to runs relative to its directory, so they must all be in that one.
+    if paths.len() == 1 {
+        pages::write_index(path, &summary, baseline.as_ref());
     }
     Ok(arguments.summary_options.print(summary, baseline.as_ref(), &runs, path))
 }

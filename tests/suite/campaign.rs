@@ -123,3 +123,30 @@ fn a_cluster_that_cannot_be_started_is_no_verdict() {
     let record: Value = serde_json::from_str(log.trim()).expect("a record");
     assert_eq!((&record["ending"], &record["tries"]), (&"infrastructure".into(), &2.into()));
 }
+
+#[test]
+fn a_campaign_and_its_merged_shards_get_the_same_page() {
+    let bench = Bench::new();
+    let run = |more: &[&str]| {
+        let short = ["campaign", "--sim", "--bug=stale-read", "--seeds=1..4", "--time-limit=4s"];
+        bench.rashomon(&[&short[..], &["--store=raft", "--rate=50"], more].concat())
+    };
+    let page = |name: &str| fs::read_to_string(bench.path().join(name).join("index.html"));
+    let whole = run(&["--out=whole", "--json"]);
+    assert_eq!(whole.code(), Some(1), "{}", whole.everything());
+    let expected = page("whole").expect("a campaign has a page");
+    let first = json(&whole)["kinds"][0]["first"]["run"].as_str().expect("a run").to_owned();
+    assert!(expected.contains(&format!("href=\"./{first}/report.html\"")), "{expected}");
+    assert!(bench.path().join("whole").join(first).join("report.html").is_file());
+
+    run(&["--out=shards", "--shard=1/2"]);
+    run(&["--out=shards", "--shard=2/2"]);
+    assert!(page("shards").is_err(), "a shard has only a part of the results");
+    assert_eq!(bench.rashomon(&["merge", "shards"]).code(), Some(1));
+    assert_eq!(page("shards").expect("merge writes the page"), expected);
+
+    fs::write(bench.path().join("shards/index.html"), "my notes").expect("it is writable");
+    let merged = bench.rashomon(&["merge", "shards"]);
+    assert!(merged.stderr.contains("warning: cannot write"), "{}", merged.everything());
+    assert_eq!((merged.code(), page("shards").expect("it exists")), (Some(1), "my notes".into()));
+}

@@ -3,7 +3,7 @@
 pub(super) mod cells;
 pub(super) mod executor;
 mod file;
-mod pages;
+pub(super) mod pages;
 mod progress;
 
 use std::fs;
@@ -303,6 +303,10 @@ fn execute(
             pages::write(&directory, jobs, &summary)?;
         }
         report::link(&mut summary, &directory);
+        // A shard has only a part of the results, so `merge` writes the page for shards.
+        if shard == Shard::WHOLE {
+            pages::write_index(&directory, &summary, baseline);
+        }
         if signal.is_none() { Ok(summary.complete(&directory, shard)?) } else { Ok(()) }
     });
     // Print the summary even if it could not be saved.

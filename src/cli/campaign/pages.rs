@@ -4,7 +4,7 @@
 //! kind is repeated at the end.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rashomon_harness::campaign::Summary;
 use rashomon_harness::run::run_dir::RunDir;
@@ -18,13 +18,15 @@ use super::Failure;
 use super::cells::{Job, Work};
 use crate::output::{self, Output};
 
-/// Writes the campaign's `index.html`, and returns its path.
-pub(in crate::cli) fn write_index(directory: &Path, summary: &Summary) -> Result<PathBuf, Failure> {
+/// Writes the campaign's `index.html`, and prints its path. A failure is only a warning, because
+/// the results are already saved and `merge` must work on a read-only directory.
+pub(in crate::cli) fn write_index(directory: &Path, summary: &Summary, baseline: Option<&Summary>) {
+    let summary = baseline.map_or(summary.clone(), |baseline| summary.clone().against(baseline));
     let path = directory.join("index.html");
-    Output::Page.check(&path)?;
-    fs::write(&path, render(summary))
-        .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
-    Ok(path)
+    match Output::Page.check(&path).and_then(|()| fs::write(&path, render(&summary))) {
+        Ok(()) => status!("the campaign's page is {}", path.display()),
+        Err(error) => tell!("warning: cannot write {}: {error}", path.display()),
+    }
 }
 
 /// Writes a run directory for the first run of each kind of violation, unless it exists.
