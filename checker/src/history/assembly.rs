@@ -1,35 +1,35 @@
-//! Putting together what was read from the parts of a file, in the order of the file.
+//! Combines the batches parsed from the parts of a file, in file order.
 
 use std::sync::Arc;
 
 use super::batch::{Batch, Row, Tables};
 use super::completions::{self, Completions};
-use super::error::{Blame, Position, Problem, Skipped, Warning};
+use super::error::{LocatedProblem, Position, Problem, Skipped, Warning};
 use super::event::{Event, EventType};
 use super::intern::ValueId;
 use super::keys::Keys;
 use super::operation::History;
 use super::pairing::{HistoryError, Pairing};
-use super::share::{Dealing, Share};
+use super::share::{KeyAssigner, Share};
 use super::unused::Unused;
 
-/// What rows become.
+/// Consumer of parsed rows.
 pub(super) trait Sink: Send {
-    /// What there is in the end.
-    type Whole;
+    /// The result that the sink builds.
+    type Output;
 
-    /// Whether rows become operations. Events are passed on as they were recorded.
-    const PAIRS: bool = false;
+    /// Whether the sink pairs rows into operations. Otherwise events are passed on as recorded.
+    const PAIRS_EVENTS: bool = false;
 
-    /// Takes the next rows of a file.
+    /// Consumes the next rows of the file.
     fn take(&mut self, rows: &[Row], tables: &Tables);
 
-    /// The whole; `lacks_index` if positions are to be the indices of the events.
-    fn finish(self, tables: Tables, lacks_index: bool) -> Self::Whole;
+    /// Returns the result. If `lacks_index` is set, events are renumbered by their position.
+    fn finish(self, tables: Tables, lacks_index: bool) -> Self::Output;
 }
 
 impl Sink for Vec<Event> {
-    type Whole = Vec<Event>;
+    type Output = Vec<Event>;
 
     fn take(&mut self, rows: &[Row], tables: &Tables) {
         self.extend(rows.iter().map(|row| tables.event(row)));
@@ -45,25 +45,26 @@ impl Sink for Vec<Event> {
     }
 }
 
-/// Pairs rows as far as they make sense. Whether the rest of the file can be read is to be known
-/// before anybody hears that they do not.
+/// Sink that pairs rows into operations. The first pairing error is deferred to the end, so that a
+/// parse error later in the file takes precedence.
 #[derive(Debug)]
-pub(super) struct Operations {
+pub(super) struct PairingSink {
     pairing: Pairing,
     error: Option<HistoryError>,
 }
 
-impl Operations {
-    /// Keeps only the operations on a share of the keys, if there is one.
+impl PairingSink {
+    /// Creates a sink that keeps only the operations on the keys of `share`, or all if it is
+    /// `None`.
     pub(super) fn of_share(share: Option<Share>) -> Self {
-        Operations { pairing: Pairing::of_share(share.map(Dealing::of)), error: None }
+        PairingSink { pairing: Pairing::of_share(share.map(KeyAssigner::of)), error: None }
     }
 }
 
-impl Sink for Operations {
-    type Whole = Result<History, HistoryError>;
+impl Sink for PairingSink {
+    type Output = Result<History, HistoryError>;
 
-    const PAIRS: bool = true;
+    const PAIRS_EVENTS: bool = true;
 
     fn take(&mut self, rows: &[Row], tables: &Tables) {
         if self.error.is_none() {
@@ -71,23 +72,23 @@ impl Sink for Operations {
         }
     }
 
-    fn finish(mut self, tables: Tables, lacks_index: bool) -> Self::Whole {
+    fn finish(mut self, tables: Tables, lacks_index: bool) -> Self::Output {
         if let Some(error) = self.error {
             return Err(error);
         }
         if lacks_index {
-            self.pairing.number_named();
+            self.pairing.renumber_named_events();
         }
         Ok(self.pairing.finish(tables))
     }
 }
 
-/// Only looks whether positions are to be the indices of the events.
+/// Sink that discards rows and only reports whether some event lacks an index.
 #[derive(Debug)]
-pub(super) struct Look;
+pub(super) struct IndexProbe;
 
-impl Sink for Look {
-    type Whole = bool;
+impl Sink for IndexProbe {
+    type Output = bool;
 
     fn take(&mut self, _: &[Row], _: &Tables) {}
 
@@ -96,30 +97,30 @@ impl Sink for Look {
     }
 }
 
-/// Gives events away as they come, some at a time.
+/// Sink that passes events to a callback, one batch at a time.
 #[derive(Debug)]
-pub(super) struct Visit<F, E> {
+pub(super) struct VisitSink<F, E> {
     pub(super) take: F,
-    /// Whether positions are to be the indices of the events.
-    pub(super) is_numbered: bool,
+    /// Whether to renumber events by their position.
+    pub(super) renumber: bool,
     pub(super) events: u64,
-    /// Why nobody takes any more.
+    /// First error returned by the callback, which is not called again afterwards.
     pub(super) error: Option<E>,
 }
 
-impl<F, E> Sink for Visit<F, E>
+impl<F, E> Sink for VisitSink<F, E>
 where
     F: FnMut(&[Event]) -> Result<(), E> + Send,
     E: Send,
 {
-    type Whole = Result<(), E>;
+    type Output = Result<(), E>;
 
     fn take(&mut self, rows: &[Row], tables: &Tables) {
         if self.error.is_some() {
             return;
         }
         let mut events: Vec<Event> = rows.iter().map(|row| tables.event(row)).collect();
-        if self.is_numbered {
+        if self.renumber {
             for (index, event) in (self.events..).zip(&mut events) {
                 event.index = index;
             }
@@ -133,7 +134,7 @@ where
     }
 }
 
-/// A file being put together.
+/// Accumulates the batches of a file and forwards their rows to a sink.
 #[derive(Debug)]
 pub(super) struct Assembly<S> {
     tables: Tables,
@@ -147,25 +148,25 @@ pub(super) struct Assembly<S> {
     is_empty: bool,
     has_clients: bool,
     has_unkeyed: bool,
-    /// The first row of somebody who does something.
-    acting: Option<Row>,
+    /// First non-`info` event of a named process, used for [`Warning::NoClients`].
+    first_named_event: Option<Row>,
     skipped: Skipped,
     unused: Unused,
     clients: Vec<(u64, Arc<str>)>,
-    /// The number of events so far.
+    /// Number of events so far.
     events: usize,
     finals: Vec<usize>,
 }
 
-/// A file as it was put together.
+/// The sink's output and the metadata of a fully read file.
 #[derive(Debug)]
 pub(super) struct Assembled<W> {
-    pub(super) whole: W,
-    /// Whether every client's event has a key of its own.
+    pub(super) output: W,
+    /// Whether there are client events and all of them have an explicit key.
     pub(super) is_keyed: bool,
-    /// The names of clients, by process.
+    /// Client names, by process number.
     pub(super) clients: Vec<(u64, Arc<str>)>,
-    /// The positions of the events with `:final? true`, ascending.
+    /// Positions of the events with `:final? true`, in ascending order.
     pub(super) finals: Vec<usize>,
     pub(super) warnings: Vec<Warning>,
     pub(super) unused: Unused,
@@ -177,13 +178,14 @@ pub(super) struct Assembled<W> {
     pub(super) lacks_invocations: bool,
     /// The beginning of the first skipped line.
     pub(super) first_skipped: String,
-    /// The recorded time that the times of the events count from, in nanoseconds.
+    /// Recorded timestamp that event times are relative to, in nanoseconds.
     pub(super) origin: i128,
     last_line: u32,
 }
 
 impl<W> Assembled<W> {
-    /// Returns the warnings, with a damaged end reported as a cut-off line after the last event.
+    /// Returns the warnings. A damaged end of file is reported as a truncated line after the last
+    /// event.
     pub(super) fn all_warnings(&self) -> Vec<Warning> {
         let is_reported = self.warnings.iter().any(|it| matches!(it, Warning::CutOff { .. }));
         let line = self.last_line.saturating_add(1);
@@ -206,7 +208,7 @@ impl<S: Sink> Assembly<S> {
             is_empty: true,
             has_clients: false,
             has_unkeyed: false,
-            acting: None,
+            first_named_event: None,
             skipped: Skipped::default(),
             unused: Unused::default(),
             clients: Vec::new(),
@@ -215,7 +217,7 @@ impl<S: Sink> Assembly<S> {
         }
     }
 
-    /// Takes the next part of the file.
+    /// Adds the next batch of the file.
     pub(super) fn take(&mut self, batch: Batch) {
         let Batch {
             mut rows,
@@ -231,36 +233,36 @@ impl<S: Sink> Assembly<S> {
         self.origin = origin;
         self.finals.extend(finals.iter().map(|position| self.events + position));
         self.events += rows.len();
-        self.skipped.absorb(skipped);
-        self.unused.absorb(&unused);
+        self.skipped.merge(skipped);
+        self.unused.merge(&unused);
         self.clients.extend(clients);
-        self.tables.absorb(tables, &mut rows);
-        rows.iter().for_each(|row| self.look_at(row));
+        self.tables.merge(tables, &mut rows);
+        rows.iter().for_each(|row| self.observe(row));
         self.lacks_index |= lacks_index;
         self.cut_off = cut_off;
-        self.completions.settle(&mut rows, &self.tables);
-        self.pass_on(rows);
+        self.completions.filter_rows(&mut rows, &self.tables);
+        self.forward(rows);
     }
 
-    fn pass_on(&mut self, mut rows: Vec<Row>) {
-        self.keys.settle(&mut rows, &self.tables);
+    fn forward(&mut self, mut rows: Vec<Row>) {
+        self.keys.filter_rows(&mut rows, &self.tables);
         self.unused.observe(&rows, &self.tables);
         self.sink.take(&rows, &self.tables);
     }
 
-    fn look_at(&mut self, row: &Row) {
+    fn observe(&mut self, row: &Row) {
         self.is_empty = false;
         self.last_line = row.line;
         if row.client().is_some() {
             self.has_clients = true;
             self.has_unkeyed |= row.key == ValueId::NIL;
-        } else if self.acting.is_none() && row.kind != EventType::Info {
-            self.acting = Some(*row);
+        } else if self.first_named_event.is_none() && row.kind != EventType::Info {
+            self.first_named_event = Some(*row);
         }
     }
 
-    /// The whole, once all parts were taken.
-    pub(super) fn finish(mut self) -> Result<Assembled<S::Whole>, Blame> {
+    /// Flushes buffered rows and returns the result. Call it after the last batch.
+    pub(super) fn finish(mut self) -> Result<Assembled<S::Output>, LocatedProblem> {
         if self.is_empty {
             return Err((None, Problem::Empty));
         }
@@ -271,26 +273,28 @@ impl<S: Sink> Assembly<S> {
             notes.push(completions::WARNING.to_owned());
             self.lacks_index = true;
             self.clients.clear();
-            self.pass_on(completed);
+            self.forward(completed);
         }
-        let held = self.keys.finish(&self.tables).map_err(|(line, message)| {
-            // The binary form has no lines.
+        let buffered = self.keys.finish(&self.tables).map_err(|(line, message)| {
+            // The binary format has no line numbers.
             let position = (line > 0).then_some(Position { line, column: None });
             (position, Problem::Keys(message))
         })?;
-        self.unused.observe(&held, &self.tables);
-        self.sink.take(&held, &self.tables);
+        self.unused.observe(&buffered, &self.tables);
+        self.sink.take(&buffered, &self.tables);
         let cut_off = self.cut_off.map(|line| Warning::CutOff { line });
-        let acting = self.acting.filter(|_| !self.has_clients).map(|row| Warning::NoClients {
-            line: row.line,
-            process: self.tables.process(row.actor),
+        let first_named_event = self.first_named_event.filter(|_| !self.has_clients).map(|row| {
+            Warning::NoClients { line: row.line, process: self.tables.process(row.actor) }
         });
         Ok(Assembled {
-            whole: self.sink.finish(self.tables, self.lacks_index),
+            output: self.sink.finish(self.tables, self.lacks_index),
             clients: self.clients,
             finals: self.finals,
             is_keyed: self.has_clients && !self.has_unkeyed,
-            warnings: [self.skipped.warning(), cut_off, acting].into_iter().flatten().collect(),
+            warnings: [self.skipped.warning(), cut_off, first_named_event]
+                .into_iter()
+                .flatten()
+                .collect(),
             unused: self.unused,
             damage: Vec::new(),
             notes,

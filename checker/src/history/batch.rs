@@ -1,8 +1,8 @@
-//! Events on their way from a file to a history: rows of numbers, and tables of what they mean.
+//! Compact intermediate form of events: rows of ids, and the tables that the ids refer to.
 //!
-//! Readers fill a batch for each block of a file, in parallel, with tables of the block's own. Put
-//! together in the order of the file, and translated into the tables of the whole, the rows become
-//! events or operations. So nobody has to hold all events of a file to make a history of it.
+//! Readers fill one batch per block of a file, in parallel, each with its own tables. The batches
+//! are then merged in file order into shared tables, and their rows become events or operations.
+//! Building a history therefore never requires all events to be in memory.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::event::{Event, EventType, Process};
 use super::intern::{NameId, NameTable, Translation, ValueId, ValueTable};
 use super::unused::Unused;
 
-/// Who acted.
+/// The process of a row: a client number or an interned name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Actor {
     Client(u64),
@@ -28,16 +28,16 @@ pub(super) struct Row {
     pub(super) kind: EventType,
     pub(super) f: NameId,
     pub(super) node: Option<NameId>,
-    /// [`ValueId::NIL`] for none.
+    /// The key, or [`ValueId::NIL`] if there is none.
     pub(super) key: ValueId,
     pub(super) value: ValueId,
-    /// [`ValueId::NIL`] for none.
+    /// The error, or [`ValueId::NIL`] if there is none.
     pub(super) error: ValueId,
     pub(super) line: u32,
 }
 
 impl Row {
-    /// The client's number, if a client acted.
+    /// Returns the client number, or `None` for a named process.
     pub(super) fn client(&self) -> Option<u64> {
         match self.actor {
             Actor::Client(number) => Some(number),
@@ -46,7 +46,7 @@ impl Row {
     }
 }
 
-/// What the ids in rows mean.
+/// Interning tables for the names and values in rows.
 #[derive(Debug)]
 pub(super) struct Tables {
     pub(super) names: NameTable,
@@ -58,7 +58,7 @@ impl Tables {
         Tables { names: NameTable::default(), values: ValueTable::new() }
     }
 
-    /// The row of an event.
+    /// Converts `event` to a row, interning its names and values.
     pub(super) fn row(&mut self, event: &Event) -> Row {
         Row {
             index: event.index,
@@ -77,7 +77,7 @@ impl Tables {
         }
     }
 
-    /// The event of a row.
+    /// Converts `row` back to an event.
     pub(super) fn event(&self, row: &Row) -> Event {
         let present = |id: ValueId| (id != ValueId::NIL).then(|| self.values.get(id));
         Event {
@@ -101,11 +101,11 @@ impl Tables {
         }
     }
 
-    /// Takes over the tables of some rows, and has the rows refer to these tables instead.
-    pub(super) fn absorb(&mut self, tables: Tables, rows: &mut [Row]) {
+    /// Merges `tables` into `self` and rewrites the ids in `rows` accordingly.
+    pub(super) fn merge(&mut self, tables: Tables, rows: &mut [Row]) {
         let names: Vec<NameId> = tables.names.iter().map(|name| self.names.intern(name)).collect();
         let name = |id: NameId| names[id.0 as usize];
-        let values: Translation = self.values.absorb(tables.values);
+        let values: Translation = self.values.merge(tables.values);
         for row in rows {
             if let Actor::Named(process) = &mut row.actor {
                 *process = name(*process);
@@ -119,23 +119,23 @@ impl Tables {
     }
 }
 
-/// What was read from a part of a file.
+/// The events parsed from one part of a file.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) rows: Vec<Row>,
     pub(super) tables: Tables,
-    /// Whether some event has no index of its own.
+    /// Whether some event has no `index` field.
     pub(super) lacks_index: bool,
-    /// The line of an event that the end of the file cut off.
+    /// Line of an event that is truncated by the end of the file.
     pub(super) cut_off: Option<u32>,
-    /// The names of clients, by process.
+    /// Client names, by process number.
     pub(super) clients: Vec<(u64, Arc<str>)>,
     /// The positions in `rows` of the events with `:final? true`.
     pub(super) finals: Vec<usize>,
-    /// The lines that are no events.
+    /// Lines that were skipped because they are not events.
     pub(super) skipped: Skipped,
     pub(super) unused: Unused,
-    /// The recorded time that the times of the rows count from, in nanoseconds.
+    /// Recorded timestamp that row times are relative to, in nanoseconds.
     pub(super) origin: i128,
 }
 
@@ -154,7 +154,7 @@ impl Batch {
         }
     }
 
-    /// Adds the event on `line`, or says why `draft` is none.
+    /// Adds `draft` as the event on `line`. Fails if it is not a valid event.
     pub(super) fn push_draft(&mut self, mut draft: Draft, line: u32) -> Result<(), String> {
         let unused = std::mem::take(&mut draft.unused);
         let is_final = draft.is_final;
@@ -167,7 +167,7 @@ impl Batch {
         Ok(())
     }
 
-    /// Adds an event, and whether it has an index of its own.
+    /// Adds an event. `has_index` is whether it had an `index` field.
     pub(super) fn push(&mut self, (event, has_index): (Event, bool)) {
         self.lacks_index |= !has_index;
         self.rows.push(self.tables.row(&event));

@@ -1,38 +1,37 @@
-//! Reading a large file by blocks, in parallel, as if it had been read from top to bottom.
+//! Parallel parsing of a large file in blocks, with the same result as a sequential read.
 //!
-//! Blocks begin where an event begins, and the first fault by position is the one reported: the
-//! result does not depend on the number of threads. A stream is read by pieces of many blocks:
-//! while one is parsed, the batches of the piece before it are put together, and the next is
-//! fetched.
+//! Blocks start at event boundaries, and the earliest error is the one reported, so the result does
+//! not depend on the number of threads. A stream is read in pieces of many blocks. While one piece
+//! is parsed, the batches of the previous piece are merged and the next piece is read.
 
 use std::io::{self, Read};
 use std::ops::Range;
 
 use super::batch::Batch;
 use super::error::{count_newlines, line_of};
-use super::syntax::{Fault, text};
+use super::syntax::{ParseError, text};
 use crate::threads;
 
-/// Small enough to spread over threads, large enough that a thread's start does not show.
+/// Target block size: small enough to spread over threads, large enough to amortise scheduling.
 const BLOCK_BYTES: usize = 1 << 18;
-/// Enough to keep all threads busy, and small enough to stay in the processor's cache.
+/// Target piece size: large enough to keep all threads busy, small enough for the CPU cache.
 const PIECE_BYTES: usize = 16 * BLOCK_BYTES;
 
 /// A part of a file that holds whole events.
 #[derive(Clone, Debug)]
 pub(super) struct Block {
-    /// Where it lies.
+    /// Byte range in the file.
     pub(super) range: Range<usize>,
-    /// The line it begins on.
+    /// Number of the first line.
     pub(super) line: u32,
-    /// How many newlines are in it.
+    /// Number of newlines in the block.
     pub(super) newlines: u32,
-    /// Whether the file ends with it.
+    /// Whether this is the last block of the file.
     pub(super) is_last: bool,
 }
 
 impl Block {
-    /// The rest of a file, as one block.
+    /// Returns one block that covers `file` from `start` to the end.
     pub(super) fn rest(file: &[u8], start: usize) -> Self {
         Block {
             range: start..file.len(),
@@ -42,15 +41,15 @@ impl Block {
         }
     }
 
-    /// The block as text.
-    pub(super) fn text<'a>(&self, file: &'a [u8]) -> Result<&'a str, Fault> {
+    /// Returns the block's bytes as UTF-8 text.
+    pub(super) fn text<'a>(&self, file: &'a [u8]) -> Result<&'a str, ParseError> {
         text(&file[self.range.clone()], self.is_last)
-            .map_err(|fault| fault.shifted(self.range.start))
+            .map_err(|error| error.shifted(self.range.start))
     }
 }
 
-/// Splits a file, from `start` on, into blocks of about a quarter of a megabyte; each but the first begins
-/// after a newline with a rest that `begins_event`.
+/// Splits `file`, from `start` on, into blocks of about 256 KiB. Each block after the first starts
+/// on a line for which `begins_event` is true.
 pub(super) fn split(file: &[u8], start: usize, begins_event: impl Fn(&[u8]) -> bool) -> Vec<Block> {
     let mut blocks = Vec::new();
     let mut line = line_of(file, start);
@@ -74,32 +73,32 @@ pub(super) fn split(file: &[u8], start: usize, begins_event: impl Fn(&[u8]) -> b
     blocks
 }
 
-/// Reads all blocks in parallel; the batches come in the order of the blocks.
+/// Parses all blocks in parallel and returns their batches in block order.
 pub(super) fn read_all<B: Sync, E: Send>(
     blocks: &[B],
     read: impl Fn(&B) -> Result<Batch, E> + Send + Sync,
 ) -> Result<Vec<Batch>, E> {
-    // Of several faults the first.
+    // If several blocks fail, the first one's error is returned.
     threads::map(blocks, read).into_iter().collect()
 }
 
-/// A part of a stream that ends with a line.
+/// A part of a stream that ends at a line boundary.
 #[derive(Debug)]
 pub(super) struct Piece {
     pub(super) bytes: Vec<u8>,
-    /// The line it begins on.
+    /// Number of the first line.
     pub(super) line: u32,
-    /// Its parts, counting lines from its own first as line 1.
+    /// The piece's blocks. Their line numbers are relative to the piece and start at 1.
     pub(super) blocks: Vec<Block>,
 }
 
-/// A stream in pieces of about four megabytes.
+/// Splits a stream into pieces of about 4 MiB.
 #[derive(Debug)]
 pub(super) struct Pieces<R> {
     reader: R,
-    /// What comes before the rest of the stream; it holds no newline.
+    /// Incomplete line left over from the previous piece.
     rest: Vec<u8>,
-    /// The line that begins with it.
+    /// Line number at the start of `rest`.
     line: u32,
     has_ended: bool,
 }
@@ -109,20 +108,20 @@ impl<R: Read> Pieces<R> {
         Pieces { reader, rest: Vec::new(), line: 1, has_ended: false }
     }
 
-    /// The next piece, in the room of one that is not needed any more. Only the last may end
-    /// without a newline.
+    /// Returns the next piece, reusing the buffer of `used`. Only the last piece may end without a
+    /// newline.
     pub(super) fn next(&mut self, used: Option<Piece>) -> io::Result<Option<Piece>> {
         let mut bytes = used.map_or_else(Vec::new, |piece| piece.bytes);
         bytes.clear();
         bytes.reserve(self.rest.len() + PIECE_BYTES);
         bytes.append(&mut self.rest);
         while !self.has_ended {
-            let known = bytes.len();
+            let searched = bytes.len();
             let read = (&mut self.reader).take(PIECE_BYTES as u64).read_to_end(&mut bytes)?;
             self.has_ended = read < PIECE_BYTES;
-            let newline = memchr::memrchr(b'\n', &bytes[known..]);
+            let newline = memchr::memrchr(b'\n', &bytes[searched..]);
             if let (Some(newline), false) = (newline, self.has_ended) {
-                self.rest = bytes.split_off(known + newline + 1);
+                self.rest = bytes.split_off(searched + newline + 1);
                 break;
             }
         }
@@ -137,9 +136,9 @@ impl<R: Read> Pieces<R> {
     }
 }
 
-/// Reads pieces one after the other, each in parallel, and takes their batches in order.
+/// Parses pieces in sequence, each one in parallel, and passes their batches to `take` in order.
 ///
-/// `next` gives the next piece, and may use what is left of one that was parsed.
+/// `next` returns the next piece. It receives an already parsed piece, whose buffer it may reuse.
 pub(super) fn read_pieces<P: Send + Sync, E: Send>(
     mut next: impl FnMut(Option<P>) -> Result<Option<P>, E> + Send,
     parse: impl Fn(&P) -> Result<Vec<Batch>, E> + Sync,

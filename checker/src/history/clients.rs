@@ -1,10 +1,9 @@
-//! Whose events they are, in records of other programs: clients that have names, and events that do not
-//! say it at all.
+//! Assigns process numbers to events whose client has a name or is not recorded.
 //!
-//! A history numbers its processes, so a name gets a number, and the history keeps the name for everything that
-//! reads about it. Where no event says whose it is, a completion belongs to the one operation of its
-//! function that is pending; if there are several, nobody can tell. Each such operation is a process of its
-//! own: then nothing is claimed about sessions.
+//! Processes in a history are numbered, so each name gets a number, and the history keeps the name
+//! for reports. If no event has a process, a completion is paired with the only pending operation
+//! of the same function; several candidates are an error. Each such operation gets its own process,
+//! so no session order is implied.
 
 use std::sync::Arc;
 
@@ -13,20 +12,20 @@ use rustc_hash::FxHashMap;
 use super::event::{Event, EventType, Process};
 use super::value::Value;
 
-/// The clients of a recording, by number.
+/// Allocates process numbers for the clients of a recording.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
-    /// Numbers for those that have names.
+    /// Current process number of each named client.
     numbers: FxHashMap<String, u64>,
-    /// The next number that nobody has.
+    /// Next unused process number.
     next: u64,
-    /// The names, by number.
+    /// Client names, by process number.
     pub(super) names: FxHashMap<u64, Arc<str>>,
-    /// Operations that nobody claimed and that are pending.
+    /// Pending operations that were recorded without a process.
     pending: Vec<Pending>,
 }
 
-/// An operation of somebody.
+/// An invocation without a recorded process that awaits its completion.
 #[derive(Debug)]
 struct Pending {
     process: u64,
@@ -36,17 +35,18 @@ struct Pending {
 }
 
 impl Clients {
-    /// The clients of a recording in which these are said to have done something.
+    /// Creates an allocator whose new numbers start after the largest number in `processes`.
     pub(super) fn of(processes: impl Iterator<Item = Value>) -> Self {
         let last = processes.filter_map(|process| number(&process)).max();
         Clients { next: last.map_or(0, |last| last.saturating_add(1)), ..Clients::default() }
     }
 
-    /// The process of a client: the number that it is, or one for its name. The nemesis stays what it is.
-    pub(super) fn process(&mut self, who: &Value) -> Value {
-        match who.as_text() {
-            Some("nemesis") | None => who.clone(),
-            Some(name) => match number(who).or_else(|| self.numbers.get(name).copied()) {
+    /// Returns the process number for `client`, allocating one for a new name. `nemesis` is
+    /// returned unchanged.
+    pub(super) fn process(&mut self, client: &Value) -> Value {
+        match client.as_text() {
+            Some("nemesis") | None => client.clone(),
+            Some(name) => match number(client).or_else(|| self.numbers.get(name).copied()) {
                 Some(number) => integer(number),
                 None => {
                     let number = self.fresh();
@@ -58,13 +58,13 @@ impl Clients {
         }
     }
 
-    /// A process that nobody is yet.
+    /// Allocates an unused process number.
     pub(super) fn fresh(&mut self) -> u64 {
         self.next += 1;
         self.next - 1
     }
 
-    /// A new process of a client that does something else already.
+    /// Allocates an additional process for `client`, with the same name.
     pub(super) fn another(&mut self, client: u64) -> u64 {
         let process = self.fresh();
         if let Some(name) = self.names.get(&client).cloned() {
@@ -73,14 +73,15 @@ impl Clients {
         process
     }
 
-    /// Takes note that a client is not sure of its operation: it goes on as a new process.
-    pub(super) fn doubts(&mut self, who: &Value) {
-        if let Some(name) = who.as_text() {
+    /// Retires the process of a named client after an indeterminate operation. The client's next
+    /// operation gets a new number.
+    pub(super) fn retire(&mut self, client: &Value) {
+        if let Some(name) = client.as_text() {
             self.numbers.remove(name);
         }
     }
 
-    /// The process of an event that does not say whose it is.
+    /// Infers the process of an event that has no `process` field.
     pub(super) fn claim(&mut self, event: &Event) -> Result<Process, String> {
         if event.kind == EventType::Invoke {
             let (process, line) = (self.fresh(), event.line);
@@ -88,29 +89,31 @@ impl Clients {
             self.pending.push(Pending { process, f, key, line });
             return Ok(Process::Client(process));
         }
-        let is_it = |operation: &Pending| {
+        let matches_event = |operation: &Pending| {
             operation.f == event.f && (event.key.is_none() || operation.key == event.key)
         };
-        let mut candidates = self.pending.iter().enumerate().filter(|(_, it)| is_it(it));
+        let mut candidates = self.pending.iter().enumerate().filter(|(_, it)| matches_event(it));
         match (candidates.next(), candidates.next()) {
-            (Some((place, _)), None) => {
-                Ok(Process::Client(self.pending.swap_remove(place).process))
+            (Some((index, _)), None) => {
+                Ok(Process::Client(self.pending.swap_remove(index).process))
             }
             (Some((_, one)), Some((_, other))) => Err(format!(
-                "it does not say whose it is, and two operations `{}` are pending (lines {} and {}); record \
-                 who did it as `process`, or name the field: --map process=client",
+                "it has no process, and two `{}` operations are pending (lines {} and {}); record \
+                 the client as `process`, or name the field: --map process=client",
                 event.f, one.line, other.line
             )),
-            (None, _) => Err(format!("it ends an operation `{}`, and none is pending", event.f)),
+            (None, _) => {
+                Err(format!("it completes a `{}` operation, but none is pending", event.f))
+            }
         }
     }
 }
 
-/// A number, also one that is written as text.
-fn number(who: &Value) -> Option<u64> {
-    match who {
+/// Parses a process number from an integer or a numeric string.
+fn number(client: &Value) -> Option<u64> {
+    match client {
         Value::Int(number) => u64::try_from(*number).ok(),
-        _ => who.as_text()?.parse().ok(),
+        _ => client.as_text()?.parse().ok(),
     }
 }
 
@@ -134,12 +137,12 @@ mod tests {
         loaded.map_err(|error| error.to_string())
     }
 
-    fn who(history: &History) -> Vec<String> {
+    fn client_names(history: &History) -> Vec<String> {
         history.operations().map(|operation| operation.client()).collect()
     }
 
     #[test]
-    fn clients_keep_their_names_and_share_none_with_a_number() {
+    fn named_clients_keep_their_names_and_get_unused_numbers() {
         let events = |clients: [&str; 5]| -> String {
             let types = ["invoke", "info", "invoke", "ok", "invoke"];
             let event = |(client, kind): (&str, &str)| {
@@ -149,14 +152,14 @@ mod tests {
         };
         let text = events(["\"ann\"", "\"ann\"", "\"0\"", "\"0\"", "\"ann\""]);
         let history = load(&text, Some("process=client")).expect("a history").history;
-        assert_eq!(who(&history), ["ann", "process 0", "ann"]);
+        assert_eq!(client_names(&history), ["ann", "process 0", "ann"]);
         let mut processes: Vec<u64> = history.operations().map(|it| it.process()).collect();
         processes.sort_unstable();
         assert_eq!(processes, [0, 1, 2]);
     }
 
     #[test]
-    fn events_that_do_not_say_whose_they_are_are_paired_if_that_is_certain() {
+    fn events_without_a_process_are_paired_if_unambiguous() {
         let edn = "{:type :invoke :f :read} {:type :invoke :f :write :value 1} \
                    {:type :ok :f :write :value 1} {:type :ok :f :read :value 1}";
         let loaded = load(edn, None).expect("a history");
@@ -169,7 +172,7 @@ mod tests {
         assert!(error.contains("none is pending"), "{error}");
     }
 
-    /// Some say it and some do not: then it was forgotten, and nobody may guess.
+    /// If only some events lack a process, it was probably forgotten and must not be guessed.
     #[test]
     fn one_event_without_a_process_among_others_is_an_error() {
         let text = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n{\"type\":\"ok\",\"f\":\"read\"}\n";

@@ -1,7 +1,7 @@
-//! Histories of transactions that have completions only, as many of Elle's examples do.
+//! Support for transaction histories that contain only completions, like many of Elle's examples.
 //!
-//! Such a file does not say when a transaction began. So all of them are taken to overlap, each in
-//! a process of its own, and no order is claimed that the file does not show.
+//! Such a file does not record when a transaction started. All transactions are therefore treated
+//! as concurrent, each in its own process, so that no order is assumed that the file does not show.
 
 use super::batch::{Actor, Row, Tables};
 use super::draft::is_transaction;
@@ -9,48 +9,48 @@ use super::event::EventType;
 use super::intern::ValueId;
 use super::value::Value;
 
-/// The warning about such a file.
+/// Warning for a file without invocations.
 pub(super) const WARNING: &str = "the file has no invocations, so all transactions count as \
     concurrent; real-time order and the order within a process are not checked";
 
-/// Holds rows back for as long as each client's event is the completion of a transaction.
+/// Buffers rows for as long as every client event is a transaction completion.
 #[derive(Debug)]
 pub(super) struct Completions {
-    /// `None` once the file is known to be of the usual kind.
-    held: Option<Vec<Row>>,
+    /// Buffered rows; `None` once the file is known to be an ordinary history.
+    buffered: Option<Vec<Row>>,
     has_clients: bool,
 }
 
 impl Completions {
-    /// Unless `is_enabled`, all rows pass through unchanged.
+    /// Creates the filter. If `is_enabled` is false, all rows pass through unchanged.
     pub(super) fn new(is_enabled: bool) -> Self {
-        Completions { held: is_enabled.then(Vec::new), has_clients: false }
+        Completions { buffered: is_enabled.then(Vec::new), has_clients: false }
     }
 
-    /// Takes the next rows, and leaves in `rows` those that can be passed on.
-    pub(super) fn settle(&mut self, rows: &mut Vec<Row>, tables: &Tables) {
-        let Some(held) = &mut self.held else { return };
+    /// Processes the next rows. On return, `rows` holds those that can be forwarded.
+    pub(super) fn filter_rows(&mut self, rows: &mut Vec<Row>, tables: &Tables) {
+        let Some(buffered) = &mut self.buffered else { return };
         let clients = || rows.iter().filter(|row| row.client().is_some());
-        let is_answer = |row: &Row| {
+        let is_completion = |row: &Row| {
             row.kind != EventType::Invoke && is_transaction(&tables.values.get(row.value))
         };
-        if clients().all(is_answer) {
+        if clients().all(is_completion) {
             self.has_clients |= clients().next().is_some();
             if self.has_clients {
-                held.append(rows);
+                buffered.append(rows);
             }
         } else {
-            rows.splice(..0, held.drain(..));
-            self.held = None;
+            rows.splice(..0, buffered.drain(..));
+            self.buffered = None;
         }
     }
 
-    /// Returns the rows that were held back to the end, behind an invocation for each completion.
+    /// Returns the buffered rows, preceded by a synthetic invocation for each completion.
     pub(super) fn finish(&mut self, tables: &mut Tables) -> Vec<Row> {
-        let (mut rows, mut all) = (self.held.take().unwrap_or_default(), Vec::new());
+        let (mut rows, mut all) = (self.buffered.take().unwrap_or_default(), Vec::new());
         for (process, row) in (0..).zip(rows.iter_mut().filter(|row| row.client().is_some())) {
             (row.actor, row.time) = (Actor::Client(process), None);
-            let value = tables.values.intern(&request(&tables.values.get(row.value)));
+            let value = tables.values.intern(&without_results(&tables.values.get(row.value)));
             all.push(Row { kind: EventType::Invoke, value, error: ValueId::NIL, ..*row });
         }
         all.append(&mut rows);
@@ -59,7 +59,7 @@ impl Completions {
 }
 
 /// Returns a transaction without the results of its reads.
-fn request(transaction: &Value) -> Value {
+fn without_results(transaction: &Value) -> Value {
     let is_read = |f: &Value| ["r", "read"].iter().any(|it| f.name().eq_ignore_ascii_case(it));
     Value::list(transaction.as_list().unwrap_or_default().iter().map(|step| match step.as_list() {
         Some([f, key, _]) if is_read(f) => Value::list([f.clone(), key.clone(), Value::Nil]),

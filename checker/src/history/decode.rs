@@ -3,25 +3,27 @@
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use super::compression::decompress;
 use super::error::{count_newlines, line_of};
 use super::format::HEAD_BYTES;
-use super::packed::unpack;
 use super::rash;
 
 /// The longest line, in bytes.
 pub(crate) const MAX_LINE: usize = 256 << 20;
-/// The longest line of a file that starts as a list, which may hold all events on one line.
+/// Maximum line length, in bytes, for a file that starts with a list, which may hold all events on
+/// one line.
 const MAX_LIST_LINE: usize = 1 << 30;
 /// The longest run of white space, in bytes.
 const MAX_BLANK: usize = 16 << 20;
 /// The largest file that is held in memory as a whole, in bytes.
-const MAX_WHOLE: u64 = 4 << 30;
+const MAX_IN_MEMORY: u64 = 4 << 30;
 /// The largest file that [`read_text`] reads, in bytes.
 const MAX_TEXT: u64 = 256 << 20;
-/// How much is read at a time. It is far below the limits, so they are checked between reads.
+/// Number of bytes read at a time. The limits are much larger, so checking them between reads is
+/// enough.
 const CHUNK: usize = 256 << 10;
 
-/// Signs that the end of a file was lost.
+/// Flags that indicate a truncated file.
 #[derive(Debug, Default)]
 pub(super) struct Damage {
     is_truncated: AtomicBool,
@@ -29,7 +31,7 @@ pub(super) struct Damage {
 }
 
 impl Damage {
-    /// Returns a warning for each sign, once the stream has been read.
+    /// Returns a warning for each flag that is set. Call it after the stream has been read.
     pub(super) fn warnings(self) -> Vec<String> {
         let truncated = self.is_truncated.into_inner().then_some(
             "the gzip file is truncated: its last member is incomplete, so events may be missing \
@@ -48,7 +50,7 @@ pub(super) fn decode<'a>(
     stream: impl Read + Send + 'a,
     damage: &'a Damage,
 ) -> io::Result<Box<dyn Read + Send + 'a>> {
-    let mut stream = unpack(stream, &damage.is_truncated)?;
+    let mut stream = decompress(stream, &damage.is_truncated)?;
     let mut head = Vec::new();
     stream.by_ref().take(16).read_to_end(&mut head)?;
     if head.starts_with(&rash::MAGIC) {
@@ -57,11 +59,11 @@ pub(super) fn decode<'a>(
     let (text, is_list) = transcode(io::Cursor::new(head).chain(stream))?;
     let max_line = if is_list { MAX_LIST_LINE } else { MAX_LINE };
     let text = Limited { stream: text, max_line, line: 1, length: 0, blank: 0 };
-    Ok(Box::new(Unpadded { stream: text, zeros: 0, held: io::Cursor::default(), damage }))
+    Ok(Box::new(Unpadded { stream: text, zeros: 0, buffered: io::Cursor::default(), damage }))
 }
 
 /// Reads a text file in any encoding that a history may have: UTF-8 or UTF-16, with or without a
-/// byte order mark. The mark is removed. If all lines end in CR, they end in LF afterwards.
+/// byte order mark. The mark is removed, and CR-only line endings are converted to LF.
 ///
 /// # Errors
 ///
@@ -75,9 +77,9 @@ pub fn read_text(stream: impl Read + Send) -> io::Result<String> {
     })
 }
 
-/// Reads a history whose format cannot be parsed in pieces.
+/// Reads a whole history into memory, for formats that cannot be parsed incrementally.
 pub(super) fn read_whole(stream: impl Read) -> io::Result<Vec<u8>> {
-    read_at_most(stream, MAX_WHOLE, "write it as JSON lines with times in nanoseconds")
+    read_at_most(stream, MAX_IN_MEMORY, "write it as JSON lines with times in nanoseconds")
 }
 
 fn read_at_most(stream: impl Read, limit: u64, remedy: &str) -> io::Result<Vec<u8>> {
@@ -96,7 +98,7 @@ fn transcode<'a>(
 ) -> io::Result<(Box<dyn Read + Send + 'a>, bool)> {
     let mut head = Vec::new();
     stream.by_ref().take(4).read_to_end(&mut head)?;
-    let (mark, unit): (usize, Option<Unit>) = match head[..] {
+    let (mark, unit): (usize, Option<UnitDecoder>) = match head[..] {
         [0xEF, 0xBB, 0xBF, ..] => (3, None),
         [0xFF, 0xFE, ..] => (2, Some(u16::from_le_bytes)),
         [0xFE, 0xFF, ..] => (2, Some(u16::from_be_bytes)),
@@ -113,7 +115,7 @@ fn transcode<'a>(
     let mut head = Vec::new();
     text.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head)?;
     let is_list = matches!(head.trim_ascii_start(), [b'[' | b'(', ..]);
-    // The last line end does not count: it may be half of a CRLF, or an LF that an editor added.
+    // Ignore the last line ending: it may be half of a CRLF, or an LF that an editor added.
     let lines = head.trim_ascii_end();
     let ends_in_cr = !lines.contains(&b'\n') && lines.contains(&b'\r');
     let text = io::Cursor::new(head).chain(text);
@@ -131,13 +133,13 @@ impl<R: Read> Read for CrToLf<R> {
     }
 }
 
-type Unit = fn([u8; 2]) -> u16;
+type UnitDecoder = fn([u8; 2]) -> u16;
 
 /// Converts UTF-16 to UTF-8. Half a character at the very end is dropped.
 struct Utf16<R> {
     stream: R,
-    unit: Unit,
-    /// The beginning of a character.
+    unit: UnitDecoder,
+    /// Input bytes of an incomplete character.
     pending: Vec<u8>,
     ready: io::Cursor<Vec<u8>>,
 }
@@ -156,7 +158,7 @@ impl<R: Read> Read for Utf16<R> {
             let mut units: Vec<u16> = pairs.copied().map(self.unit).collect();
             units.pop_if(|last| (0xD800..0xDC00).contains(last));
             self.pending.drain(..2 * units.len());
-            // Invalid UTF-16 becomes invalid UTF-8, which the parsers refuse with its position.
+            // Invalid UTF-16 becomes invalid UTF-8, so that the parser reports its position.
             let mut text = Vec::with_capacity(units.len());
             for character in char::decode_utf16(units) {
                 match character {
@@ -182,8 +184,8 @@ struct Limited<R> {
 
 impl<R: Read> Read for Limited<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let room = buffer.len().min(CHUNK);
-        let read = self.stream.read(&mut buffer[..room])?;
+        let max_read = buffer.len().min(CHUNK);
+        let read = self.stream.read(&mut buffer[..max_read])?;
         let bytes = &buffer[..read];
         self.line = self.line.saturating_add(count_newlines(bytes));
         self.length = memchr::memrchr(b'\n', bytes).map_or(self.length + read, |at| read - at - 1);
@@ -208,22 +210,22 @@ impl<R: Read> Read for Limited<R> {
     }
 }
 
-/// Drops the zero bytes at the end of a stream. Zeros that other bytes follow are kept.
+/// Drops the zero bytes at the end of a stream. Zeros followed by other bytes are kept.
 struct Unpadded<'a, R> {
     stream: R,
-    /// How many zeros are held back.
+    /// Number of zero bytes that were read but not yet returned.
     zeros: usize,
-    /// The bytes that turned out to follow them.
-    held: io::Cursor<Vec<u8>>,
+    /// Pending output: withheld zeros and the bytes that followed them.
+    buffered: io::Cursor<Vec<u8>>,
     damage: &'a Damage,
 }
 
 impl<R: Read> Read for Unpadded<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            let held = self.held.read(buffer)?;
-            if held > 0 || buffer.is_empty() {
-                return Ok(held);
+            let buffered = self.buffered.read(buffer)?;
+            if buffered > 0 || buffer.is_empty() {
+                return Ok(buffered);
             }
             let read = self.stream.read(buffer)?;
             if read == 0 {
@@ -238,9 +240,9 @@ impl<R: Read> Read for Unpadded<'_, R> {
             if zeros == 0 {
                 return Ok(last + 1);
             }
-            let mut held = vec![0; zeros];
-            held.extend(&buffer[..=last]);
-            self.held = io::Cursor::new(held);
+            let mut buffered = vec![0; zeros];
+            buffered.extend(&buffer[..=last]);
+            self.buffered = io::Cursor::new(buffered);
         }
     }
 }

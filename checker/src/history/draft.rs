@@ -1,7 +1,7 @@
-//! An event while its fields are being read, whatever their order and syntax.
+//! Builds an event from its fields, independently of their order and syntax.
 //!
-//! The fields are Jepsen's (`:index :time :process :type :f :value :error`) and two of our own,
-//! `key` and `node`; their names may be in any letter case. Other fields are noted as unused.
+//! The fields are Jepsen's (`:index :time :process :type :f :value :error`) plus `key` and `node`.
+//! Their names are case-insensitive. Other fields are recorded as unused.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub(super) fn known_function(name: &str) -> Option<&'static str> {
     has_capital.then(|| FUNCTIONS.split(' ').find(|known| known.eq_ignore_ascii_case(name)))?
 }
 
-/// The fields met so far.
+/// The fields of an event that have been parsed so far.
 #[derive(Debug, Default)]
 pub(super) struct Draft {
     index: Option<u64>,
@@ -33,27 +33,27 @@ pub(super) struct Draft {
     value: Option<Value>,
     node: Option<Arc<str>>,
     error: Option<Value>,
-    /// Fields whose names are in another case. They count if the exact name is missing.
+    /// Fields whose names are not lower case. Used only if the lower-case field is missing.
     variants: Vec<(Field, Value)>,
-    /// The names of other fields that hold something.
+    /// Names of unknown fields with a non-nil value.
     pub(super) unused: Vec<String>,
-    /// Whether it has Jepsen's `:final? true`.
+    /// Whether the event has Jepsen's `:final? true`.
     pub(super) is_final: bool,
 }
 
 impl Draft {
-    /// Takes a field; the message says what is wrong with it.
+    /// Sets the field `name`. Fails if the value is invalid or the field is a duplicate.
     pub(super) fn set(&mut self, name: &str, value: Value) -> Result<(), String> {
-        let met_before = match name {
-            "index" => replace(&mut self.index, count(name, &value)?),
-            "time" => replace(&mut self.time, count(name, &value)?),
+        let was_set = match name {
+            "index" => replace(&mut self.index, parse_unsigned(name, &value)?),
+            "time" => replace(&mut self.time, parse_unsigned(name, &value)?),
             "process" => replace(&mut self.process, Some(process(&value)?)),
             "type" => replace(&mut self.kind, Some(kind(&value)?)),
             "f" => replace(&mut self.f, Some(function(value)?)),
-            "key" => replace(&mut self.key, present(value)),
+            "key" => replace(&mut self.key, non_nil(value)),
             "value" => replace(&mut self.value, Some(value)),
-            "node" => replace(&mut self.node, present(value).map(name_of)),
-            "error" => replace(&mut self.error, present(value)),
+            "node" => replace(&mut self.node, non_nil(value).map(node_name)),
+            "error" => replace(&mut self.error, non_nil(value)),
             "final?" => std::mem::replace(&mut self.is_final, value == Value::Bool(true)),
             _ => {
                 match Field::of_event(name) {
@@ -64,7 +64,7 @@ impl Draft {
                 false
             }
         };
-        if met_before {
+        if was_set {
             return Err(format!("it has two fields named {name}"));
         }
         Ok(())
@@ -85,8 +85,7 @@ impl Draft {
         }
     }
 
-    /// The event, once all fields were met. Without an index of its own its index is 0, and the
-    /// second result is false.
+    /// Builds the event and returns whether it had an `index` field. A missing index becomes 0.
     pub(super) fn finish(mut self, line: u32) -> Result<(Event, bool), String> {
         for (field, value) in std::mem::take(&mut self.variants) {
             if !self.has(field) {
@@ -94,7 +93,7 @@ impl Draft {
             }
         }
         let missing = |name: &str| format!("it has no field {name}");
-        // Elle's histories leave it out.
+        // Elle's histories omit `f` for transactions.
         let transaction =
             || self.value.as_ref().is_some_and(is_transaction).then(|| Arc::from("txn"));
         let event = Event {
@@ -113,39 +112,41 @@ impl Draft {
     }
 }
 
-/// Whether a value is a list of operations: `[[append x 1] [r y nil]]`.
+/// Returns whether `value` is a list of micro-operations, such as `[[append x 1] [r y nil]]`.
 pub(super) fn is_transaction(value: &Value) -> bool {
     let is_step = |step: &Value| matches!(step.as_list(), Some([f, _, _]) if f.as_text().is_some());
     value.as_list().is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
 }
 
-/// Sets a field, and says whether it was set before.
+/// Sets `field` and returns whether it was already set.
 fn replace<T>(field: &mut Option<T>, value: Option<T>) -> bool {
-    let met_before = field.is_some();
+    let was_set = field.is_some();
     *field = value;
-    met_before
+    was_set
 }
 
-fn present(value: Value) -> Option<Value> {
+fn non_nil(value: Value) -> Option<Value> {
     Some(value).filter(|value| !value.is_nil())
 }
 
-/// An index or a time. Jepsen writes -1 for one it does not have.
-fn count(name: &str, value: &Value) -> Result<Option<u64>, String> {
+/// Parses an index or a time. Jepsen writes -1 for a missing one.
+fn parse_unsigned(name: &str, value: &Value) -> Result<Option<u64>, String> {
     match value {
         Value::Nil => Ok(None),
         Value::Int(number) => Ok(u64::try_from(*number).ok()),
-        Value::Number(spelling) => spelling.parse().map(Some).map_err(|_| whole(name, value)),
-        _ => Err(whole(name, value)),
+        Value::Number(spelling) => {
+            spelling.parse().map(Some).map_err(|_| not_an_integer(name, value))
+        }
+        _ => Err(not_an_integer(name, value)),
     }
 }
 
-fn whole(name: &str, value: &Value) -> String {
+fn not_an_integer(name: &str, value: &Value) -> String {
     let advice = match name {
         "time" => "; if the times are seconds or dates, add --map time=time",
         _ => "",
     };
-    format!("its {name} is {value}, which is no whole number from 0{advice}")
+    format!("its {name} is {value}, which is not a non-negative integer{advice}")
 }
 
 fn process(value: &Value) -> Result<Process, String> {
@@ -156,24 +157,24 @@ fn process(value: &Value) -> Result<Process, String> {
         _ => None,
     };
     number.map(Process::Client).ok_or_else(|| {
-        format!("its process is {value}, which is neither a whole number from 0 nor a name")
+        format!("its process is {value}, which is neither a non-negative integer nor a name")
     })
 }
 
 fn kind(value: &Value) -> Result<EventType, String> {
     let known = value.as_text().and_then(EventType::from_any_case);
-    known.ok_or_else(|| format!("its type is {value}, which is none of invoke, ok, fail, info"))
+    known.ok_or_else(|| format!("its type is {value}, which is not one of invoke, ok, fail, info"))
 }
 
 fn function(value: Value) -> Result<Arc<str>, String> {
     match value {
         Value::Text(name) => Ok(known_function(&name).map_or(name, Arc::from)),
-        _ => Err(format!("its f is {value}, which is no name")),
+        _ => Err(format!("its f is {value}, which is not a name")),
     }
 }
 
-/// The name of a node, which some recorders give as a number.
-fn name_of(value: Value) -> Arc<str> {
+/// Returns a node name as text. Some recorders use numbers for nodes.
+fn node_name(value: Value) -> Arc<str> {
     match value {
         Value::Text(name) => name,
         other => Arc::from(other.to_string()),

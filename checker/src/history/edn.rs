@@ -1,13 +1,13 @@
-//! EDN, the notation of Clojure's data, as histories need it.
+//! Parser for EDN, Clojure's data notation.
 //!
-//! The grammar is that of <https://github.com/edn-format/edn>, with what Clojure prints beyond it:
-//! ratios, hexadecimal integers, `##Inf`, namespaced maps. Values lose what histories make no use
-//! of: keywords, symbols and characters become text, lists and vectors become lists, sets become
-//! sorted lists, and of a tagged literal only the literal is kept.
+//! The grammar is that of <https://github.com/edn-format/edn>, plus the extensions that Clojure
+//! prints: ratios, hexadecimal integers, `##Inf` and namespaced maps. Distinctions that histories
+//! do not need are dropped: keywords, symbols and characters become text, vectors become lists,
+//! sets become sorted lists, and a tagged literal loses its tag.
 
 use super::draft::Draft;
 use super::number::canonical;
-use super::syntax::{Cursor, Fault, Scratch};
+use super::syntax::{Cursor, ParseError, Scratch};
 use super::value::Value;
 
 /// A parser of EDN text.
@@ -17,7 +17,7 @@ pub(super) struct Edn<'a, 's> {
     scratch: &'s mut Scratch,
 }
 
-/// Commas are space.
+/// Returns whether `byte` is white space, which in EDN includes commas.
 pub(super) fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b',' | b'\t' | b'\n' | b'\r' | 0x0C)
 }
@@ -32,7 +32,7 @@ impl<'a, 's> Edn<'a, 's> {
     }
 
     /// Skips space, commas, comments and discarded forms.
-    pub(super) fn skip(&mut self, depth: usize) -> Result<(), Fault> {
+    pub(super) fn skip(&mut self, depth: usize) -> Result<(), ParseError> {
         loop {
             self.cursor.take_while(is_space);
             match (self.cursor.peek(), self.cursor.peek_second()) {
@@ -48,9 +48,9 @@ impl<'a, 's> Edn<'a, 's> {
         }
     }
 
-    /// A map's entries as the fields of an event.
-    pub(super) fn event(&mut self) -> Result<Draft, Fault> {
-        // Newer Jepsens print records: #jepsen.history.Op{…}.
+    /// Parses a map as the fields of an event.
+    pub(super) fn event(&mut self) -> Result<Draft, ParseError> {
+        // Newer Jepsen versions print tagged records: #jepsen.history.Op{…}.
         while self.cursor.peek() == Some(b'#') {
             self.tag()?;
             self.skip(1)?;
@@ -69,13 +69,13 @@ impl<'a, 's> Edn<'a, 's> {
             let start = self.cursor.at;
             let value = self.form(1)?;
             if let Some(name) = name.as_text() {
-                draft.set(name, value).map_err(|message| Fault::event(start, message))?;
+                draft.set(name, value).map_err(|message| ParseError::event(start, message))?;
             }
         }
     }
 
-    /// Any form; `depth` is how many others it stands in.
-    pub(super) fn form(&mut self, depth: usize) -> Result<Value, Fault> {
+    /// Parses any form. `depth` is the current nesting depth.
+    pub(super) fn form(&mut self, depth: usize) -> Result<Value, ParseError> {
         self.cursor.check_depth(depth)?;
         self.skip(depth)?;
         match self.cursor.peek() {
@@ -101,7 +101,7 @@ impl<'a, 's> Edn<'a, 's> {
         self.cursor.take_while(|byte| !ends_token(byte))
     }
 
-    fn symbol(&mut self) -> Result<Value, Fault> {
+    fn symbol(&mut self) -> Result<Value, ParseError> {
         Ok(match self.token() {
             "nil" => Value::Nil,
             "true" => Value::Bool(true),
@@ -110,7 +110,7 @@ impl<'a, 's> Edn<'a, 's> {
         })
     }
 
-    fn keyword(&mut self) -> Result<Value, Fault> {
+    fn keyword(&mut self) -> Result<Value, ParseError> {
         self.cursor.at += 1;
         match self.token() {
             "" => Err(self.cursor.expected("a keyword's name")),
@@ -118,18 +118,18 @@ impl<'a, 's> Edn<'a, 's> {
         }
     }
 
-    fn number(&mut self) -> Result<Value, Fault> {
+    fn number(&mut self) -> Result<Value, ParseError> {
         let start = self.cursor.at;
         let token = self.token();
         number(token)
             .map(|number| match number {
                 Number::Int(int) => Value::Int(int),
-                Number::Spelt(spelling) => Value::Number(self.scratch.text(spelling)),
+                Number::Literal(spelling) => Value::Number(self.scratch.text(spelling)),
             })
-            .ok_or_else(|| Cursor::wrong(start, format!("{token:?} is no number")))
+            .ok_or_else(|| Cursor::syntax_error(start, format!("{token:?} is not a valid number")))
     }
 
-    fn string(&mut self) -> Result<Value, Fault> {
+    fn string(&mut self) -> Result<Value, ParseError> {
         self.cursor.at += 1;
         let plain = self.cursor.take_while(|byte| byte != b'"' && byte != b'\\');
         if self.cursor.eat(b'"') {
@@ -147,8 +147,8 @@ impl<'a, 's> Edn<'a, 's> {
         Ok(Value::Text(self.scratch.text(&text)))
     }
 
-    /// What follows a backslash in a string.
-    fn escape(&mut self) -> Result<char, Fault> {
+    /// Parses the escape sequence after a backslash in a string.
+    fn escape(&mut self) -> Result<char, ParseError> {
         let plain = match self.cursor.peek() {
             Some(b't') => '\t',
             Some(b'r') => '\r',
@@ -168,8 +168,9 @@ impl<'a, 's> Edn<'a, 's> {
         Ok(plain)
     }
 
-    /// Four hexadecimal digits, or twice four with `\u` between them for a surrogate pair.
-    fn utf16(&mut self) -> Result<char, Fault> {
+    /// Parses the four hexadecimal digits after `\u`, and a second such escape for a surrogate
+    /// pair.
+    fn utf16(&mut self) -> Result<char, ParseError> {
         let start = self.cursor.at;
         let first = self.utf16_unit()?;
         let mut units = vec![first];
@@ -184,11 +185,11 @@ impl<'a, 's> Edn<'a, 's> {
         let mut characters = char::decode_utf16(units);
         match characters.next() {
             Some(Ok(character)) => Ok(character),
-            _ => Err(Cursor::wrong(start, "half a surrogate pair is no character")),
+            _ => Err(Cursor::syntax_error(start, "an unpaired surrogate is not a valid character")),
         }
     }
 
-    fn utf16_unit(&mut self) -> Result<u16, Fault> {
+    fn utf16_unit(&mut self) -> Result<u16, ParseError> {
         let mut unit = 0;
         for _ in 0..4 {
             let digit = self.cursor.peek().and_then(|byte| char::from(byte).to_digit(16));
@@ -201,8 +202,8 @@ impl<'a, 's> Edn<'a, 's> {
         Ok(unit)
     }
 
-    /// One to three octal digits.
-    fn octal(&mut self) -> Result<char, Fault> {
+    /// Parses an escape of one to three octal digits.
+    fn octal(&mut self) -> Result<char, ParseError> {
         let mut code = 0;
         for _ in 0..3 {
             match self.cursor.peek() {
@@ -214,11 +215,12 @@ impl<'a, 's> Edn<'a, 's> {
         Ok(char::from(code))
     }
 
-    /// `\a`, `\newline`, `\u0041`, `\o101`.
-    fn character(&mut self) -> Result<Value, Fault> {
+    /// Parses a character literal, such as `\a`, `\newline`, `\u0041` or `\o101`.
+    fn character(&mut self) -> Result<Value, ParseError> {
         let start = self.cursor.at;
         self.cursor.at += 1;
-        // The first character belongs to it even if it would end a token: `\(` and `\;`.
+        // The first character is part of the literal even if it is a delimiter, as in `\(` and
+        // `\;`.
         let first = self.cursor.text[self.cursor.at..].chars().next();
         let Some(first) = first else {
             return Err(self.cursor.expected("a character"));
@@ -245,28 +247,28 @@ impl<'a, 's> Edn<'a, 's> {
             Some(character) => {
                 Ok(Value::Text(self.scratch.text(character.encode_utf8(&mut [0; 4]))))
             }
-            None => Err(Cursor::wrong(start, format!("{name:?} is no character"))),
+            None => Err(Cursor::syntax_error(start, format!("{name:?} is not a valid character"))),
         }
     }
 
-    fn sequence(&mut self, close: u8, depth: usize) -> Result<Value, Fault> {
+    fn sequence(&mut self, close: u8, depth: usize) -> Result<Value, ParseError> {
         let base = self.scratch.items.len();
         self.items(close, depth)?;
         Ok(self.scratch.list(base))
     }
 
-    fn map(&mut self, depth: usize) -> Result<Value, Fault> {
+    fn map(&mut self, depth: usize) -> Result<Value, ParseError> {
         let start = self.cursor.at;
         let base = self.scratch.items.len();
         self.items(b'}', depth)?;
         if (self.scratch.items.len() - base) % 2 == 1 {
-            return Err(Cursor::wrong(start, "a map with a key that has no value"));
+            return Err(Cursor::syntax_error(start, "a map with a key that has no value"));
         }
         Ok(self.scratch.map(base))
     }
 
-    /// An opening bracket, and forms up to the closing one.
-    fn items(&mut self, close: u8, depth: usize) -> Result<(), Fault> {
+    /// Parses the forms from an opening bracket to `close` and pushes them on the scratch stack.
+    fn items(&mut self, close: u8, depth: usize) -> Result<(), ParseError> {
         self.cursor.at += 1;
         loop {
             self.skip(depth)?;
@@ -281,8 +283,9 @@ impl<'a, 's> Edn<'a, 's> {
         }
     }
 
-    /// What begins with `#`: sets, symbolic numbers, namespaced maps and tagged literals.
-    fn dispatch(&mut self, depth: usize) -> Result<Value, Fault> {
+    /// Parses a form that starts with `#`: a set, symbolic number, namespaced map or tagged
+    /// literal.
+    fn dispatch(&mut self, depth: usize) -> Result<Value, ParseError> {
         let start = self.cursor.at;
         match self.cursor.peek_second() {
             Some(b'{') => {
@@ -296,7 +299,9 @@ impl<'a, 's> Edn<'a, 's> {
                 number @ ("##Inf" | "##-Inf" | "##NaN") => {
                     Ok(Value::Number(self.scratch.text(number)))
                 }
-                other => Err(Cursor::wrong(start, format!("{other:?} is no number"))),
+                other => {
+                    Err(Cursor::syntax_error(start, format!("{other:?} is not a valid number")))
+                }
             },
             _ => {
                 let tag = self.tag()?;
@@ -306,8 +311,8 @@ impl<'a, 's> Edn<'a, 's> {
         }
     }
 
-    /// A `#` and the tag that follows it.
-    fn tag(&mut self) -> Result<&'a str, Fault> {
+    /// Parses a `#` and returns the tag that follows it.
+    fn tag(&mut self) -> Result<&'a str, ParseError> {
         self.cursor.at += 1;
         match self.cursor.peek() {
             Some(byte) if byte.is_ascii_alphabetic() || byte == b':' => Ok(self.token()),
@@ -316,7 +321,7 @@ impl<'a, 's> Edn<'a, 's> {
     }
 }
 
-/// `#:space{:a 1}` is `{:space/a 1}`.
+/// Qualifies the keys of a namespaced map: `#:space{:a 1}` becomes `{:space/a 1}`.
 fn in_namespace(space: &str, form: Value) -> Value {
     let Value::Map(pairs) = &form else { return form };
     let qualified = |(key, value): &(Value, Value)| {
@@ -329,19 +334,20 @@ fn in_namespace(space: &str, form: Value) -> Value {
     Value::map(pairs.iter().map(qualified))
 }
 
-/// Whether a number that is no `i64` is spelt so that it comes back as it is.
-pub(super) fn is_spelt(spelling: &str) -> bool {
+/// Returns whether `spelling`, a number that is not an `i64`, survives a round trip through EDN.
+pub(super) fn round_trips(spelling: &str) -> bool {
     let is_symbolic = matches!(spelling, "##Inf" | "##-Inf" | "##NaN");
-    is_symbolic || matches!(number(spelling), Some(Number::Spelt(read)) if read == spelling)
+    is_symbolic || matches!(number(spelling), Some(Number::Literal(read)) if read == spelling)
 }
 
 /// A number in EDN.
 enum Number<'a> {
     Int(i64),
-    Spelt(&'a str),
+    Literal(&'a str),
 }
 
-/// A token as a number; `N` (any size) is dropped, `M` (exact) and ratios stay as they are spelt.
+/// Parses `token` as a number. The `N` (big integer) suffix is dropped; `M` (decimal) numbers and
+/// ratios keep their text.
 fn number(token: &str) -> Option<Number<'_>> {
     let unsigned = token.trim_start_matches(['+', '-']);
     if let Some(digits) = unsigned.strip_prefix("0x").or_else(|| unsigned.strip_prefix("0X")) {
@@ -349,27 +355,28 @@ fn number(token: &str) -> Option<Number<'_>> {
         let magnitude = u128::from_str_radix(digits, 16).ok()?;
         let magnitude = i128::try_from(magnitude).ok()?;
         let int = if token.starts_with('-') { -magnitude } else { magnitude };
-        return Some(i64::try_from(int).map_or(Number::Spelt(token), Number::Int));
+        return Some(i64::try_from(int).map_or(Number::Literal(token), Number::Int));
     }
     let spelling = token.strip_prefix('+').unwrap_or(token);
     let whole = spelling.strip_suffix('N').unwrap_or(spelling);
     if is_digits(whole.strip_prefix('-').unwrap_or(whole)) {
         let has_leading_zero =
             unsigned.starts_with('0') && unsigned.trim_end_matches('N').len() > 1;
-        // In Clojure 010 is eight; EDN forbids it, and guessing would change values.
+        // Clojure reads 010 as octal and EDN forbids it. Reject it, since guessing could change
+        // values.
         return (!has_leading_zero)
-            .then(|| whole.parse().map_or(Number::Spelt(whole), Number::Int));
+            .then(|| whole.parse().map_or(Number::Literal(whole), Number::Int));
     }
     let is_ratio = |(above, below): (&str, &str)| is_digits(above) && is_digits(below);
-    let is_spelt = unsigned.split_once('/').map_or_else(|| is_decimal(unsigned), is_ratio);
-    is_spelt.then_some(Number::Spelt(spelling))
+    let is_valid = unsigned.split_once('/').map_or_else(|| is_decimal(unsigned), is_ratio);
+    is_valid.then_some(Number::Literal(spelling))
 }
 
 fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// `1.5`, `1.`, `1e-9`, `1.5M`.
+/// Returns whether `unsigned` is a decimal such as `1.5`, `1.`, `1e-9` or `1.5M`.
 fn is_decimal(unsigned: &str) -> bool {
     let unsigned = unsigned.strip_suffix('M').unwrap_or(unsigned);
     let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {

@@ -1,8 +1,7 @@
-//! What can be wrong with a recorded history, and where.
+//! Errors and warnings from reading a history.
 //!
-//! Bad input is a user's problem to solve, so every error names the file, the line and, where one
-//! can be blamed, the column, and says what to do next. A warning is something a reader could
-//! repair by itself and will not hide.
+//! The user has to fix bad input, so every error names the file, the line and, where possible, the
+//! column, and suggests a remedy. A warning reports a problem that the reader could recover from.
 
 use std::fmt;
 use std::io;
@@ -10,21 +9,21 @@ use std::io;
 use super::event::Process;
 use super::format::Format;
 
-/// A place in a file, for people: both numbers count from 1.
+/// A position in a file. Line and column are 1-based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// The line.
+    /// Line number.
     pub line: u32,
-    /// The column in characters, where one can be blamed.
+    /// Column in characters, if known.
     pub column: Option<u32>,
 }
 
 impl Position {
-    /// The place of a byte in a file.
+    /// Returns the position of the byte at `offset`.
     pub(super) fn of(bytes: &[u8], offset: usize) -> Self {
         let before = &bytes[..offset.min(bytes.len())];
         let line_start = memchr::memrchr(b'\n', before).map_or(0, |newline| newline + 1);
-        // A byte that continues a character is none of its own.
+        // UTF-8 continuation bytes do not count as characters.
         let is_character = |byte: &&u8| **byte & 0xC0 != 0x80;
         let column = before[line_start..].iter().filter(is_character).count();
         Position {
@@ -34,94 +33,94 @@ impl Position {
     }
 }
 
-/// The 1-based line that a byte is on.
+/// Returns the 1-based line number of the byte at `offset`.
 pub(super) fn line_of(bytes: &[u8], offset: usize) -> u32 {
     count_newlines(&bytes[..offset.min(bytes.len())]).saturating_add(1)
 }
 
-/// How many newlines there are; no file has more than fit.
+/// Counts the newlines in `bytes`, saturating at `u32::MAX`.
 pub(super) fn count_newlines(bytes: &[u8]) -> u32 {
     u32::try_from(memchr::memchr_iter(b'\n', bytes).count()).unwrap_or(u32::MAX)
 }
 
-/// Why a history could not be read.
+/// Error from reading a history file.
 #[derive(Debug, thiserror::Error)]
-#[error("{}: {problem}", Place { file, position: *position })]
+#[error("{}: {problem}", Location { file, position: *position })]
 pub struct ReadError {
     /// The file's name, as it was given.
     pub file: String,
-    /// Where in the file, unless it is the file as a whole.
+    /// Position of the problem, or `None` if it concerns the whole file.
     pub position: Option<Position>,
-    /// What is wrong; part of this error's own message, so no source of it.
+    /// The problem. It is included in this error's message, so it is not exposed as `source`.
     pub problem: Problem,
 }
 
-/// What is wrong with a file.
+/// The reason why a file could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum Problem {
     /// The file could not be read at all.
     #[error("cannot be read: {0}")]
     Io(#[from] io::Error),
-    /// Bytes that are no text.
+    /// The file is neither text nor in the binary format.
     #[error(
-        "not a text file (a NUL byte, or bytes that are not UTF-8), and not our binary form; a \
+        "not a text file (a NUL byte, or bytes that are not UTF-8), and not a .rash file; a \
          history is JSON lines, EDN, a Jepsen or Porcupine log, or history.rash; save text as UTF-8"
     )]
     Binary,
-    /// Not one event.
+    /// The file contains no complete event.
     #[error("there is no complete event in it; was anything recorded?")]
     Empty,
-    /// Neither the content nor the name tells the format.
+    /// The format could not be detected from the content or the file name.
     #[error(
-        "not a history in any known format ({}); name the format if it is one",
+        "not a history in any known format ({}); if it is one of these, specify the format",
         Format::names()
     )]
     UnknownFormat,
-    /// Text that is not what the format demands.
+    /// The text has a syntax error.
     #[error("not {format}: {message}")]
     Syntax {
         /// The format the file is being read as.
         format: Format,
-        /// What was expected, and what was there.
+        /// Description of what was expected and what was found.
         message: String,
     },
-    /// A well-formed event that makes no sense.
+    /// A record is syntactically valid but is not a valid event.
     #[error("not an event: {0}")]
     Event(String),
-    /// A block of our binary form that is not as it was written.
+    /// A block of the binary format is corrupt.
     #[error(
-        "block {block}, at byte {offset}, is damaged ({what}); what comes before it is whole and \
-         can be saved by cutting the file off there"
+        "block {block}, at byte {offset}, is damaged ({what}); the earlier blocks are intact and \
+         can be recovered by truncating the file there"
     )]
     Damaged {
-        /// Which block, from 1.
+        /// Block number, starting at 1.
         block: u64,
-        /// Where it begins in the file, in bytes.
+        /// Byte offset of the block in the file.
         offset: u64,
-        /// What shows the damage.
+        /// Description of the corruption.
         what: &'static str,
     },
-    /// Our binary form, as only a later version of this program writes it.
+    /// The file uses a newer version of the binary format.
     #[error("version {version} of the format, which only a newer rashomon can read")]
     Version {
-        /// The version.
+        /// The file's format version.
         version: u32,
     },
-    /// Independent keys were asked for, and an operation has none.
-    #[error("independent keys were asked for: {0}; read the file without them")]
+    /// Values were declared to be `[key value]` pairs, but an operation does not match.
+    #[error("independent keys were requested: {0}; read the file without them")]
     Keys(String),
 }
 
-/// What is wrong with a file that has yet to be named, and where.
-pub(super) type Blame = (Option<Position>, Problem);
+/// A problem and its position, before the file name is attached.
+pub(super) type LocatedProblem = (Option<Position>, Problem);
 
-/// `file`, `file:line` or `file:line:column`.
-struct Place<'a> {
+/// Displays a location as `file`, `file:line` or `file:line:column`.
+struct Location<'a> {
     file: &'a str,
     position: Option<Position>,
 }
 
-impl fmt::Display for Place<'_> {
+impl fmt::Display for Location<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.file)?;
         if let Some(Position { line, column }) = self.position {
@@ -139,22 +138,22 @@ impl fmt::Display for Place<'_> {
 pub(super) struct Skipped {
     lines: u32,
     first: u32,
-    /// The beginning of the first line.
+    /// Excerpt of the first skipped line.
     pub(super) text: String,
 }
 
 /// Returns the beginning of the first line of `text`, short enough for a message.
 pub(super) fn excerpt(text: &str) -> String {
-    const LONGEST: usize = 60;
+    const MAX_CHARS: usize = 60;
     let line = text.trim_start().lines().next().unwrap_or_default().trim_end();
-    match line.char_indices().nth(LONGEST) {
+    match line.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line.to_owned(),
     }
 }
 
 impl Skipped {
-    /// Counts the line with the number `line`, which `text` starts with.
+    /// Records that line number `line` was skipped. `text` starts with that line.
     pub(super) fn add(&mut self, line: u32, text: &str) {
         if self.lines == 0 {
             (self.first, self.text) = (line, excerpt(text));
@@ -162,8 +161,8 @@ impl Skipped {
         self.lines = self.lines.saturating_add(1);
     }
 
-    /// Adds the count of a later part of the file.
-    pub(super) fn absorb(&mut self, later: Skipped) {
+    /// Merges the skipped lines of a later part of the file.
+    pub(super) fn merge(&mut self, later: Skipped) {
         if self.lines == 0 {
             (self.first, self.text) = (later.first, later.text);
         }
@@ -176,48 +175,48 @@ impl Skipped {
     }
 }
 
-/// Something odd about a file that did not stop it from being read.
+/// A problem with a file that did not prevent reading it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Warning {
-    /// The last event stops in the middle, as a killed recorder leaves it; it was left out.
+    /// The last event is truncated, as happens when a recorder is killed, and was ignored.
     CutOff {
-        /// The line it starts on.
+        /// Line on which the event starts.
         line: u32,
     },
-    /// The last block of our binary form stops in the middle, as a killed recorder leaves it; it
-    /// was left out.
+    /// The last block of a binary file is truncated, as happens when a recorder is killed, and was
+    /// ignored.
     Torn {
-        /// Where it begins, in bytes.
+        /// Byte offset of the block.
         offset: u64,
-        /// How much of it there is, in bytes.
+        /// Number of bytes of the block that are present.
         bytes: u64,
     },
-    /// The last line of a log has no newline, so that nobody knows whether it is complete; it was
-    /// taken as it is.
+    /// The last line has no newline and may be incomplete. It was read as complete.
     Unterminated {
-        /// The last line.
+        /// Number of the last line.
         line: u32,
     },
-    /// Lines of a log that are not about operations; they were left out.
+    /// Lines that are not events were skipped.
     Skipped {
-        /// How many.
+        /// Number of skipped lines.
         lines: u32,
-        /// The first of them.
+        /// Line number of the first skipped line.
         first: u32,
     },
-    /// No event says whose it is.
+    /// No event has a `process` field.
     Anonymous,
-    /// Somebody invokes and completes operations, but all processes have names.
+    /// Operations are invoked or completed, but only by named processes, so there are no clients.
     NoClients {
         /// The line of the first such event.
         line: u32,
-        /// Its process.
+        /// The process of that event.
         process: Process,
     },
 }
 
 impl Warning {
-    /// Returns the message. One about skipped lines quotes `first_skipped`, the first of them.
+    /// Returns the warning's message. For skipped lines it also quotes `first_skipped`, the first
+    /// such line.
     pub(crate) fn quoting(&self, first_skipped: &str) -> String {
         match self {
             Warning::Skipped { .. } if !first_skipped.is_empty() => {
@@ -246,20 +245,20 @@ impl fmt::Display for Warning {
                  if its recorder was killed"
             ),
             Warning::Anonymous => f.write_str(
-                "no event says whose it is (`process`), so each operation was taken for a client of its own",
+                "no event has a `process` field, so each operation is treated as a separate client",
             ),
             Warning::NoClients { line, process } => write!(
                 f,
-                "no process is a number, so no event counts as a client's; that of line {line} is \
-                 called {:?}",
+                "no process is a number, so the history has no client events; the process on line \
+                 {line} is named {:?}",
                 process.to_string()
             ),
             Warning::Skipped { lines: 1, first } => {
-                write!(f, "line {first} is not about an operation and was left out")
+                write!(f, "line {first} is not an event and was skipped")
             }
             Warning::Skipped { lines, first } => write!(
                 f,
-                "{lines} lines are not about operations and were left out, the first is line {first}"
+                "{lines} lines are not events and were skipped; the first is line {first}"
             ),
         }
     }

@@ -1,9 +1,10 @@
-//! Events: one line of a history each, with Jepsen's meaning.
+//! Events, the lines of a history, with Jepsen's semantics.
 //!
-//! A client's operation is an *invoke* followed by at most one completion of the same process:
-//! *ok* happened, *fail* certainly did not happen, *info* may have happened at any time after its
-//! invocation, or never; the process of an *info* is never used again. Named processes (the
-//! nemesis) only tell what was done to the cluster; they are no operations.
+//! A client operation is an *invoke* followed by at most one completion on the same process. *ok*
+//! means that it took effect, *fail* that it definitely did not, and *info* that it may take effect
+//! at any time after its invocation, or never. A process is never reused after an *info*. Events of
+//! named processes, such as the nemesis, describe what was done to the cluster and are not
+//! operations.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,18 +13,18 @@ use serde::{Deserialize, Serialize};
 
 use super::value::Value;
 
-/// Who acted.
+/// The process that an event belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Process {
     /// A client process: at most one operation at a time.
     Client(u64),
-    /// Something that is no client, such as `nemesis`.
+    /// A process that is not a client, such as `nemesis`.
     Named(Arc<str>),
 }
 
 impl Process {
-    /// The process that injects faults.
+    /// Returns the process that injects faults.
     pub fn nemesis() -> Self {
         Process::Named(Arc::from("nemesis"))
     }
@@ -38,22 +39,22 @@ impl fmt::Display for Process {
     }
 }
 
-/// What a line says about its operation.
+/// The type of an event: an invocation or one of three kinds of completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EventType {
-    /// The client is about to send.
+    /// The client is about to send the request.
     Invoke,
-    /// It happened.
+    /// The operation succeeded.
     Ok,
-    /// It certainly did not happen.
+    /// The operation definitely did not take effect.
     Fail,
-    /// Nobody knows: it may happen at any later time, or never.
+    /// The outcome is indeterminate: the operation may take effect at any later time, or never.
     Info,
 }
 
 impl EventType {
-    /// The word used in every format: `invoke`, `ok`, `fail`, `info`.
+    /// Returns the name used in every format: `invoke`, `ok`, `fail` or `info`.
     pub fn as_str(self) -> &'static str {
         match self {
             EventType::Invoke => "invoke",
@@ -63,47 +64,48 @@ impl EventType {
         }
     }
 
-    /// The type with this name.
+    /// Parses a lower-case type name.
     pub fn from_word(word: &str) -> Option<Self> {
         let all = [EventType::Invoke, EventType::Ok, EventType::Fail, EventType::Info];
         all.into_iter().find(|kind| kind.as_str() == word)
     }
 
-    /// The type with this name in any letter case.
+    /// Parses a type name, ignoring case.
     pub(super) fn from_any_case(word: &str) -> Option<Self> {
         Self::from_word(word).or_else(|| Self::from_word(&word.to_ascii_lowercase()))
     }
 }
 
-/// One line of a history. Serialised, it is a line of our own recordings.
+/// One event of a history. Serialises to one line of the JSON Lines format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Event {
-    /// Position in the recording, dense from 0 in our own histories.
+    /// Position in the recording. Rashomon numbers events consecutively from 0.
     pub index: u64,
-    /// Nanoseconds since the run began, on one monotonic clock; `None` where a format has none,
-    /// and then the order of the lines is the order of the events.
+    /// Nanoseconds since the start of the run, on one monotonic clock. `None` if the format has no
+    /// times, in which case line order is event order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<u64>,
-    /// Who acted.
+    /// The process that the event belongs to.
     pub process: Process,
     /// Invocation or completion.
     #[serde(rename = "type")]
     pub kind: EventType,
     /// The function: `read`, `write`, `cas`, `append`, `partition`, …
     pub f: Arc<str>,
-    /// The object the operation is on, where the history has several.
+    /// Key of the object that the operation acts on, if the history has several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<Value>,
-    /// Argument at the invocation, result at the completion. A read is `nil` until it is answered;
-    /// a compare-and-set is `[expected new]`.
+    /// The argument in an invocation, or the result in a completion. A read is invoked with `nil`,
+    /// and a compare-and-set with `[expected new]`.
     pub value: Value,
-    /// The node that was asked, where known.
+    /// The node that the request was sent to, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<Arc<str>>,
-    /// Why it failed, or why nobody knows. `Some(Nil)` means the same as `None`, as in `key`.
+    /// Reason for a failed or indeterminate outcome. As with `key`, `Some(Nil)` is equivalent to
+    /// `None`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Value>,
-    /// 1-based line in the file it was read from; 0 for an event that was never in a file.
+    /// 1-based line number in the source file, or 0 if the event was not read from a file.
     #[serde(skip)]
     pub line: u32,
 }

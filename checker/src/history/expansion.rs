@@ -1,19 +1,20 @@
-//! Stops compressed files that expand far more than recorded histories do.
+//! Guards against decompression bombs: files that expand far more than real histories do.
 //!
-//! A long run may record any amount, so the limits grow with the compressed size. Histories shrink
-//! to between a fifth and a fiftieth, and each event costs several bytes for its time and process.
+//! A long run can record any amount of data, so the limits scale with the compressed size.
+//! Histories compress by a factor of 5 to 50, and each event needs several compressed bytes for its
+//! time and process.
 
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Any file may expand to this many bytes.
-const FREE_BYTES: u64 = 256 << 20;
-/// Beyond that, the most bytes for each compressed byte.
-const BYTES_PER_BYTE: u64 = 200;
+const BASE_BYTES: u64 = 256 << 20;
+/// Maximum expansion ratio for larger output.
+const MAX_RATIO: u64 = 200;
 /// Any file may expand to this many lines and records.
-const FREE_RECORDS: u64 = 2_000_000;
-/// Beyond that, the most lines and records for each compressed byte.
+const BASE_RECORDS: u64 = 2_000_000;
+/// Maximum number of lines and records per compressed byte for larger output.
 const RECORDS_PER_BYTE: u64 = 4;
 
 /// A compressed stream that counts the bytes read from it.
@@ -50,17 +51,17 @@ struct Expanded<R> {
 
 impl<R: Read> Read for Expanded<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let room = buffer.len().min(1 << 20);
-        let read = self.stream.read(&mut buffer[..room])?;
+        let max_read = buffer.len().min(1 << 20);
+        let read = self.stream.read(&mut buffer[..max_read])?;
         let count = |byte| memchr::memchr_iter(byte, &buffer[..read]).count() as u64;
         self.bytes += read as u64;
         self.records += count(b'\n') + count(b'\r') + count(b'{');
         let compressed = self.compressed.load(Ordering::Relaxed);
-        let excess = if self.bytes > FREE_BYTES.max(compressed.saturating_mul(BYTES_PER_BYTE)) {
-            format!("more than {} MiB and {BYTES_PER_BYTE} times its size", FREE_BYTES >> 20)
-        } else if self.records > FREE_RECORDS.max(compressed.saturating_mul(RECORDS_PER_BYTE)) {
+        let excess = if self.bytes > BASE_BYTES.max(compressed.saturating_mul(MAX_RATIO)) {
+            format!("more than {} MiB and {MAX_RATIO} times its size", BASE_BYTES >> 20)
+        } else if self.records > BASE_RECORDS.max(compressed.saturating_mul(RECORDS_PER_BYTE)) {
             format!(
-                "more than {FREE_RECORDS} lines and records, and {RECORDS_PER_BYTE} for each \
+                "more than {BASE_RECORDS} lines and records, and {RECORDS_PER_BYTE} for each \
                  compressed byte"
             )
         } else {
@@ -86,11 +87,11 @@ mod tests {
 
     #[test]
     fn the_limits_grow_with_the_compressed_size() {
-        let refusal = |result: io::Result<u64>| result.unwrap_err().to_string();
-        assert_eq!(expand(1, FREE_RECORDS, b'{').unwrap(), FREE_RECORDS);
-        assert!(refusal(expand(1, u64::MAX, b'{')).contains("lines and records"));
+        let error_message = |result: io::Result<u64>| result.unwrap_err().to_string();
+        assert_eq!(expand(1, BASE_RECORDS, b'{').unwrap(), BASE_RECORDS);
+        assert!(error_message(expand(1, u64::MAX, b'{')).contains("lines and records"));
         assert_eq!(expand(1_000_000, 4_000_000, b'\n').unwrap(), 4_000_000);
-        assert!(refusal(expand(1_000_000, 4_000_001, b'\n')).contains("lines and records"));
-        assert!(refusal(expand(1, u64::MAX, b'a')).contains("256 MiB and 200 times"));
+        assert!(error_message(expand(1_000_000, 4_000_001, b'\n')).contains("lines and records"));
+        assert!(error_message(expand(1, u64::MAX, b'a')).contains("256 MiB and 200 times"));
     }
 }

@@ -1,4 +1,4 @@
-//! The formats of histories, and how a file shows which it is in.
+//! History file formats and format detection.
 
 use std::fmt;
 use std::fs::File;
@@ -6,38 +6,38 @@ use std::io::Read;
 use std::path::Path;
 use std::str::FromStr;
 
-use super::error::{Blame, Position, Problem, excerpt};
+use super::compression::decompressed_name;
+use super::error::{LocatedProblem, Position, Problem, excerpt};
 use super::mapping::{Field, Mapping};
-use super::packed::unpacked_name;
 use super::records::{self, Notation};
 use super::table::Table;
 use super::{etcd, jepsen, log, rash};
 
-/// The formats a history can come in.
+/// A history file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Format {
-    /// Our own: one JSON object on each line.
+    /// Rashomon's native format: one JSON object per line.
     Jsonl,
-    /// The same objects in one JSON array, as elle-cli takes them.
+    /// The same objects in one JSON array, as accepted by elle-cli.
     Json,
-    /// Jepsen's and Knossos's maps: a stream, a vector or a list.
+    /// EDN maps, as written by Jepsen and Knossos, in a stream, a vector or a list.
     Edn,
     /// Porcupine's key-value recordings: EDN maps that have a `:key`.
     PorcupineKv,
-    /// Porcupine's recordings of etcd: lines of an old Jepsen's log.
+    /// Porcupine's etcd recordings, which are logs of an old Jepsen version.
     PorcupineEtcd,
     /// Jepsen's `history.txt` and `jepsen.log`.
     JepsenLog,
-    /// Our own compact binary form.
+    /// Rashomon's compact binary format.
     Rash,
-    /// Porcupine's operations, as Go writes them in JSON.
+    /// Porcupine's `Operation` structs, serialised to JSON by Go.
     Operations,
-    /// What watches of etcd's robustness tests have seen.
+    /// Watch responses recorded by etcd's robustness tests.
     EtcdWatch,
 }
 
 impl Format {
-    /// All of them.
+    /// All formats.
     pub const ALL: [Format; 9] = [
         Format::Jsonl,
         Format::Json,
@@ -50,7 +50,7 @@ impl Format {
         Format::EtcdWatch,
     ];
 
-    /// The name, as it is typed and printed.
+    /// Returns the name used on the command line and in output.
     pub fn as_str(self) -> &'static str {
         match self {
             Format::Jsonl => "jsonl",
@@ -65,20 +65,21 @@ impl Format {
         }
     }
 
-    /// All names, for messages.
+    /// Returns all format names, separated by commas.
     pub(super) fn names() -> String {
         Self::ALL.map(Format::as_str).join(", ")
     }
 
-    /// The format that a file's beginning shows, or else its name suggests.
-    pub(super) fn find(head: &[u8], name: &str, mapping: &Mapping) -> Result<Self, Blame> {
-        let path = unpacked_name(Path::new(name));
+    /// Detects the format from the first bytes of a file, falling back to its `name`.
+    pub(super) fn find(head: &[u8], name: &str, mapping: &Mapping) -> Result<Self, LocatedProblem> {
+        let path = decompressed_name(Path::new(name));
         let found = Self::of_content(head, mapping).or_else(|| Self::of_path(path));
-        let is_named = |table| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(table));
-        found.ok_or_else(|| match unknown(head) {
-            Problem::UnknownFormat if is_named("csv") || is_named("tsv") => {
+        let has_extension =
+            |table| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(table));
+        found.ok_or_else(|| match undetected_problem(head) {
+            Problem::UnknownFormat if has_extension("csv") || has_extension("tsv") => {
                 let [kind, call, f, process] = [Field::Type, Field::Call, Field::F, Field::Process]
-                    .map(|field| mapping.last_step(field));
+                    .map(|field| mapping.field_name(field));
                 let message = format!(
                     "a table needs a header with the columns `{kind}` (or `{call}`) and `{f}` (or \
                      `{process}`), and this one begins with {:?}",
@@ -90,8 +91,8 @@ impl Format {
         })
     }
 
-    /// Whether it is one of those that Jepsen and its relatives write.
-    pub(super) fn is_jepsens(self) -> bool {
+    /// Returns whether the format follows Jepsen's conventions.
+    pub(super) fn is_jepsen_style(self) -> bool {
         match self {
             Format::Jsonl | Format::Json | Format::Rash => false,
             Format::Operations | Format::EtcdWatch => false,
@@ -104,7 +105,7 @@ impl Format {
             return Some(Format::Rash);
         }
         let head = String::from_utf8_lossy(head);
-        // A table has the fields and the meaning of our own format.
+        // CSV and TSV have the same fields and semantics as JSON Lines.
         if Table::find(&head, mapping).is_some() {
             return Some(Format::Jsonl);
         }
@@ -126,7 +127,7 @@ impl Format {
             [b'{', b'"', ..] => Some(Format::Jsonl),
             [b'[', b'{', b'"'] => Some(Format::Json),
             [b'{', b':', ..] | [b'(' | b'[', b'{', b':'] => Some(Format::Edn),
-            // A list keeps its meaning when a comment stands above it.
+            // Detect a JSON array even if a comment precedes it.
             _ if has_events(Notation::Json) => {
                 let is_list = records::sample(&head, Notation::Json, mapping).has_list;
                 Some(if is_list { Format::Json } else { Format::Jsonl })
@@ -138,14 +139,14 @@ impl Format {
         }
     }
 
-    /// The format of a file, by its beginning or its name.
+    /// Detects the format of the file at `path` from its first bytes or its name.
     pub fn of_file(path: &Path) -> Option<Self> {
         let mut head = Vec::new();
         File::open(path).ok()?.take(HEAD_BYTES as u64).read_to_end(&mut head).ok()?;
         Self::find(&head, path.to_str()?, &Mapping::default()).ok()
     }
 
-    /// The format that a file's name suggests.
+    /// Returns the format that the file extension suggests.
     pub fn of_path(path: &Path) -> Option<Self> {
         match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
             "jsonl" | "ndjson" => Some(Format::Jsonl),
@@ -157,12 +158,12 @@ impl Format {
     }
 }
 
-/// Whether a text begins with one of Porcupine's operations.
+/// Returns whether `head` contains the field names of Porcupine's operations.
 fn is_operation(head: &str) -> bool {
     [r#""ClientId""#, r#""Call""#, r#""Return""#].iter().all(|name| head.contains(name))
 }
 
-/// How much of a file is looked at to find its format.
+/// Number of bytes at the start of a file that are used to detect its format.
 pub(super) const HEAD_BYTES: usize = 64 << 10;
 
 impl fmt::Display for Format {
@@ -171,9 +172,9 @@ impl fmt::Display for Format {
     }
 }
 
-/// A name that is no format's.
+/// Error from parsing an unknown format name.
 #[derive(Debug, thiserror::Error)]
-#[error("no format is called {name:?}; they are {}", Format::names())]
+#[error("unknown format {name:?}; the formats are {}", Format::names())]
 pub struct UnknownFormat {
     name: String,
 }
@@ -187,8 +188,8 @@ impl FromStr for Format {
     }
 }
 
-/// What to say of bytes that begin like no format.
-fn unknown(head: &[u8]) -> Problem {
+/// Classifies a file whose first bytes match no format.
+fn undetected_problem(head: &[u8]) -> Problem {
     let is_text = match std::str::from_utf8(head) {
         Ok(_) => true,
         Err(error) => error.error_len().is_none(),

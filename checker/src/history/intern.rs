@@ -1,10 +1,10 @@
-//! Interned values and names: each distinct one is stored once and spoken of by a small number.
+//! Interning of values and names: each distinct one is stored once and referred to by a small id.
 //!
-//! The engines compare values far more often than they look inside them, so operations carry ids
-//! and only explanations turn ids back into values. Small integers, which most histories consist
-//! of, are their own ids and are in no table. Lists are stored as the ids of their items: a
-//! thousand reads of the same growing list share them, and a model can look inside
-//! `[expected new]` without touching a [`Value`].
+//! The engines compare values far more often than they inspect them, so operations carry ids, and
+//! only explanations convert ids back to values. Small integers, which dominate most histories, are
+//! encoded in the id itself and need no table entry. Lists are stored as the ids of their items, so
+//! many reads of a growing list share those items, and a model can inspect `[expected new]` without
+//! building a [`Value`].
 
 use std::sync::Arc;
 
@@ -14,28 +14,29 @@ use rustc_hash::FxBuildHasher;
 use super::Value;
 use super::number::canonical;
 
-/// A value of one [`History`](super::History): equal ids are equal values, and only within it.
+/// Id of an interned value. Within one [`History`](super::History), ids are equal exactly when the
+/// values are.
 ///
-/// Ids are no dense numbers: those from 2^31 on spell an integer out, the others count up from 0.
+/// Ids are not dense: those from 2^31 up encode an integer inline, and the others count up from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ValueId(pub(crate) u32);
 
 impl ValueId {
-    /// [`Value::Nil`], in every history.
+    /// The id of [`Value::Nil`] in every history.
     pub const NIL: ValueId = ValueId(0);
-    /// A value that the history never mentions, such as a model's initial value.
+    /// Placeholder for a value that does not occur in the history, such as a model's initial value.
     pub(crate) const FOREIGN: ValueId = ValueId(u32::MAX);
-    /// The integer 0; those above it follow, up to [`ValueId::FOREIGN`].
+    /// Id of the integer 0. Positive integers follow, up to [`ValueId::FOREIGN`].
     const ZERO: u32 = 1 << 31;
 
-    /// The id of an integer that is its own.
+    /// Returns the inline id of `int`, or `None` if it is out of range.
     #[inline]
     pub(super) fn of_int(int: i64) -> Option<Self> {
         let small = u32::try_from(int).ok().filter(|small| *small < u32::MAX - Self::ZERO);
         small.map(|small| ValueId(Self::ZERO + small))
     }
 
-    /// The integer that this id spells out.
+    /// Returns the integer that this id encodes inline, if any.
     #[inline]
     fn int(self) -> Option<i64> {
         let is_int = self.0 >= Self::ZERO && self != Self::FOREIGN;
@@ -43,14 +44,14 @@ impl ValueId {
     }
 }
 
-/// A value that is in a table.
+/// An entry of a [`ValueTable`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Datum {
     Atom(Value),
     List(Box<[ValueId]>),
 }
 
-/// All values of a history.
+/// Interning table for the values of a history.
 #[derive(Clone, Debug)]
 pub(crate) struct ValueTable {
     data: IndexSet<Datum, FxBuildHasher>,
@@ -69,13 +70,13 @@ impl ValueTable {
         ValueTable { data }
     }
 
-    /// How many values are in the table.
+    /// Returns the number of entries.
     pub(super) fn len(&self) -> usize {
         self.data.len()
     }
 
-    /// About how many bytes the table takes: an entry has a hash and a place in the index of the
-    /// table, and a value what it owns.
+    /// Estimates the table's memory use in bytes: each entry with its hash, index slot and heap
+    /// data.
     pub(super) fn bytes(&self) -> usize {
         let index = size_of::<u64>() + 2 * size_of::<usize>();
         let owned = |datum: &Datum| match datum {
@@ -106,7 +107,7 @@ impl ValueTable {
         ValueId::of_int(int).unwrap_or_else(|| self.insert(Datum::Atom(Value::Int(int))))
     }
 
-    /// The list of these items, which are in the table.
+    /// Interns a list of already interned items.
     pub(super) fn intern_items(&mut self, items: Vec<ValueId>) -> ValueId {
         self.insert(Datum::List(items.into()))
     }
@@ -115,8 +116,8 @@ impl ValueTable {
         ValueId(self.data.insert_full(datum).0 as u32)
     }
 
-    /// Takes over all values of another table, and says which ids they have in this one.
-    pub(super) fn absorb(&mut self, other: ValueTable) -> Translation {
+    /// Merges `other` into this table and returns the mapping from its ids to the new ones.
+    pub(super) fn merge(&mut self, other: ValueTable) -> Translation {
         let mut ids = Translation { ids: Vec::with_capacity(other.len()) };
         for datum in other.data {
             let datum = match datum {
@@ -132,7 +133,8 @@ impl ValueTable {
         ids
     }
 
-    /// The id of a value, if the history mentions it or could without a table.
+    /// Returns the id of `value` without interning it, or `None` if it is neither in the table nor
+    /// an inline integer.
     pub(crate) fn find(&self, value: &Value) -> Option<ValueId> {
         let datum = match value {
             Value::List(items) => {
@@ -150,7 +152,7 @@ impl ValueTable {
         self.data.get_index_of(&datum).map(|index| ValueId(index as u32))
     }
 
-    /// The value behind an id; [`Value::Nil`] for [`ValueId::FOREIGN`].
+    /// Returns the value of `id`, or [`Value::Nil`] for [`ValueId::FOREIGN`].
     pub(crate) fn get(&self, id: ValueId) -> Value {
         if let Some(int) = id.int() {
             return Value::Int(int);
@@ -162,7 +164,7 @@ impl ValueTable {
         }
     }
 
-    /// The items of a list, by id; `None` for anything that is no list.
+    /// Returns the item ids of a list, or `None` if `id` is not a list.
     pub(crate) fn items(&self, id: ValueId) -> Option<&[ValueId]> {
         match self.data.get_index(id.0 as usize) {
             Some(Datum::List(items)) => Some(items),
@@ -170,8 +172,7 @@ impl ValueTable {
         }
     }
 
-    /// The value behind an id without building it; `None` for a list, and for an integer that is
-    /// its own id.
+    /// Borrows the value of `id`. Returns `None` for lists and inline integers.
     pub(crate) fn atom(&self, id: ValueId) -> Option<&Value> {
         match self.data.get_index(id.0 as usize) {
             Some(Datum::Atom(value)) => Some(value),
@@ -180,7 +181,7 @@ impl ValueTable {
     }
 }
 
-/// What the ids of one table are in another.
+/// Mapping from the ids of one table to those of another.
 #[derive(Debug)]
 pub(super) struct Translation {
     ids: Vec<ValueId>,
@@ -189,16 +190,16 @@ pub(super) struct Translation {
 impl Translation {
     #[inline]
     pub(super) fn translate(&self, id: ValueId) -> ValueId {
-        // What is in no table means the same in all.
+        // Inline integers have the same id in every table.
         self.ids.get(id.0 as usize).copied().unwrap_or(id)
     }
 }
 
-/// A name of one table: of a function, a node or a process.
+/// Id of an interned function, node or process name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct NameId(pub(super) u32);
 
-/// All names of a history.
+/// Interning table for the names of a history.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NameTable {
     names: IndexSet<Arc<str>, FxBuildHasher>,
@@ -219,7 +220,7 @@ impl NameTable {
         self.names.iter()
     }
 
-    /// The name with an id of this table.
+    /// Returns the name of `id`, which must come from this table.
     pub(super) fn get(&self, id: NameId) -> &Arc<str> {
         &self.names[id.0 as usize]
     }
@@ -230,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_values_share_an_id_and_come_back_unchanged() {
+    fn equal_values_share_an_id_and_round_trip() {
         let mut table = ValueTable::new();
         let pair = Value::list([Value::Int(0), Value::list([Value::from("x"), Value::Nil])]);
         let id = table.intern(&pair);
@@ -245,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_of_any_size_have_ids_of_their_own() {
+    fn integers_of_any_size_have_distinct_ids() {
         let mut table = ValueTable::new();
         let edge = i64::from(u32::MAX - ValueId::ZERO);
         let ints = [0, 1, edge - 1, edge, edge + 1, -1, i64::MIN, i64::MAX];
@@ -255,12 +256,12 @@ mod tests {
             assert_eq!(ids.iter().filter(|other| **other == id).count(), 1);
             assert_ne!(id, ValueId::FOREIGN);
         }
-        // All but the first three: those that no id spells out, and nil.
+        // The first three integers are inline. The table holds the others, plus nil.
         assert_eq!(table.len(), ints.len() - 3 + 1);
     }
 
     #[test]
-    fn a_table_takes_over_another() {
+    fn merging_tables_translates_ids() {
         let values = [
             Value::from("x"),
             Value::list([Value::Int(-3), Value::list([Value::from("x"), Value::Int(3)])]),
@@ -271,7 +272,7 @@ mod tests {
         all.intern(&Value::from("first"));
         let mut own = ValueTable::new();
         let ids: Vec<_> = values.iter().map(|value| own.intern(value)).collect();
-        let translation = all.absorb(own);
+        let translation = all.merge(own);
         for (value, id) in values.iter().zip(ids) {
             let id = translation.translate(id);
             assert_eq!((all.get(id), all.find(value)), (value.clone(), Some(id)));

@@ -1,30 +1,30 @@
-//! Jepsen's and Knossos's histories: maps in EDN, as a stream, in one vector or in one list.
+//! Reader for Jepsen and Knossos histories: EDN maps in a stream, a vector or a list.
 //!
-//! Jepsen prints a stream with one map on each line, Knossos's examples are one vector or list.
-//! Large files are read by blocks, in parallel, where that gives the same.
+//! Jepsen prints a stream with one map per line, and Knossos's examples are one vector or list.
+//! Large files are parsed in parallel blocks when that gives the same result as a sequential read.
 
 use super::batch::Batch;
 use super::blocks::{self, Block};
 use super::edn::{Edn, is_space};
 use super::error::count_newlines;
-use super::syntax::{Cursor, Fault, Scratch};
+use super::syntax::{Cursor, ParseError, Scratch};
 
-/// The characters of a text but for space and comments, to see how it begins.
+/// Returns the characters of `text` without white space and comments, for format detection.
 pub(super) fn significant(text: &str) -> impl Iterator<Item = char> + '_ {
     let lines = text.lines().map(|line| line.trim_start().split(';').next().unwrap_or_default());
     lines.flat_map(str::chars).filter(|character| !character.is_whitespace() && *character != ',')
 }
 
 /// Reads a whole file.
-pub(super) fn read(bytes: &[u8]) -> Result<Vec<Batch>, Fault> {
+pub(super) fn read(bytes: &[u8]) -> Result<Vec<Batch>, ParseError> {
     let (start, close) = head(bytes);
     let blocks = blocks::split(bytes, start, |rest| {
         let rest = rest.strip_prefix(b" ").unwrap_or(rest);
         matches!(rest.first(), Some(b'{' | b'#'))
     });
-    // A block that is complete in itself begins and ends between two events, whatever stands
-    // before it. So if all are, this is what reading from top to bottom gives; if one is not
-    // (a newline inside a string, say), reading from top to bottom tells.
+    // If every block parses on its own, all block boundaries lie between events, and the result
+    // equals that of a sequential read. If one fails (because of a newline inside a string, for
+    // example), fall back to a sequential read.
     if blocks.len() > 1
         && let Ok(batches) =
             blocks::read_all(&blocks, |block| read_block(bytes, block, start, close))
@@ -34,7 +34,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<Vec<Batch>, Fault> {
     Ok(vec![read_block(bytes, &Block::rest(bytes, start), start, close)?])
 }
 
-/// Where the events begin, and which bracket ends them if they stand in a vector or list.
+/// Returns the offset of the events, and the closing bracket if they are in a vector or list.
 fn head(bytes: &[u8]) -> (usize, Option<u8>) {
     let mut at = 0;
     loop {
@@ -48,11 +48,16 @@ fn head(bytes: &[u8]) -> (usize, Option<u8>) {
     }
 }
 
-/// Reads a block of whole events; `close` is the bracket that must end the last block, and `start`
-/// where it was opened.
-fn read_block(file: &[u8], block: &Block, start: usize, close: Option<u8>) -> Result<Batch, Fault> {
+/// Parses a block of whole events. `close` is the bracket that must end the last block, and `start`
+/// is the offset after the opening bracket.
+fn read_block(
+    file: &[u8],
+    block: &Block,
+    start: usize,
+    close: Option<u8>,
+) -> Result<Batch, ParseError> {
     let text = block.text(file)?;
-    let shifted = |fault: Fault| fault.shifted(block.range.start);
+    let shifted = |error: ParseError| error.shifted(block.range.start);
     let mut batch = Batch::with_capacity(block.newlines as usize + 1);
     let mut scratch = Scratch::new();
     let mut edn = Edn::new(text, &mut scratch);
@@ -65,7 +70,10 @@ fn read_block(file: &[u8], block: &Block, start: usize, close: Option<u8>) -> Re
         match edn.cursor.peek() {
             None if block.is_last && close.is_some() => {
                 let open = if close == Some(b']') { '[' } else { '(' };
-                return Err(Cursor::wrong(start - 1, format!("this `{open}` is never closed")));
+                return Err(Cursor::syntax_error(
+                    start - 1,
+                    format!("this `{open}` is never closed"),
+                ));
             }
             None => return Ok(batch),
             Some(byte) if block.is_last && close == Some(byte) => {
@@ -81,21 +89,21 @@ fn read_block(file: &[u8], block: &Block, start: usize, close: Option<u8>) -> Re
         match edn.event() {
             Ok(draft) => batch
                 .push_draft(draft, line)
-                .map_err(|message| shifted(Fault::event(at, message)))?,
-            // Also a word that makes no sense may be the beginning of one that does.
+                .map_err(|message| shifted(ParseError::event(at, message)))?,
+            // An invalid token at the end of the file may be a truncated valid one.
             Err(_) if edn.cursor.at == text.len() && block.is_last && close.is_none() => {
                 return cut_off(batch, line, &text[at..], block.range.start + at);
             }
-            Err(fault) => return Err(shifted(fault)),
+            Err(error) => return Err(shifted(error)),
         }
     }
 }
 
-/// What to do with an event that never ends. If a line after its first begins another, a bracket
-/// is missing here, and the end of the file has nothing to do with it.
-fn cut_off(mut batch: Batch, line: u32, rest: &str, at: usize) -> Result<Batch, Fault> {
+/// Handles an event that is still open at the end of the file. If a later line starts another
+/// event, a bracket is missing; otherwise the file is truncated.
+fn cut_off(mut batch: Batch, line: u32, rest: &str, at: usize) -> Result<Batch, ParseError> {
     if rest.contains("\n{") || rest.contains("\n#") {
-        return Err(Cursor::wrong(at, "a map that is never closed begins here"));
+        return Err(Cursor::syntax_error(at, "a map that is never closed begins here"));
     }
     batch.cut_off = Some(line);
     Ok(batch)

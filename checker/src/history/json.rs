@@ -1,12 +1,13 @@
-//! JSON as histories need it: every number kept exactly, every line parsed where it lies.
+//! JSON parser for histories. It keeps numbers exact and parses text in place.
 //!
-//! The grammar is RFC 8259's. Values come in the form that their `Serialize` writes.
+//! The grammar is that of RFC 8259. Values are decoded from the form that `Value`'s `Serialize`
+//! writes.
 
 use std::borrow::Cow;
 
 use super::draft::Draft;
 use super::serial::untagged;
-use super::syntax::{Cursor, Fault, Scratch};
+use super::syntax::{Cursor, ParseError, Scratch};
 use super::value::Value;
 
 /// A parser of JSON text.
@@ -23,35 +24,35 @@ impl<'a, 's> Json<'a, 's> {
 
     #[inline]
     pub(super) fn skip_space(&mut self) {
-        // Recorders write none.
+        // Fast path: recorders usually write no white space.
         if self.cursor.peek().is_some_and(|byte| byte > b' ') {
             return;
         }
         self.cursor.take_while(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n'));
     }
 
-    /// An object's fields as those of an event.
-    pub(super) fn event(&mut self) -> Result<Draft, Fault> {
+    /// Parses an object as the fields of an event.
+    pub(super) fn event(&mut self) -> Result<Draft, ParseError> {
         let mut draft = Draft::default();
         self.object(|json, name| {
             let start = json.cursor.at;
             let value = json.value(1)?;
-            draft.set(name, value).map_err(|message| Fault::event(start, message))
+            draft.set(name, value).map_err(|message| ParseError::event(start, message))
         })?;
         Ok(draft)
     }
 
-    /// Fails unless nothing but space is left.
-    pub(super) fn end(&mut self) -> Result<(), Fault> {
+    /// Fails unless only white space remains.
+    pub(super) fn end(&mut self) -> Result<(), ParseError> {
         self.skip_space();
         match self.cursor.peek() {
             None => Ok(()),
-            Some(_) => Err(Cursor::wrong(self.cursor.at, "expected nothing more")),
+            Some(_) => Err(Cursor::syntax_error(self.cursor.at, "expected nothing more")),
         }
     }
 
-    /// Any value; `depth` is how many lists and objects it stands in.
-    pub(super) fn value(&mut self, depth: usize) -> Result<Value, Fault> {
+    /// Parses any value. `depth` is the current nesting depth.
+    pub(super) fn value(&mut self, depth: usize) -> Result<Value, ParseError> {
         self.cursor.check_depth(depth)?;
         match self.cursor.peek() {
             Some(b'"') => {
@@ -68,7 +69,7 @@ impl<'a, 's> Json<'a, 's> {
         }
     }
 
-    fn word(&mut self, word: &str, value: Value) -> Result<Value, Fault> {
+    fn word(&mut self, word: &str, value: Value) -> Result<Value, ParseError> {
         for byte in word.bytes() {
             if !self.cursor.eat(byte) {
                 return Err(self.cursor.expected(word));
@@ -77,38 +78,38 @@ impl<'a, 's> Json<'a, 's> {
         Ok(value)
     }
 
-    fn number(&mut self) -> Result<Value, Fault> {
+    fn number(&mut self) -> Result<Value, ParseError> {
         let start = self.cursor.at;
-        let is_whole = self.number_grammar()?;
+        let is_integer = self.scan_number()?;
         let spelling = &self.cursor.text[start..self.cursor.at];
-        if is_whole && let Ok(int) = spelling.parse() {
+        if is_integer && let Ok(int) = spelling.parse() {
             return Ok(Value::Int(int));
         }
         Ok(Value::Number(self.scratch.text(spelling)))
     }
 
-    /// Takes a number and says whether it has neither fraction nor exponent.
-    fn number_grammar(&mut self) -> Result<bool, Fault> {
+    /// Consumes a number and returns whether it has neither a fraction nor an exponent.
+    fn scan_number(&mut self) -> Result<bool, ParseError> {
         let cursor = &mut self.cursor;
         cursor.eat(b'-');
-        // A zero stands alone: 01 is two values, and so an error further on.
+        // A leading zero ends the integer part, so 01 fails at the next token.
         if !cursor.eat(b'0') {
             digits(cursor)?;
         }
-        let mut is_whole = true;
+        let mut is_integer = true;
         if cursor.eat(b'.') {
-            is_whole = false;
+            is_integer = false;
             digits(cursor)?;
         }
         if cursor.eat(b'e') || cursor.eat(b'E') {
-            is_whole = false;
+            is_integer = false;
             let _sign = cursor.eat(b'+') || cursor.eat(b'-');
             digits(cursor)?;
         }
-        Ok(is_whole)
+        Ok(is_integer)
     }
 
-    fn string(&mut self) -> Result<Cow<'a, str>, Fault> {
+    fn string(&mut self) -> Result<Cow<'a, str>, ParseError> {
         let start = self.cursor.at;
         if !self.cursor.eat(b'"') {
             return Err(self.cursor.expected("a string"));
@@ -135,10 +136,12 @@ impl<'a, 's> Json<'a, 's> {
             return Ok(Cow::Borrowed(&quoted[1..quoted.len() - 1]));
         }
         let unescaped = serde_json::from_str(quoted);
-        unescaped.map(Cow::Owned).map_err(|_| Cursor::wrong(start, "a string with a bad escape"))
+        unescaped
+            .map(Cow::Owned)
+            .map_err(|_| Cursor::syntax_error(start, "a string with a bad escape"))
     }
 
-    fn list(&mut self, depth: usize) -> Result<Value, Fault> {
+    fn list(&mut self, depth: usize) -> Result<Value, ParseError> {
         let base = self.scratch.items.len();
         self.items(|json| {
             let item = json.value(depth + 1)?;
@@ -147,11 +150,11 @@ impl<'a, 's> Json<'a, 's> {
         Ok(self.scratch.list(base))
     }
 
-    /// An array; `item` is called before each item, which it takes.
+    /// Parses an array, calling `item` to consume each element.
     pub(super) fn items(
         &mut self,
-        mut item: impl FnMut(&mut Self) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
+        mut item: impl FnMut(&mut Self) -> Result<(), ParseError>,
+    ) -> Result<(), ParseError> {
         self.skip_space();
         if !self.cursor.eat(b'[') {
             return Err(self.cursor.expected("`[`"));
@@ -173,7 +176,7 @@ impl<'a, 's> Json<'a, 's> {
         }
     }
 
-    fn map(&mut self, depth: usize) -> Result<Value, Fault> {
+    fn map(&mut self, depth: usize) -> Result<Value, ParseError> {
         let base = self.scratch.items.len();
         self.object(|json, name| {
             let key = Value::Text(json.scratch.text(name));
@@ -184,11 +187,11 @@ impl<'a, 's> Json<'a, 's> {
         Ok(untagged(self.scratch.map(base)))
     }
 
-    /// An object; `field` is called with each name, before its value, which it takes.
+    /// Parses an object, calling `field` with each name to consume its value.
     fn object(
         &mut self,
-        mut field: impl FnMut(&mut Self, &str) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
+        mut field: impl FnMut(&mut Self, &str) -> Result<(), ParseError>,
+    ) -> Result<(), ParseError> {
         if !self.cursor.eat(b'{') {
             return Err(self.cursor.expected("`{`"));
         }
@@ -216,7 +219,7 @@ impl<'a, 's> Json<'a, 's> {
     }
 }
 
-fn digits(cursor: &mut Cursor<'_>) -> Result<(), Fault> {
+fn digits(cursor: &mut Cursor<'_>) -> Result<(), ParseError> {
     match cursor.take_while(|byte| byte.is_ascii_digit()) {
         "" => Err(cursor.expected("a digit")),
         _ => Ok(()),

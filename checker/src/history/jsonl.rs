@@ -1,17 +1,17 @@
-//! Our own recordings: one JSON object on each line, one line for each event.
+//! Rashomon's native history format: one JSON object per line and event.
 //!
 //! ```json
 //! {"index":0,"time":1200,"process":3,"type":"invoke","f":"write","key":"x","value":5,"node":"n1"}
 //! ```
 //!
-//! A recorder appends a line at a time, so a killed one leaves at most one cut-off line at the
-//! end. Lines are independent of each other, and so blocks of them are read in parallel.
+//! A recorder appends one line at a time, so killing it leaves at most one truncated line at the
+//! end. Lines are independent, so blocks of lines are parsed in parallel.
 
 use std::io::{self, Read, Write};
 
 use super::batch::Batch;
 use super::blocks::{self, Block, Piece, Pieces};
-use super::error::{Blame, Position, Problem, count_newlines};
+use super::error::{LocatedProblem, Position, Problem, count_newlines};
 use super::event::Event;
 use super::format::Format;
 use super::json::Json;
@@ -20,20 +20,20 @@ use super::plain::PlainLines;
 use super::printing::too_deep;
 use super::records::{self, Notation};
 use super::serial;
-use super::syntax::{Fault, FaultKind, MAX_DEPTH, Scratch, text};
+use super::syntax::{MAX_DEPTH, ParseError, ParseErrorKind, Scratch, text};
 
 /// Writes an event as one line, in a single write.
 ///
-/// Reading it back gives the same event (but for [`Event::line`], and for a key or error of
-/// `Some(Nil)`, which mean and are read back as none).
+/// The event round-trips, except that [`Event::line`] is not stored and a key or error of
+/// `Some(Nil)` is read back as `None`.
 ///
 /// # Errors
 ///
-/// What the writer fails with, and [`io::ErrorKind::InvalidInput`] for a value nested too deeply
-/// to be read back.
+/// Any error from `out`, or [`io::ErrorKind::InvalidInput`] if a value is nested too deeply to be
+/// read back.
 pub fn write_event(out: &mut (impl Write + ?Sized), event: &Event) -> io::Result<()> {
     let values = [Some(&event.value), event.key.as_ref(), event.error.as_ref()];
-    // The object of the line itself is one level.
+    // The event's own object counts as one nesting level.
     if values.into_iter().flatten().any(|value| 1 + serial::depth(value) > MAX_DEPTH) {
         return Err(too_deep());
     }
@@ -43,22 +43,25 @@ pub fn write_event(out: &mut (impl Write + ?Sized), event: &Event) -> io::Result
     out.write_all(&line)
 }
 
-/// Reads a whole stream, and gives out its batches in order.
-pub(super) fn read(stream: impl Read + Send, take: impl FnMut(Batch) + Send) -> Result<(), Blame> {
+/// Reads `stream` to its end and passes its batches to `take` in order.
+pub(super) fn read(
+    stream: impl Read + Send,
+    take: impl FnMut(Batch) + Send,
+) -> Result<(), LocatedProblem> {
     let mut pieces = Pieces::new(stream);
     let next = |used| pieces.next(used).map_err(|error| (None, Problem::Io(error)));
     let parse = |piece: &Piece| {
-        blocks::read_all(&piece.blocks, |block| read_block(piece, block)).map_err(|fault| {
-            let mut position = Position::of(&piece.bytes, fault.at);
+        blocks::read_all(&piece.blocks, |block| read_block(piece, block)).map_err(|error| {
+            let mut position = Position::of(&piece.bytes, error.at);
             position.line = position.line.saturating_add(piece.line - 1);
-            (Some(position), fault.problem(Format::Jsonl))
+            (Some(position), error.problem(Format::Jsonl))
         })
     };
     blocks::read_pieces(next, parse, take)
 }
 
 /// Reads a block of whole lines.
-fn read_block(piece: &Piece, block: &Block) -> Result<Batch, Fault> {
+fn read_block(piece: &Piece, block: &Block) -> Result<Batch, ParseError> {
     let bytes = &piece.bytes[block.range.clone()];
     let mut batch = Batch::with_capacity(block.newlines as usize + 1);
     let mut scratch = Scratch::new();
@@ -74,15 +77,15 @@ fn read_block(piece: &Piece, block: &Block) -> Result<Batch, Fault> {
         let newline = memchr::memchr(b'\n', &bytes[start..]);
         let end = newline.map_or(bytes.len(), |length| start + length);
         let line = &bytes[start..end];
-        // A newline ends what cannot be cut off.
-        let may_be_cut = newline.is_none();
+        // Only a line without a newline can be truncated.
+        let may_be_truncated = newline.is_none();
         if !line.trim_ascii_start().is_empty() {
-            match read_line(line, may_be_cut, number, &mut scratch, &mut batch) {
+            match read_line(line, may_be_truncated, number, &mut scratch, &mut batch) {
                 Ok(()) => {}
-                Err(fault) if may_be_cut && fault.kind == FaultKind::End => {
+                Err(error) if may_be_truncated && error.kind == ParseErrorKind::End => {
                     batch.cut_off = Some(number);
                 }
-                Err(fault) => return Err(fault.shifted(block.range.start + start)),
+                Err(error) => return Err(error.shifted(block.range.start + start)),
             }
         }
         number = number.saturating_add(1);
@@ -94,27 +97,27 @@ fn read_block(piece: &Piece, block: &Block) -> Result<Batch, Fault> {
 /// Adds the event on a line to `batch`, or counts the line as skipped.
 fn read_line(
     line: &[u8],
-    may_be_cut: bool,
+    may_be_truncated: bool,
     number: u32,
     scratch: &mut Scratch,
     batch: &mut Batch,
-) -> Result<(), Fault> {
-    let line = text(line, may_be_cut)?;
-    let mut read = |at: usize, is_alone: bool, batch: &mut Batch| {
+) -> Result<(), ParseError> {
+    let line = text(line, may_be_truncated)?;
+    let mut read = |at: usize, must_end_line: bool, batch: &mut Batch| {
         let mut json = Json::new(line, scratch);
         json.cursor.at = at;
         let draft = json.event()?;
-        if is_alone {
+        if must_end_line {
             json.end()?;
         }
-        batch.push_draft(draft, number).map_err(|message| Fault::event(at, message))
+        batch.push_draft(draft, number).map_err(|message| ParseError::event(at, message))
     };
     let start = line.len() - line.trim_ascii_start().len();
-    let Err(fault) = read(start, true, batch) else { return Ok(()) };
+    let Err(error) = read(start, true, batch) else { return Ok(()) };
     let records = records::split(line, Notation::Json, Some(&Mapping::default()))?;
     if records.cut_off.is_some() {
-        let kind = if may_be_cut { FaultKind::End } else { fault.kind };
-        return Err(Fault { kind, ..fault });
+        let kind = if may_be_truncated { ParseErrorKind::End } else { error.kind };
+        return Err(ParseError { kind, ..error });
     }
     if records.skipped.warning().is_some() {
         batch.skipped.add(number, line);
@@ -123,7 +126,7 @@ fn read_line(
 }
 
 /// Reads a file that is one array of events, of any layout.
-pub(super) fn read_array(text: &str) -> Result<Batch, Fault> {
+pub(super) fn read_array(text: &str) -> Result<Batch, ParseError> {
     let mut batch = Batch::with_capacity(0);
     let mut scratch = Scratch::new();
     let mut json = Json::new(text, &mut scratch);
@@ -132,7 +135,7 @@ pub(super) fn read_array(text: &str) -> Result<Batch, Fault> {
         let at = json.cursor.at;
         line = line.saturating_add(count_newlines(&text.as_bytes()[counted..at]));
         counted = at;
-        batch.push_draft(json.event()?, line).map_err(|message| Fault::event(at, message))
+        batch.push_draft(json.event()?, line).map_err(|message| ParseError::event(at, message))
     })?;
     json.end()?;
     Ok(batch)

@@ -1,9 +1,10 @@
-//! What Jepsen's formats leave to the reader: which values are errors, and which are keyed.
+//! Resolves two ambiguities in Jepsen's formats: which values are errors, and which contain a key.
 //!
-//! Jepsen's `independent` tests run many objects at once and write every value as `[key value]`.
-//! Once printed, that cannot be told from a list of two, such as the `[old new]` of a
-//! compare-and-set; so it is lifted into [`Event::key`](super::Event::key) only when told, or when
-//! evident. What is evident shows only at the end, so rows are held back until it cannot be.
+//! Jepsen's `independent` tests run many objects at once and write every value as `[key value]`. In
+//! a file, that looks like any two-element list, such as the `[old new]` of a compare-and-set. The
+//! key is therefore moved to [`Event::key`](super::Event::key) only on request, or if the whole
+//! history clearly has this form. That is known only at the end, so rows are buffered until it is
+//! ruled out.
 
 use rustc_hash::FxHashMap;
 
@@ -12,96 +13,98 @@ use super::event::EventType;
 use super::format::Format;
 use super::intern::ValueId;
 
-/// The functions whose invocations take no argument, so that a value there must be a key.
+/// Read functions. Their invocations take no argument, so a value there must be a key.
 const READS: [&str; 3] = ["read", "get", "r"];
 
-/// What each client's pending invocation asked for.
+/// The argument or key of each client's pending invocation.
 type Pending = FxHashMap<u64, ValueId>;
 
-/// A line and what is wrong with it.
-pub(super) type Complaint = (u32, String);
+/// A line number and an error message.
+pub(super) type LineError = (u32, String);
 
-/// Settles errors and keys of rows that pass through, in the order of the file.
+/// Extracts errors and keys from the values of rows, in file order.
 #[derive(Debug)]
 pub(super) struct Keys {
-    /// The arguments of pending operations, if errors may stand in place of results.
+    /// Arguments of pending operations; `None` unless the format may put errors in the value field.
     arguments: Option<Pending>,
-    lifting: Lifting,
+    mode: KeyMode,
 }
 
 #[derive(Debug)]
-enum Lifting {
+enum KeyMode {
     /// Values stay as they are.
     Never,
     /// All client values are `[key value]`.
-    Always(Lifter),
-    /// They may be: these rows wait for what shows.
-    Perhaps { evidence: Evidence, held: Vec<Row> },
-    /// They should be, and are not.
-    Failed(Complaint),
+    Always(KeyExtractor),
+    /// Values may be `[key value]`. Rows are buffered until that is decided.
+    Undecided { detector: KeyDetector, buffered: Vec<Row> },
+    /// Values were declared to be `[key value]`, but one is not.
+    Failed(LineError),
 }
 
 impl Keys {
-    /// For a file of this format, where somebody may have told whether values are `[key value]`.
+    /// Creates the filter. `are_keyed` states whether values are `[key value]`; `None` means
+    /// detect.
     pub(super) fn new(format: Format, are_keyed: Option<bool>) -> Self {
         Keys {
-            arguments: format.is_jepsens().then(Pending::default),
-            lifting: match are_keyed {
-                Some(true) => Lifting::Always(Lifter::default()),
-                // The binary form is only ours, and comes back as it was written.
+            arguments: format.is_jepsen_style().then(Pending::default),
+            mode: match are_keyed {
+                Some(true) => KeyMode::Always(KeyExtractor::default()),
+                // The binary format always has explicit keys and must round-trip unchanged.
                 None if format != Format::Rash => {
-                    Lifting::Perhaps { evidence: Evidence::default(), held: Vec::new() }
+                    KeyMode::Undecided { detector: KeyDetector::default(), buffered: Vec::new() }
                 }
-                Some(false) | None => Lifting::Never,
+                Some(false) | None => KeyMode::Never,
             },
         }
     }
 
-    /// Takes the next rows, and leaves those that are settled.
-    pub(super) fn settle(&mut self, rows: &mut Vec<Row>, tables: &Tables) {
+    /// Processes the next rows. On return, `rows` holds those that can be forwarded.
+    pub(super) fn filter_rows(&mut self, rows: &mut Vec<Row>, tables: &Tables) {
         if let Some(arguments) = &mut self.arguments {
-            rows.iter_mut().for_each(|row| settle_error(row, arguments, tables));
+            rows.iter_mut().for_each(|row| extract_error(row, arguments, tables));
         }
-        match &mut self.lifting {
-            Lifting::Never => {}
-            Lifting::Failed(_) => rows.clear(),
-            Lifting::Always(lifter) => {
-                if let Err(complaint) = lifter.lift(rows, tables) {
+        match &mut self.mode {
+            KeyMode::Never => {}
+            KeyMode::Failed(_) => rows.clear(),
+            KeyMode::Always(extractor) => {
+                if let Err(error) = extractor.extract(rows, tables) {
                     rows.clear();
-                    self.lifting = Lifting::Failed(complaint);
+                    self.mode = KeyMode::Failed(error);
                 }
             }
-            Lifting::Perhaps { evidence, held } => {
-                let are_possible = rows.iter().all(|row| evidence.allows(row, tables));
-                held.append(rows);
-                if !are_possible {
-                    std::mem::swap(rows, held);
-                    self.lifting = Lifting::Never;
+            KeyMode::Undecided { detector, buffered } => {
+                let may_be_keyed = rows.iter().all(|row| detector.allows(row, tables));
+                buffered.append(rows);
+                if !may_be_keyed {
+                    std::mem::swap(rows, buffered);
+                    self.mode = KeyMode::Never;
                 }
             }
         }
     }
 
-    /// The rows that were held back until the end.
-    pub(super) fn finish(self, tables: &Tables) -> Result<Vec<Row>, Complaint> {
-        match self.lifting {
-            Lifting::Never | Lifting::Always(_) => Ok(Vec::new()),
-            Lifting::Failed(complaint) => Err(complaint),
-            Lifting::Perhaps { evidence, mut held } => {
-                if evidence.has_keyed_read {
-                    Lifter::default().lift(&mut held, tables)?;
+    /// Returns the rows that are still buffered at the end of the file.
+    pub(super) fn finish(self, tables: &Tables) -> Result<Vec<Row>, LineError> {
+        match self.mode {
+            KeyMode::Never | KeyMode::Always(_) => Ok(Vec::new()),
+            KeyMode::Failed(error) => Err(error),
+            KeyMode::Undecided { detector, mut buffered } => {
+                if detector.has_keyed_read {
+                    KeyExtractor::default().extract(&mut buffered, tables)?;
                 }
-                Ok(held)
+                Ok(buffered)
             }
         }
     }
 }
 
-/// Moves the error out of the value of a failed or unsure completion.
+/// Moves the error out of the value of a failed or indeterminate completion.
 ///
-/// Knossos repeats the argument there, old Jepsens say why (`:info :write :timed-out`). Neither is
-/// a result, so any text that differs from the argument is taken as the reason.
-fn settle_error(row: &mut Row, arguments: &mut Pending, tables: &Tables) {
+/// Knossos repeats the argument there, while old Jepsen versions put the reason there (`:info
+/// :write :timed-out`). Neither is a result, so any text that differs from the argument is treated
+/// as the error.
+fn extract_error(row: &mut Row, arguments: &mut Pending, tables: &Tables) {
     let Some(client) = row.client() else { return };
     match row.kind {
         EventType::Invoke => {
@@ -120,16 +123,16 @@ fn settle_error(row: &mut Row, arguments: &mut Pending, tables: &Tables) {
     }
 }
 
-/// Lifts the keys of independent objects out of all client values.
+/// Moves the key of each client's `[key value]` pair to the row's key field.
 ///
-/// Every invocation must be a `[key value]`; a completion without a value has its invocation's key.
+/// Every invocation must be such a pair. A completion without one inherits its invocation's key.
 #[derive(Debug, Default)]
-struct Lifter {
-    asked: Pending,
+struct KeyExtractor {
+    pending_keys: Pending,
 }
 
-impl Lifter {
-    fn lift(&mut self, rows: &mut [Row], tables: &Tables) -> Result<(), Complaint> {
+impl KeyExtractor {
+    fn extract(&mut self, rows: &mut [Row], tables: &Tables) -> Result<(), LineError> {
         for row in rows {
             let Some(key) = self.key(row, tables)? else { continue };
             if let Some((_, value)) = pair(row.value, tables) {
@@ -140,8 +143,8 @@ impl Lifter {
         Ok(())
     }
 
-    /// The key in a row's value; none where there is nothing to lift.
-    fn key(&mut self, row: &Row, tables: &Tables) -> Result<Option<ValueId>, Complaint> {
+    /// Returns the key to extract for `row`, or `None` if there is nothing to extract.
+    fn key(&mut self, row: &Row, tables: &Tables) -> Result<Option<ValueId>, LineError> {
         let Some(client) = row.client().filter(|_| row.key == ValueId::NIL) else {
             return Ok(None);
         };
@@ -150,37 +153,40 @@ impl Lifter {
         if row.kind == EventType::Invoke {
             let Some(key) = own else {
                 let f = tables.names.get(row.f);
-                return Err((row.line, format!("{f} {} is no [key value]", value(row.value))));
+                return Err((
+                    row.line,
+                    format!("{f} {} is not a [key value] pair", value(row.value)),
+                ));
             };
-            self.asked.insert(client, key);
+            self.pending_keys.insert(client, key);
             return Ok(Some(key));
         }
-        match (own, self.asked.remove(&client)) {
-            (Some(own), Some(asked)) if own != asked => {
-                let (own, asked) = (value(own), value(asked));
-                Err((row.line, format!("key {own} completes an operation on key {asked}")))
+        match (own, self.pending_keys.remove(&client)) {
+            (Some(own), Some(invoked)) if own != invoked => {
+                let (own, invoked) = (value(own), value(invoked));
+                Err((row.line, format!("key {own} completes an operation on key {invoked}")))
             }
-            (own, asked) => Ok(own.or(asked)),
+            (own, invoked) => Ok(own.or(invoked)),
         }
     }
 }
 
-/// Whether the values are evidently `[key value]`.
+/// Detects whether the values are `[key value]` pairs.
 ///
-/// They are if that is possible throughout (every invocation and every answer is a pair, and the keys of
-/// both are the same), if each compare-and-set has its `[old new]` inside the pair, and if some read was
-/// invoked with `[key nil]`: a read of a single object takes no argument.
+/// Three conditions must hold. Every invocation and every non-nil result is a pair, with matching
+/// keys. Every compare-and-set has its `[old new]` inside the pair. Some read is invoked with `[key
+/// nil]`, whereas a read of a single object takes no argument.
 #[derive(Debug, Default)]
-struct Evidence {
-    lifter: Lifter,
+struct KeyDetector {
+    extractor: KeyExtractor,
     has_keyed_read: bool,
 }
 
-impl Evidence {
+impl KeyDetector {
     fn allows(&mut self, row: &Row, tables: &Tables) -> bool {
-        let is_answer = row.kind == EventType::Ok && row.client().is_some();
-        self.lifter.key(row, tables).is_ok()
-            && (!is_answer || row.value == ValueId::NIL || pair(row.value, tables).is_some())
+        let is_ok = row.kind == EventType::Ok && row.client().is_some();
+        self.extractor.key(row, tables).is_ok()
+            && (!is_ok || row.value == ValueId::NIL || pair(row.value, tables).is_some())
             && (row.kind != EventType::Invoke
                 || row.client().is_none()
                 || self.allows_invocation(row, tables))

@@ -1,35 +1,35 @@
-//! Logs of Jepsen: one operation on a line, written for people.
+//! Reader for Jepsen's human-readable logs, which have one event per line.
 //!
-//! Jepsen's own `history.txt` is `process type f value [error]` in EDN, with tabs or blanks between; its
-//! `jepsen.log` has the same behind a time, a thread and `jepsen.util:`, among lines of others.
-//! Porcupine's etcd recordings are such logs of 2014, behind `INFO  jepsen.util - `. There is
-//! neither time nor index: the order of the lines is the order of the events.
+//! A line of `history.txt` is `process type f value [error]` in EDN, separated by tabs or spaces.
+//! `jepsen.log` has the same after a time, a thread and `jepsen.util:`, mixed with other log lines.
+//! Porcupine's etcd recordings are such logs from 2014, with the prefix `INFO  jepsen.util - `.
+//! Events have no time or index, so line order is event order.
 
 use super::batch::Batch;
 use super::draft::Draft;
 use super::edn::Edn;
 use super::error::Warning;
 use super::event::{Event, EventType, Process};
-use super::foreign::{self, integer};
+use super::mapped::{self, integer};
 use super::mapping::Mapping;
 use super::records::{Record, Records};
-use super::syntax::{Cursor, Fault, Scratch};
+use super::syntax::{Cursor, ParseError, Scratch};
 use super::value::Value;
 
-/// What stands before every operation of Porcupine's recordings.
+/// Prefix of every event in Porcupine's etcd recordings.
 const ETCD_PREFIX: &str = "INFO  jepsen.util - ";
-/// What a logger puts right before an operation.
+/// Logger names that directly precede an event.
 const LOGGERS: [&str; 4] = ["jepsen.util - ", "jepsen.util: ", "jepsen.print - ", "jepsen.print: "];
 const LEVELS: [&str; 6] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
 
-/// What a line is about.
+/// Classification of a log line.
 enum Line<'a> {
     Blank,
-    /// An operation, and where in the line it begins.
+    /// An event: its byte offset in the line, and its text.
     Operation(usize, &'a str),
-    /// Something that another part of the program logged.
-    Foreign,
-    /// No line of a log, or the rest of a message that began above.
+    /// A log message from another component.
+    Message,
+    /// Unrecognised text, or the continuation of a multi-line message.
     Other,
 }
 
@@ -38,7 +38,8 @@ impl<'a> Line<'a> {
         if line.is_empty() {
             return Line::Blank;
         }
-        // Each search has a high fixed cost, and no line of a `history.txt` needs one.
+        // Substring searches have a high fixed cost, so skip them if the line has no `j`, as is
+        // typical of `history.txt`.
         let loggers =
             if memchr::memchr(b'j', line.as_bytes()).is_some() { &LOGGERS[..] } else { &[] };
         let logged = loggers.iter().find_map(|logger| Some(line.find(logger)? + logger.len()));
@@ -55,18 +56,19 @@ impl<'a> Line<'a> {
         }
         let mut words = line.split_ascii_whitespace().take(4);
         if logged.is_none() && words.any(|word| LEVELS.contains(&word)) {
-            return Line::Foreign;
+            return Line::Message;
         }
         Line::Other
     }
 }
 
-/// Whether a line begins with a process and a type: `3 :invoke`, `:nemesis :info`, `3 invoke`.
+/// Returns whether `line` starts with a process and a type, such as `3 :invoke`, `:nemesis :info`
+/// or `3 invoke`.
 pub(super) fn is_operation(line: &str) -> bool {
     let mut words = line.split_ascii_whitespace();
     let (process, kind) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     let is_client = process.bytes().all(|byte| byte.is_ascii_digit());
-    // A map that takes several lines has one `:type :invoke`.
+    // `:type :invoke` is a line of a multi-line EDN map, not a named process.
     let is_named = process.starts_with(':') && process != ":type";
     match kind.strip_prefix(':') {
         Some(kind) => EventType::from_any_case(kind).is_some() && (is_client || is_named),
@@ -79,7 +81,8 @@ pub(super) fn is_operation(line: &str) -> bool {
     }
 }
 
-/// Whether a line has the type of an event among its first words, as a damaged operation does.
+/// Returns whether `line` has an event type among its first words or columns, which suggests a
+/// damaged event.
 fn looks_like_operation(line: &str) -> bool {
     let is_type = |word: &str| matches!(word, ":invoke" | ":ok" | ":fail" | ":info" | "invoke");
     let is_column = |cell: &str| EventType::from_word(cell).is_some();
@@ -87,62 +90,64 @@ fn looks_like_operation(line: &str) -> bool {
         || line.split('\t').skip(1).any(|cell| is_type(cell) || is_column(cell))
 }
 
-/// Whether a text is a log, judged by its beginning; and if so, whether it is one of Porcupine's.
+/// Returns `None` if `head` is not a Jepsen log, and otherwise whether it is one of Porcupine's
+/// etcd recordings.
 pub(super) fn recognise(head: &str) -> Option<bool> {
     let is_operation = |line: &&str| matches!(Line::of(line.trim_end()), Line::Operation(..));
     head.lines().find(is_operation).map(|line| line.starts_with(ETCD_PREFIX))
 }
 
-/// Reads a whole file, and says what is odd about it.
-pub(super) fn read(text: &str) -> Result<(Batch, Vec<Warning>), Fault> {
+/// Parses a whole log and returns its events and any warnings.
+pub(super) fn read(text: &str) -> Result<(Batch, Vec<Warning>), ParseError> {
     let mut batch = Batch::with_capacity(0);
     let mut scratch = Scratch::new();
-    let mut first_other = None;
+    let mut first_unrecognised = None;
     let mut in_message = false;
     let mut unterminated = None;
     let mut offset = 0;
     for (number, line) in (1u32..).zip(text.split_inclusive('\n')) {
         let is_terminated = line.ends_with('\n');
         let content = line.trim_end();
-        let is_foreign = match Line::of(content) {
+        let is_message = match Line::of(content) {
             Line::Blank => in_message,
             Line::Operation(start, operation) => {
                 match read_operation(operation, number, is_terminated, &mut scratch) {
                     Ok(event) => batch.push(event),
                     Err(_) if !is_terminated => batch.cut_off = Some(number),
-                    Err(fault) => return Err(fault.shifted(offset + start)),
+                    Err(error) => return Err(error.shifted(offset + start)),
                 }
-                // Without its newline, a number may have lost digits; a bracket has lost nothing.
+                // Without a newline, a trailing number may have lost digits. A closing bracket or
+                // quote shows that the value is complete.
                 let is_closed = content.ends_with([']', ')', '}', '"']);
-                let is_whole = is_terminated || is_closed || batch.cut_off.is_some();
-                unterminated = (!is_whole).then_some(Warning::Unterminated { line: number });
+                let is_complete = is_terminated || is_closed || batch.cut_off.is_some();
+                unterminated = (!is_complete).then_some(Warning::Unterminated { line: number });
                 false
             }
-            Line::Foreign => true,
+            Line::Message => true,
             Line::Other if in_message => true,
             Line::Other if !is_terminated => {
                 batch.cut_off = Some(number);
                 false
             }
             Line::Other if looks_like_operation(content) || content.contains('\0') => {
-                return Err(no_operation(offset));
+                return Err(expected_operation(offset));
             }
-            // The rest of an error of several lines, or the output of a test runner.
+            // Probably the rest of a multi-line error, or the output of a test runner.
             Line::Other => {
-                first_other.get_or_insert(offset);
+                first_unrecognised.get_or_insert(offset);
                 batch.skipped.add(number, content);
                 false
             }
         };
-        if is_foreign && !content.is_empty() {
+        if is_message && !content.is_empty() {
             batch.skipped.add(number, content);
         }
-        in_message = is_foreign;
+        in_message = is_message;
         offset += line.len();
     }
-    match first_other {
+    match first_unrecognised {
         Some(at) if batch.rows.iter().all(|row| row.kind != EventType::Invoke) => {
-            Err(no_operation(at))
+            Err(expected_operation(at))
         }
         _ => Ok((batch, Vec::from_iter(unterminated))),
     }
@@ -150,7 +155,10 @@ pub(super) fn read(text: &str) -> Result<(Batch, Vec<Warning>), Fault> {
 
 /// Reads a whole file, and applies `mapping` to the columns `process`, `type`, `f`, `value` and
 /// `error`.
-pub(super) fn read_mapped(text: &str, mapping: &Mapping) -> Result<(Batch, Vec<Warning>), Fault> {
+pub(super) fn read_mapped(
+    text: &str,
+    mapping: &Mapping,
+) -> Result<(Batch, Vec<Warning>), ParseError> {
     let (Batch { rows, tables, skipped, cut_off, .. }, mut warnings) = read(text)?;
     let ends = memchr::memchr_iter(b'\n', text.as_bytes());
     let starts: Vec<usize> = std::iter::once(0).chain(ends.map(|end| end + 1)).collect();
@@ -171,49 +179,51 @@ pub(super) fn read_mapped(text: &str, mapping: &Mapping) -> Result<(Batch, Vec<W
     };
     let all = rows.iter().map(|row| record(tables.event(row))).collect();
     let records = Records { all, skipped, cut_off, ..Records::default() };
-    let (batch, more) = foreign::read(records, mapping, true)?;
+    let (batch, more) = mapped::read(records, mapping, true)?;
     warnings.extend(more);
     Ok((batch, warnings))
 }
 
-fn no_operation(at: usize) -> Fault {
-    Cursor::wrong(at, "expected a process, a type, an f and a value, with blanks between")
+fn expected_operation(at: usize) -> ParseError {
+    Cursor::syntax_error(at, "expected a process, a type, an f and a value, separated by spaces")
 }
 
-/// The event that a line tells, and that it has no index.
+/// Parses one event. The flag is whether it has an index, which is never the case in a log.
 fn read_operation(
     text: &str,
     line: u32,
-    is_whole: bool,
+    is_complete: bool,
     scratch: &mut Scratch,
-) -> Result<(Event, bool), Fault> {
+) -> Result<(Event, bool), ParseError> {
     let mut draft = Draft::default();
     let mut edn = Edn::new(text, scratch);
     for name in ["process", "type", "f", "value"] {
         edn.skip(1)?;
         let start = edn.cursor.at;
-        let is_left_out = is_whole && name == "value" && edn.cursor.peek().is_none();
-        let value = if is_left_out { Value::Nil } else { edn.form(1)? };
-        draft.set(name, value).map_err(|message| Fault::event(start, message))?;
+        let is_omitted = is_complete && name == "value" && edn.cursor.peek().is_none();
+        let value = if is_omitted { Value::Nil } else { edn.form(1)? };
+        draft.set(name, value).map_err(|message| ParseError::event(start, message))?;
     }
     edn.skip(1)?;
     let end = edn.cursor.at;
     let rest = &text[end..];
     if !rest.is_empty() {
-        draft.set("error", error(rest, scratch)).map_err(|message| Fault::event(0, message))?;
+        draft
+            .set("error", parse_error_column(rest, scratch))
+            .map_err(|message| ParseError::event(0, message))?;
     }
-    let (event, has_index) = draft.finish(line).map_err(|message| Fault::event(0, message))?;
+    let (event, has_index) = draft.finish(line).map_err(|message| ParseError::event(0, message))?;
     let is_call = event.kind == EventType::Invoke && matches!(event.process, Process::Client(_));
     if is_call && !rest.is_empty() {
         let message = "an invocation has a fifth column, after process, type, f and value; if the \
                        columns are others, name them in a header line: process, type, f, key, value";
-        return Err(Fault::event(end, message.to_owned()));
+        return Err(ParseError::event(end, message.to_owned()));
     }
     Ok((event, has_index))
 }
 
-/// An error is a form if it is one, and otherwise whatever somebody wrote.
-fn error(rest: &str, scratch: &mut Scratch) -> Value {
+/// Parses the error column as an EDN form, falling back to plain text.
+fn parse_error_column(rest: &str, scratch: &mut Scratch) -> Value {
     let mut edn = Edn::new(rest, scratch);
     match edn.form(1) {
         Ok(form) if edn.cursor.at == rest.len() => form,

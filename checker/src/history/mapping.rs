@@ -1,8 +1,8 @@
-//! Records of other programs: where each has what an event needs.
+//! Field mappings for histories recorded by other tools.
 //!
-//! Every team names its fields its own way. A [`Mapping`] says where to look, as text:
-//! `process=client,value=Input.value` takes the process from `client` and the value from `value` inside
-//! `Input`. Fields that are not named are looked for under their own name.
+//! A [`Mapping`] describes where each event field is found in a record. For example,
+//! `process=client,value=Input.value` takes the process from `client` and the value from `value`
+//! inside `Input`. Fields that are not mapped are looked up under their standard name.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,7 +12,7 @@ use super::event::EventType;
 use super::time::Unit;
 use super::value::Value;
 
-/// What an event or an operation consists of.
+/// A field of an event or operation record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Field {
     Index,
@@ -24,11 +24,11 @@ pub(super) enum Field {
     Value,
     Node,
     Error,
-    /// When an operation was invoked, where a record is a whole operation.
+    /// Invocation time, in records that hold a whole operation.
     Call,
-    /// When it returned.
+    /// Completion time, in records that hold a whole operation.
     Return,
-    /// What it returned, where `value` is only its argument.
+    /// The result, in records whose `value` is only the argument.
     Output,
 }
 
@@ -52,43 +52,43 @@ impl Field {
         Self::ALL[self as usize].1
     }
 
-    /// Returns the field of an event that is called `name` in any letter case.
+    /// Returns the event field called `name`, ignoring case.
     pub(super) fn of_event(name: &str) -> Option<Self> {
         let mut fields = Self::ALL[..Field::Call as usize].iter();
         fields.find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(field, _)| *field)
     }
 }
 
-/// Where records have their fields, and what their words mean.
+/// Maps the field names, functions and types of third-party records to Rashomon's.
 ///
 /// Parts are separated by commas:
 ///
 /// | part | meaning |
 /// |---|---|
 /// | `process=client` | the field `process` is called `client` |
-/// | `value=Input.value` | it is inside another one |
-/// | `key=id\|name` | the first of these that there is |
-/// | `value=old+new` | a list of both, as `cas` needs it |
-/// | `get=0`, `invoke=start` | a function or type that is written in another way |
+/// | `value=Input.value` | a nested field |
+/// | `key=id\|name` | the first of these fields that is present |
+/// | `value=old+new` | a list of both fields, as needed for `cas` |
+/// | `get=0`, `invoke=start` | an alias for a function or type |
 /// | `time-unit=ms` | numeric times are in `s`, `ms`, `us` or `ns` |
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mapping {
     text: String,
-    fields: Vec<(Field, Vec<Place>)>,
-    /// Our word, and what stands for it.
-    words: Vec<(Arc<str>, String)>,
+    fields: Vec<(Field, Vec<Source>)>,
+    /// Aliases of functions and types, as pairs of standard name and recorded name.
+    aliases: Vec<(Arc<str>, String)>,
     /// The unit of numeric times, if it is given.
     pub(super) unit: Option<Unit>,
 }
 
-/// Where a field is: the values at these paths, as a list if there are several.
-type Place = Vec<Path>;
+/// Source of a field's value: one path, or several whose values form a list.
+type Source = Vec<Path>;
 type Path = Vec<String>;
 
-/// A text that is no mapping.
+/// Error from parsing an invalid [`Mapping`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is no part of a mapping; write for instance process=client,value=Input.value,time-unit=ms"
+    "`{0}` is not a valid mapping; for example, write process=client,value=Input.value,time-unit=ms"
 )]
 pub struct ParseMappingError(String);
 
@@ -98,27 +98,27 @@ impl FromStr for Mapping {
     fn from_str(text: &str) -> Result<Self, ParseMappingError> {
         let mut mapping = Mapping { text: text.to_owned(), ..Mapping::default() };
         for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-            let wrong = || ParseMappingError(part.to_owned());
-            let (ours, theirs) = part.split_once('=').ok_or_else(wrong)?;
-            let (ours, theirs) = (ours.trim(), theirs.trim());
-            if ours.is_empty() || theirs.is_empty() {
-                return Err(wrong());
+            let invalid = || ParseMappingError(part.to_owned());
+            let (standard, recorded) = part.split_once('=').ok_or_else(invalid)?;
+            let (standard, recorded) = (standard.trim(), recorded.trim());
+            if standard.is_empty() || recorded.is_empty() {
+                return Err(invalid());
             }
-            match Field::ALL.iter().find(|(_, name)| *name == ours) {
-                Some((field, _)) => mapping.fields.push((*field, places(theirs))),
-                None if ours == "time-unit" => {
-                    mapping.unit = Some(Unit::named(theirs).ok_or_else(wrong)?);
+            match Field::ALL.iter().find(|(_, name)| *name == standard) {
+                Some((field, _)) => mapping.fields.push((*field, sources(recorded))),
+                None if standard == "time-unit" => {
+                    mapping.unit = Some(Unit::named(recorded).ok_or_else(invalid)?);
                 }
-                None => mapping.words.push((Arc::from(ours), theirs.to_owned())),
+                None => mapping.aliases.push((Arc::from(standard), recorded.to_owned())),
             }
         }
         Ok(mapping)
     }
 }
 
-fn places(text: &str) -> Vec<Place> {
+fn sources(text: &str) -> Vec<Source> {
     let path = |path: &str| path.split('.').map(|step| step.trim().to_owned()).collect();
-    text.split('|').map(|place| place.split('+').map(path).collect()).collect()
+    text.split('|').map(|source| source.split('+').map(path).collect()).collect()
 }
 
 impl fmt::Display for Mapping {
@@ -128,56 +128,59 @@ impl fmt::Display for Mapping {
 }
 
 impl Mapping {
-    /// That of Porcupine's `Operation`, written as JSON by Go. What `Input` and `Output` are is up to its
-    /// users; these are the names that most of them choose.
+    /// Returns the mapping for Porcupine's `Operation` serialised to JSON by Go. `Input` and
+    /// `Output` are user-defined, so the most common field names are tried.
     pub(super) fn of_porcupine() -> Self {
         let text = "process=ClientId,call=Call,return=Return,\
                     f=Input.Op|Input.op|Input.F|Input.f|Input.Type|Input.type|Input.Kind|Input.kind,\
                     key=Input.Key|Input.key,value=Input.Value|Input.value|Input.Val|Input.val,\
                     output=Output.Value|Output.value|Output.Val|Output.val|Output,\
                     error=Output.Err|Output.err|Output.Error|Output.error";
-        text.parse().expect("its own text")
+        text.parse().expect("the built-in mapping is valid")
     }
 
-    /// That of the operations of etcd's robustness tests, whose requests and responses the model `etcd` understands.
+    /// Returns the mapping for etcd's robustness tests. The `etcd` model interprets the requests
+    /// and responses.
     pub(super) fn of_etcd() -> Self {
         let text = "process=ClientId,call=Call,return=Return,f=Input.Type,key=none,output=Output,error=Output.Error,\
                     value=Input.Range|Input.Txn|Input.LeaseGrant|Input.LeaseRevoke|Input.Defragment|Input.Compact";
-        text.parse().expect("its own text")
+        text.parse().expect("the built-in mapping is valid")
     }
 
-    fn places(&self, field: Field) -> Option<&[Place]> {
-        self.fields.iter().find(|(mapped, _)| *mapped == field).map(|(_, places)| &places[..])
+    fn sources(&self, field: Field) -> Option<&[Source]> {
+        self.fields.iter().find(|(mapped, _)| *mapped == field).map(|(_, sources)| &sources[..])
     }
 
-    /// Whether the mapping says where `field` is, or that there is none.
-    pub(super) fn names(&self, field: Field) -> bool {
-        self.places(field).is_some()
+    /// Returns whether `field` is mapped, either to a path or to `none`.
+    pub(super) fn maps(&self, field: Field) -> bool {
+        self.sources(field).is_some()
     }
 
-    /// Whether the mapping gives the unit of times.
+    /// Returns whether the mapping gives the unit of times.
     pub(crate) fn has_unit(&self) -> bool {
         self.unit.is_some()
     }
 
-    /// Whether the name of `field` belongs to the function, as `type` does after `f=type`.
-    fn is_taken(&self, field: Field) -> bool {
-        let mut paths = self.places(Field::F).into_iter().flatten().flatten();
+    /// Returns whether the name of `field` is used for the function, as `type` is after `f=type`.
+    fn is_used_for_function(&self, field: Field) -> bool {
+        let mut paths = self.sources(Field::F).into_iter().flatten().flatten();
         paths.any(|path| matches!(&path[..], [name] if name.eq_ignore_ascii_case(field.name())))
     }
 
-    /// Whether all fields and words have their own names.
+    /// Returns whether the mapping has no fields and no aliases.
     pub(super) fn is_empty(&self) -> bool {
-        self.fields.is_empty() && self.words.is_empty()
+        self.fields.is_empty() && self.aliases.is_empty()
     }
 
-    /// Returns the innermost name under which records have `field`.
-    pub(super) fn last_step(&self, field: Field) -> &str {
-        let step = self.places(field).and_then(|places| places.first()?.first()?.last());
+    /// Returns the last component of the first path for `field`, or its standard name if it is not
+    /// mapped.
+    pub(super) fn field_name(&self, field: Field) -> &str {
+        let step = self.sources(field).and_then(|sources| sources.first()?.first()?.last());
         step.map_or(field.name(), String::as_str)
     }
 
-    /// Fails if some field is mapped to a path that none of `records` has. `none` is no path.
+    /// Fails if a field is mapped to a path that none of `records` has. The path `none` is always
+    /// accepted.
     pub(super) fn check_paths<'v>(
         &self,
         records: &(impl Iterator<Item = &'v Value> + Clone),
@@ -186,9 +189,9 @@ impl Mapping {
             let has = |record| path.iter().try_fold(record, |it, step| member(it, step)).is_some();
             path == &["none"] || records.clone().any(has)
         };
-        for (field, places) in &self.fields {
-            if !places.iter().any(|place| place.iter().all(exists)) {
-                let missing = places.iter().flatten().filter(|path| !exists(path));
+        for (field, sources) in &self.fields {
+            if !sources.iter().any(|source| source.iter().all(exists)) {
+                let missing = sources.iter().flatten().filter(|path| !exists(path));
                 let missing: Vec<_> = missing.map(|path| path.join(".")).collect();
                 let (field, missing) = (field.name(), missing.join("` or `"));
                 return Err(format!(
@@ -200,18 +203,18 @@ impl Mapping {
         Ok(())
     }
 
-    /// Calls `visit` with the path of each field of `value` that holds something and is not used.
+    /// Calls `visit` with the path of each non-nil field of `value` that the mapping does not use.
     /// `outer` is the path of `value` in its record.
     pub(super) fn unused(&self, value: &Value, outer: &[&str], visit: &mut dyn FnMut(&str)) {
         let Value::Map(pairs) = value else { return };
         for (name, value) in pairs.iter().filter(|(_, value)| !value.is_nil()) {
             let Some(name) = name.as_text() else { continue };
-            let is_own = |(_, own): &(Field, &str)| own.eq_ignore_ascii_case(name);
-            if outer.is_empty() && Field::ALL.iter().any(is_own) {
+            let is_standard = |(_, standard): &(Field, &str)| standard.eq_ignore_ascii_case(name);
+            if outer.is_empty() && Field::ALL.iter().any(is_standard) {
                 continue;
             }
             let here = [outer, &[name]].concat();
-            let paths = self.fields.iter().flat_map(|(_, places)| places.iter().flatten());
+            let paths = self.fields.iter().flat_map(|(_, sources)| sources.iter().flatten());
             let leads_here =
                 |path: &&Path| path.iter().zip(&here).all(|(a, b)| a.eq_ignore_ascii_case(b));
             match paths.filter(leads_here).map(Vec::len).min() {
@@ -222,46 +225,48 @@ impl Mapping {
         }
     }
 
-    /// Returns the type of event that `theirs` stands for.
-    pub(super) fn kind(&self, theirs: Value) -> Option<EventType> {
-        self.word(theirs).as_text().and_then(EventType::from_any_case)
+    /// Returns the event type that `recorded` maps to.
+    pub(super) fn kind(&self, recorded: Value) -> Option<EventType> {
+        self.translate(recorded).as_text().and_then(EventType::from_any_case)
     }
 
-    /// The value of a field in a record; `None` if there is none, or nothing.
+    /// Returns the value of `field` in `record`, or `None` if it is missing or nil.
     pub(super) fn get(&self, record: &Value, field: Field) -> Option<Value> {
-        match self.places(field) {
-            Some(places) => places.iter().find_map(|place| at_place(record, place)),
-            None if self.is_taken(field) => None,
+        match self.sources(field) {
+            Some(sources) => sources.iter().find_map(|source| value_at(record, source)),
+            None if self.is_used_for_function(field) => None,
             None => member(record, field.name()).cloned(),
         }
         .filter(|value| !value.is_nil())
     }
 
-    /// Our word for theirs, of a function or a type.
-    pub(super) fn word(&self, theirs: Value) -> Value {
-        if self.words.is_empty() {
-            return theirs;
+    /// Translates a recorded function or type to its standard name. Values without an alias are
+    /// unchanged.
+    pub(super) fn translate(&self, recorded: Value) -> Value {
+        if self.aliases.is_empty() {
+            return recorded;
         }
-        let name = theirs.name();
-        let known = self.words.iter().find(|(_, word)| *word == name);
+        let name = recorded.name();
+        let known = self.aliases.iter().find(|(_, alias)| *alias == name);
         let known =
-            known.or_else(|| self.words.iter().find(|(_, it)| it.eq_ignore_ascii_case(&name)));
-        known.map_or(theirs, |(ours, _)| Value::Text(Arc::clone(ours)))
+            known.or_else(|| self.aliases.iter().find(|(_, it)| it.eq_ignore_ascii_case(&name)));
+        known.map_or(recorded, |(standard, _)| Value::Text(Arc::clone(standard)))
     }
 }
 
-fn at_place(record: &Value, place: &Place) -> Option<Value> {
+fn value_at(record: &Value, source: &Source) -> Option<Value> {
     let at = |path: &Path| {
         let found = path.iter().try_fold(record, |value, step| member(value, step));
         found.filter(|value| !value.is_nil()).cloned()
     };
-    match place.as_slice() {
+    match source.as_slice() {
         [path] => at(path),
         paths => paths.iter().map(at).collect::<Option<Vec<Value>>>().map(Value::list),
     }
 }
 
-/// A field of a map, by its exact name or else in any letter case; or an item of a list by its number.
+/// Looks up a map field by name, preferring an exact match to a case-insensitive one, or a list
+/// item by index.
 pub(super) fn member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     match value {
         Value::Map(pairs) => {
@@ -287,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_found_where_the_mapping_says() {
+    fn mapping_resolves_paths_and_aliases() {
         let mapping: Mapping =
             "process=client, value=Input.old+Input.new, key=name|Input.op,cas=3".parse().unwrap();
         let get = |field| mapping.get(&record(), field);
@@ -296,12 +301,12 @@ mod tests {
         assert_eq!(get(Field::Key), Some(3.into()));
         assert_eq!(get(Field::F), Some("read".into()));
         assert_eq!(get(Field::Node), None);
-        assert_eq!(mapping.word(3.into()), Value::text("cas"));
-        assert_eq!(mapping.word("put".into()), Value::text("put"));
+        assert_eq!(mapping.translate(3.into()), Value::text("cas"));
+        assert_eq!(mapping.translate("put".into()), Value::text("put"));
     }
 
     #[test]
-    fn what_is_no_mapping_is_refused() {
+    fn invalid_mappings_are_rejected() {
         for text in ["process", "process=", "=client"] {
             let error = text.parse::<Mapping>().unwrap_err().to_string();
             assert!(error.contains(&format!("`{text}`")), "{error}");

@@ -1,10 +1,11 @@
-//! Histories: events as recorded, operations as checked, and the formats both come in.
+//! Histories: recorded events, the operations paired from them, and their file formats.
 
 mod assembly;
 mod batch;
 mod blocks;
 mod clients;
 mod completions;
+mod compression;
 mod decode;
 mod draft;
 mod edn;
@@ -12,7 +13,6 @@ mod error;
 mod etcd;
 mod event;
 mod expansion;
-mod foreign;
 mod format;
 mod intern;
 mod jepsen;
@@ -20,10 +20,10 @@ mod json;
 pub mod jsonl;
 mod keys;
 mod log;
+mod mapped;
 mod mapping;
 mod number;
 mod operation;
-mod packed;
 mod pairing;
 mod plain;
 mod printing;

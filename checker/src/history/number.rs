@@ -1,16 +1,17 @@
-//! Canonical numbers, so that values are compared by meaning: `5`, `5.0` and `5e0` are one value.
+//! Canonical form of numbers, so that `5`, `5.0` and `5e0` compare equal.
 //!
-//! Only digits are moved. No floating-point arithmetic is used, so numbers of any size stay exact.
+//! The conversion works on decimal digits, without floating-point arithmetic, so numbers of any
+//! size stay exact.
 
 use super::value::Value;
 
-/// An integer with more trailing zeros is written with an exponent.
+/// Maximum number of trailing zeros before an integer is written with an exponent.
 const MAX_ZEROS: i64 = 40;
 
 /// A decimal number: `digits` times ten to the power of `exponent`.
 pub(super) struct Decimal {
     sign: &'static str,
-    /// Without leading and trailing zeros; empty for zero.
+    /// Significant digits, without leading or trailing zeros. Empty for zero.
     digits: String,
     exponent: i64,
 }

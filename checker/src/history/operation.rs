@@ -1,13 +1,13 @@
-//! Operations: invocations paired with their completions, in columns.
+//! Operations: invocations paired with their completions, stored in columns.
 //!
-//! An operation is a closed interval between two points on one line of events; two operations are
-//! ordered only where one's end lies strictly before the other's start (Herlihy & Wing, TOPLAS
-//! 1990, section 2). The points are *ranks*: dense numbers, by time where every client event has
-//! one and by line otherwise. Where times are equal, invocations rank before completions, so what
-//! touches is concurrent: a clock too coarse to tell must not order anything.
+//! An operation is a closed interval between two events. One operation precedes another only if it
+//! completes strictly before the other is invoked (Herlihy & Wing, TOPLAS 1990, section 2). The
+//! endpoints are *ranks*: dense integers, ordered by time if every client event has one and by line
+//! otherwise. At equal times, invocations rank before completions, so intervals that touch are
+//! concurrent and a coarse clock cannot introduce a false order.
 //!
-//! The layout is columnar and private, and takes 37 bytes an operation where nothing is odd;
-//! [`Operation`] is a view of one row.
+//! The columnar layout is private and typically takes 37 bytes per operation. [`Operation`] is a
+//! view of one row.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -22,32 +22,32 @@ use super::pairing::{HistoryError, Pairing};
 use super::timeline::{Lines, Ranks, Times};
 use super::{Event, Value};
 
-/// The end of an operation that has none: an `info` may still happen at any later time.
+/// Completion rank of an indeterminate (`info`) operation, which may take effect at any later time.
 pub const NEVER: u32 = u32::MAX;
 
-/// The function of a named process's event after which every read is a final one.
+/// Function name of the marker event that starts the final reads.
 pub(crate) const FINAL_READS: &str = "final-reads";
 
-/// In the column of nodes: none is known.
+/// Sentinel in the node column for an unknown node.
 pub(super) const NO_NODE: u16 = u16::MAX;
 
-/// An operation of one [`History`]: dense from 0, in the order of the invocations' lines.
+/// Id of an operation in a [`History`]. Ids count from 0 in the order of the invocation lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OpId(pub u32);
 
-/// What is known of an operation in the end.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// It happened.
+    /// The operation succeeded.
     Ok,
-    /// It certainly did not happen.
+    /// The operation definitely did not take effect.
     Fail,
-    /// Nobody knows: it may happen at any later time, or never.
+    /// The outcome is indeterminate: the operation may take effect at any later time, or never.
     Info,
 }
 
-/// Where an event stands: its line in a file, or its place in the recording if it came from none.
+/// Location of an event: its line in the file, and its position in the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Place {
     /// 1-based line in the file, 0 if there is no file.
@@ -57,7 +57,8 @@ pub struct Place {
 }
 
 impl Place {
-    /// Its line in the file, or the one that it would have in a file of its recording.
+    /// Returns the line number. For an event not read from a file, this is the line it would be
+    /// written to.
     pub(crate) fn any_line(self) -> u32 {
         if self.line == 0 { self.event + 1 } else { self.line }
     }
@@ -72,15 +73,16 @@ impl fmt::Display for Place {
     }
 }
 
-/// A recorded history, operation by operation.
+/// A recorded history of operations.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     pub(super) columns: Columns,
-    /// The completion events of those that ended in doubt; they have no rank.
-    pub(super) ended_in_doubt: FxHashMap<u32, u32>,
+    /// Position of the `info` event of each indeterminate operation, by operation id. These events
+    /// have no rank.
+    pub(super) info_events: FxHashMap<u32, u32>,
     pub(super) errors: FxHashMap<u32, ValueId>,
-    /// Who answered, where that is another node than was asked.
-    pub(super) answered: FxHashMap<u32, u16>,
+    /// The responding node, by operation id, if it differs from the node that received the request.
+    pub(super) responders: FxHashMap<u32, u16>,
     pub(super) lines: Lines,
     pub(super) times: Times,
     pub(super) ranks: Ranks,
@@ -89,13 +91,13 @@ pub struct History {
     pub(super) nodes: Vec<Arc<str>>,
     pub(super) values: ValueTable,
     pub(super) named: Vec<Event>,
-    /// Whether there were operations on other keys.
+    /// Whether operations on keys outside the requested share were dropped.
     pub(super) is_share: bool,
-    /// What clients are called whose recording numbers none.
+    /// Client names, by process number, if the recording uses names.
     pub(crate) clients: FxHashMap<u64, Arc<str>>,
     /// The positions of the events with Jepsen's `:final? true`, ascending.
     pub(super) finals: Vec<usize>,
-    /// Whether the file had completions only, and so shows no order between its transactions.
+    /// Whether the file had only completions, so that the order of its transactions is unknown.
     pub(crate) lacks_invocations: bool,
     /// Warnings about the file that [`Warning`](super::Warning) has no variant for.
     pub(crate) file_warnings: Vec<String>,
@@ -103,17 +105,17 @@ pub struct History {
     pub(crate) first_skipped: String,
 }
 
-/// One row for each operation.
+/// Column storage with one row per operation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Columns {
-    /// A position in [`History::processes`].
+    /// Index into [`History::processes`].
     pub(super) process: Vec<u32>,
-    /// A position in [`History::functions`].
+    /// Index into [`History::functions`].
     pub(super) function: Vec<u16>,
     pub(super) outcome: Vec<Outcome>,
-    /// A position in [`History::nodes`], or [`NO_NODE`].
+    /// Index into [`History::nodes`], or [`NO_NODE`].
     pub(super) node: Vec<u16>,
-    /// [`ValueId::NIL`] for none.
+    /// The key, or [`ValueId::NIL`] if there is none.
     pub(super) key: Vec<ValueId>,
     pub(super) input: Vec<ValueId>,
     pub(super) output: Vec<ValueId>,
@@ -122,7 +124,7 @@ pub(super) struct Columns {
 }
 
 impl Columns {
-    /// Forgets room that is not needed.
+    /// Releases unused capacity.
     pub(super) fn shrink(&mut self) {
         self.process.shrink_to_fit();
         self.function.shrink_to_fit();
@@ -147,15 +149,16 @@ impl Columns {
 }
 
 impl History {
-    /// Pairs invocations with completions, process by process, in the order of the events.
+    /// Builds a history by pairing each process's invocations with their completions, in event
+    /// order.
     ///
-    /// An invocation without a completion is `info`. Nothing is dropped: failed operations stay
-    /// visible, though they constrain nothing, and events of named processes are kept apart in
+    /// An invocation without a completion becomes `info`. Nothing is dropped: failed operations are
+    /// kept although they impose no constraints, and events of named processes are available from
     /// [`History::named_events`].
     ///
     /// # Errors
     ///
-    /// [`HistoryError`] if a process does what no process can; the error names the line.
+    /// [`HistoryError`], with the line number, if the events of a process are not well-formed.
     pub fn from_events(events: &[Event]) -> Result<Self, HistoryError> {
         History::from_stream(&mut events.iter())
     }
@@ -173,91 +176,92 @@ impl History {
         Ok(pairing.finish(tables))
     }
 
-    /// How many operations there are.
+    /// Returns the number of operations.
     pub fn len(&self) -> usize {
         self.columns.process.len()
     }
 
-    /// Whether there is no operation at all.
+    /// Returns whether the history has no operations.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// All operations, in the order of their ids.
+    /// Returns all operations in id order.
     pub fn operations(&self) -> impl ExactSizeIterator<Item = Operation<'_>> {
         (0..self.len() as u32).map(|id| Operation { history: self, id: OpId(id) })
     }
 
-    /// One operation.
+    /// Returns the operation with the given id.
     ///
     /// # Panics
     ///
-    /// If the id is of another history and out of range.
+    /// If `id` is out of range, which can happen if it belongs to another history.
     pub fn operation(&self, id: OpId) -> Operation<'_> {
         assert!((id.0 as usize) < self.len(), "no operation {} in this history", id.0);
         Operation { history: self, id }
     }
 
-    /// The names of all functions invoked, in the order of their first use.
+    /// Returns the names of all invoked functions, in order of first use.
     pub fn functions(&self) -> impl Iterator<Item = &str> {
         self.functions.iter().map(|name| &**name)
     }
 
-    /// Who a client process is: `process 3`, or its name where the recording has names.
+    /// Returns a display name for `process`: the client's name if one was recorded, or else
+    /// `process 3`.
     pub fn client(&self, process: u64) -> String {
         self.client_name(process)
             .map_or_else(|| format!("process {process}"), crate::text::one_line)
     }
 
-    /// The name of a client process, where the recording has names.
+    /// Returns the client name of `process`, if one was recorded.
     pub fn client_name(&self, process: u64) -> Option<&str> {
         self.clients.get(&process).map(|name| &**name)
     }
 
-    /// What named processes such as the nemesis said, in the order of the lines.
+    /// Returns the events of named processes, such as the nemesis, in line order.
     pub fn named_events(&self) -> &[Event] {
         &self.named
     }
 
-    /// Returns the operations that were invoked while clients were working: before a named process's
-    /// `final-reads` event, or all of them if there is none.
+    /// Returns the operations invoked before the `final-reads` marker event, or all operations if
+    /// there is no marker.
     pub fn working_operations(&self) -> impl Iterator<Item = Operation<'_>> {
         let end = self.named_events().iter().find(|event| &*event.f == FINAL_READS);
         self.operations().filter(move |operation| !end.is_some_and(|end| operation.follows(end)))
     }
 
-    /// Whether only a share of its keys was read, and there are others.
+    /// Returns whether operations on keys outside the requested share were dropped.
     pub fn is_share(&self) -> bool {
         self.is_share
     }
 
-    /// One more than the last rank: ranks are dense from 0, where all keys were read.
+    /// Returns the number of ranks. They are dense from 0 if all keys were read.
     pub fn ranks(&self) -> u32 {
         self.ranks.len()
     }
 
-    /// How many bytes the history takes in memory: its columns and values, without the events of
-    /// named processes. What lies in hash tables is estimated.
+    /// Returns the memory use in bytes, excluding the events of named processes. The size of hash
+    /// tables is estimated.
     pub fn bytes(&self) -> usize {
-        let doubts = self.ended_in_doubt.capacity() * size_of::<(u32, u32)>();
+        let info_bytes = self.info_events.capacity() * size_of::<(u32, u32)>();
         let errors = self.errors.capacity() * size_of::<(u32, ValueId)>();
-        let answered = self.answered.capacity() * size_of::<(u32, u16)>();
+        let responders = self.responders.capacity() * size_of::<(u32, u16)>();
         let timeline = self.lines.bytes() + self.times.bytes() + self.ranks.bytes();
         let processes = self.processes.capacity() * size_of::<u64>();
         self.columns.bytes()
             + self.values.bytes()
             + timeline
             + processes
-            + doubts
+            + info_bytes
             + errors
-            + answered
+            + responders
     }
 
     pub(crate) fn values(&self) -> &ValueTable {
         &self.values
     }
 
-    /// Where an event stands.
+    /// Returns the location of the event at position `event`.
     pub(super) fn place(&self, event: u32) -> Place {
         Place { line: self.lines.get(event), event }
     }
@@ -275,83 +279,86 @@ impl<'a> Operation<'a> {
         self.id.0 as usize
     }
 
-    /// Its id.
+    /// Returns the operation's id.
     pub fn id(self) -> OpId {
         self.id
     }
 
-    /// The client process.
+    /// Returns the client process number.
     pub fn process(self) -> u64 {
         self.history.processes[self.history.columns.process[self.row()] as usize]
     }
 
-    /// Who did it, as [`History::client`] says it.
+    /// Returns the client's display name; see [`History::client`].
     pub fn client(self) -> String {
         self.history.client(self.process())
     }
 
-    /// The client's name, where the recording has names.
+    /// Returns the client's name, if one was recorded.
     pub fn client_name(self) -> Option<&'a str> {
         self.history.client_name(self.process())
     }
 
-    /// The function: `read`, `write`, `cas`, …
+    /// Returns the function name, such as `read`, `write` or `cas`.
     pub fn f(self) -> &'a str {
         &self.history.functions[usize::from(self.history.columns.function[self.row()])]
     }
 
-    /// The position of the function among [`History::functions`].
+    /// Returns the function's index in [`History::functions`].
     #[inline]
     pub(crate) fn function_id(self) -> usize {
         usize::from(self.history.columns.function[self.row()])
     }
 
-    /// The object, where the history has several.
+    /// Returns the key, if the operation has one.
     pub fn key(self) -> Option<Value> {
         self.key_id().map(|key| self.history.values.get(key))
     }
 
-    /// The value at the invocation: the argument.
+    /// Returns the argument, which is the value of the invocation.
     pub fn input(self) -> Value {
         self.history.values.get(self.input_id())
     }
 
-    /// The value at the completion: the result. `Nil` unless the outcome is known.
+    /// Returns the result, which is the value of the completion. It is `Nil` for an indeterminate
+    /// operation.
     pub fn output(self) -> Value {
         self.history.values.get(self.output_id())
     }
 
-    /// Whether it happened.
+    /// Returns whether the operation succeeded, failed or is indeterminate.
     pub fn outcome(self) -> Outcome {
         self.history.columns.outcome[self.row()]
     }
 
-    /// Rank of the invocation.
+    /// Returns the rank of the invocation.
     pub fn call(self) -> u32 {
         self.history.columns.call[self.row()]
     }
 
-    /// Rank of the completion; [`NEVER`] for `info`.
+    /// Returns the rank of the completion, or [`NEVER`] for `info`.
     pub fn ret(self) -> u32 {
         self.history.columns.ret[self.row()]
     }
 
-    /// Nanoseconds from the start of the run to the invocation, where recorded.
+    /// Returns the invocation time in nanoseconds since the start of the run, if recorded.
     pub fn call_time(self) -> Option<u64> {
         self.history.times.get(self.history.ranks.event(self.call()))
     }
 
-    /// Nanoseconds from the start of the run to the completion, also of an `info`, where recorded.
+    /// Returns the time of the completion event (including `info`) in nanoseconds since the start
+    /// of the run, if recorded.
     pub fn return_time(self) -> Option<u64> {
         self.return_event().and_then(|event| self.history.times.get(event))
     }
 
-    /// Where the invocation stands.
+    /// Returns the location of the invocation.
     pub fn call_place(self) -> Place {
         self.history.place(self.history.ranks.event(self.call()))
     }
 
-    /// Whether the operation was invoked after `event`, which is one of the history's named events.
+    /// Returns whether the operation was invoked after `event`, which must be a named event of this
+    /// history.
     pub(crate) fn follows(self, event: &Event) -> bool {
         let place = self.call_place();
         match (event.line, place.line) {
@@ -360,18 +367,18 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Whether its invocation has Jepsen's `:final? true`.
+    /// Returns whether the invocation has Jepsen's `:final? true`.
     pub(crate) fn is_flagged_final(self) -> bool {
         let finals = &self.history.finals;
         !finals.is_empty() && finals.binary_search(&(self.call_place().event as usize)).is_ok()
     }
 
-    /// Where the completion stands, also of an `info`; `None` if there is none.
+    /// Returns the location of the completion event (including `info`), if there is one.
     pub fn return_place(self) -> Option<Place> {
         self.return_event().map(|event| self.history.place(event))
     }
 
-    /// The node that was asked, where recorded.
+    /// Returns the node that the request was sent to, if recorded.
     pub fn node(self) -> Option<&'a str> {
         self.history
             .nodes
@@ -379,24 +386,24 @@ impl<'a> Operation<'a> {
             .map(|node| &**node)
     }
 
-    /// The node whose answer ended it, where recorded: the one that was asked, or one that it sent
-    /// the client to.
+    /// Returns the node that responded, if recorded. It differs from [`Self::node`] if the client
+    /// was redirected.
     pub fn answered_by(self) -> Option<&'a str> {
-        match self.history.answered.get(&self.id.0) {
+        match self.history.responders.get(&self.id.0) {
             Some(node) => self.history.nodes.get(usize::from(*node)).map(|node| &**node),
             None => self.node(),
         }
     }
 
-    /// Why it failed, or why nobody knows, where recorded.
+    /// Returns the reason for a failed or indeterminate outcome, if recorded.
     pub fn error(self) -> Option<Value> {
         self.history.errors.get(&self.id.0).map(|error| self.history.values.get(*error))
     }
 
-    /// The event of the completion, also of an `info`.
+    /// Returns the position of the completion event (including `info`), if there is one.
     fn return_event(self) -> Option<u32> {
         match self.ret() {
-            NEVER => self.history.ended_in_doubt.get(&self.id.0).copied(),
+            NEVER => self.history.info_events.get(&self.id.0).copied(),
             rank => Some(self.history.ranks.event(rank)),
         }
     }

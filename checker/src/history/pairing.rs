@@ -1,6 +1,6 @@
-//! Pairing: from events, one by one, to operations.
+//! Incremental pairing of events into operations.
 //!
-//! A process does one thing at a time, so what it is doing is all there is to remember.
+//! A process has at most one pending operation, so that is the only state kept per process.
 
 use std::sync::Arc;
 
@@ -10,125 +10,125 @@ use super::batch::{Row, Tables};
 use super::event::EventType;
 use super::intern::{NameId, ValueId};
 use super::operation::{History, NEVER, NO_NODE, OpId, Outcome, Place};
-use super::share::Dealing;
+use super::share::KeyAssigner;
 use super::value::Value;
 
-/// Why events do not make a history.
+/// Error for events that do not form a well-formed history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HistoryError {
-    /// A completion of a process that has nothing pending.
+    /// A process completes an operation but has none pending.
     #[error(
         "{place}: process {process} completes ({kind}) `{f}`, but it has no operation pending; \
          an invocation is missing before it"
     )]
     NotInvoked {
-        /// The completion.
+        /// Location of the completion.
         place: Place,
-        /// The process.
+        /// The process number.
         process: u64,
-        /// `ok`, `fail` or `info`.
+        /// Type of the completion: `ok`, `fail` or `info`.
         kind: &'static str,
-        /// The function.
+        /// The function name.
         f: String,
     },
-    /// A process invokes while its previous operation is pending.
+    /// A process invokes an operation while its previous one is pending.
     #[error(
         "{place}: process {process} invokes `{f}` while its operation of {since} is pending; \
-         a process does one thing at a time"
+         a process may have only one pending operation"
     )]
     StillPending {
-        /// The second invocation.
+        /// Location of the second invocation.
         place: Place,
-        /// The process.
+        /// The process number.
         process: u64,
-        /// The function.
+        /// Function name of the second invocation.
         f: String,
-        /// The first invocation.
+        /// Location of the pending invocation.
         since: Place,
     },
-    /// A process acts again after an operation of unknown outcome.
+    /// A process is reused after an indeterminate operation.
     #[error(
-        "{place}: process {process} is used again after its operation ended in doubt (info, {since}); \
+        "{place}: process {process} is used again after an indeterminate operation (info, {since}); \
          later operations need a new process number"
     )]
     UsedAfterInfo {
-        /// The invocation.
+        /// Location of the new invocation.
         place: Place,
-        /// The process.
+        /// The process number.
         process: u64,
-        /// The `info`.
+        /// Location of the `info` event.
         since: Place,
     },
-    /// A completion of another function than was invoked.
+    /// A completion's function differs from that of its invocation.
     #[error(
         "{place}: process {process} completes `{completed}`, but it invoked `{invoked}` ({since})"
     )]
     OtherFunction {
-        /// The completion.
+        /// Location of the completion.
         place: Place,
-        /// The process.
+        /// The process number.
         process: u64,
         /// The function at the completion.
         completed: String,
         /// The function at the invocation.
         invoked: String,
-        /// The invocation.
+        /// Location of the invocation.
         since: Place,
     },
-    /// A completion on another key than was invoked.
+    /// A completion's key differs from that of its invocation.
     #[error(
         "{place}: process {process} completes an operation on key {completed}, \
          but it invoked one on key {invoked} ({since})"
     )]
     OtherKey {
-        /// The completion.
+        /// Location of the completion.
         place: Place,
-        /// The process.
+        /// The process number.
         process: u64,
         /// The key at the completion.
         completed: Value,
         /// The key at the invocation.
         invoked: Value,
-        /// The invocation.
+        /// Location of the invocation.
         since: Place,
     },
     /// A completion with an earlier time than its invocation.
     #[error(
-        "{place}: process {process} completes {behind} ns before it invoked ({since}); \
+        "{place}: process {process} completes {behind} ns before its invocation ({since}); \
          times must come from one monotonic clock"
     )]
     TimeRunsBackwards {
-        /// The completion.
+        /// Location of the completion.
         place: Place,
-        /// The process.
+        /// The process number.
         process: u64,
-        /// How far the completion lies before the invocation.
+        /// Nanoseconds by which the completion precedes the invocation.
         behind: u64,
-        /// The invocation.
+        /// Location of the invocation.
         since: Place,
     },
-    /// More events, values or nodes than ids can number.
+    /// The history has more events, values, functions or nodes than ids can represent.
     #[error("the history is too long: more than {limit} {what}; split it by key or by time")]
     TooLong {
-        /// What there is too much of.
+        /// The kind of item that exceeds the limit, such as `events`.
         what: &'static str,
-        /// How many fit.
+        /// Maximum number of such items.
         limit: u64,
     },
 }
 
-/// What a client process is doing.
+/// State of a client process.
 #[derive(Clone, Copy, Debug)]
-enum Activity {
-    /// Nothing, since an operation returned at this time.
+enum ProcessState {
+    /// No operation is pending. Holds the time of the last completion, if known.
     Idle(Option<u64>),
     Pending(Pending),
-    /// In doubt, at this event.
-    Ended(u32),
+    /// Retired by the `info` event at this position.
+    Retired(u32),
 }
 
-/// What was invoked.
+/// An invocation that awaits its completion.
 #[derive(Clone, Copy, Debug)]
 struct Pending {
     /// `None` for an operation on a key of another share, which is not kept.
@@ -144,32 +144,32 @@ struct Pending {
 pub(super) struct Pairing {
     history: History,
     processes: Processes,
-    activity: Vec<Activity>,
-    functions: Shortened,
-    nodes: Shortened,
+    states: Vec<ProcessState>,
+    functions: ShortIds,
+    nodes: ShortIds,
     /// Positions of the named events.
     named: Vec<u32>,
     clock: Clock,
-    dealing: Option<Dealing>,
+    assigner: Option<KeyAssigner>,
 }
 
 impl Pairing {
-    /// Keeps only the operations on some keys. When the others happened is still known, so that nothing is
-    /// told or ordered in another way than in the whole history.
-    pub(super) fn of_share(dealing: Option<Dealing>) -> Self {
-        Pairing { dealing, ..Pairing::default() }
+    /// Creates a pairing that keeps only the operations on the keys that `assigner` selects. All
+    /// events are still recorded, so that locations and ranks match those of the whole history.
+    pub(super) fn of_share(assigner: Option<KeyAssigner>) -> Self {
+        Pairing { assigner, ..Pairing::default() }
     }
 
-    /// Takes the next event; after an error there must be no more.
+    /// Adds the next event. Must not be called again after an error.
     #[inline]
     pub(super) fn row(&mut self, row: &Row, tables: &Tables) -> Result<(), HistoryError> {
         let history = &mut self.history;
         let event = history.ranks.events();
-        if event >= MOST_EVENTS {
-            return Err(too_long("events", MOST_EVENTS));
+        if event >= MAX_EVENTS {
+            return Err(too_long("events", MAX_EVENTS));
         }
-        if tables.values.len() as u64 > u64::from(MOST_VALUES) {
-            return Err(too_long("values", MOST_VALUES));
+        if tables.values.len() as u64 > u64::from(MAX_VALUES) {
+            return Err(too_long("values", MAX_VALUES));
         }
         history.lines.push(row.line);
         history.times.push(row.time);
@@ -180,15 +180,15 @@ impl Pairing {
             return Ok(());
         };
         let id = self.processes.id(process, &mut history.processes);
-        if id as usize == self.activity.len() {
-            self.activity.push(Activity::Idle(None));
+        if id as usize == self.states.len() {
+            self.states.push(ProcessState::Idle(None));
         }
-        match (row.kind, self.activity[id as usize]) {
-            (EventType::Invoke, Activity::Idle(since)) => {
+        match (row.kind, self.states[id as usize]) {
+            (EventType::Invoke, ProcessState::Idle(since)) => {
                 self.clock.chain(id, since, row.time);
                 self.invoke(row, id, event, tables)
             }
-            (EventType::Invoke, Activity::Pending(Pending { event: since, .. })) => {
+            (EventType::Invoke, ProcessState::Pending(Pending { event: since, .. })) => {
                 Err(HistoryError::StillPending {
                     place: self.history.place(event),
                     process,
@@ -196,12 +196,12 @@ impl Pairing {
                     since: self.history.place(since),
                 })
             }
-            (EventType::Invoke, Activity::Ended(since)) => Err(HistoryError::UsedAfterInfo {
+            (EventType::Invoke, ProcessState::Retired(since)) => Err(HistoryError::UsedAfterInfo {
                 place: self.history.place(event),
                 process,
                 since: self.history.place(since),
             }),
-            (_, Activity::Pending(pending)) => {
+            (_, ProcessState::Pending(pending)) => {
                 self.check_completion(row, event, (process, &pending), tables)?;
                 self.end(row, id, event);
                 match pending.id {
@@ -209,12 +209,14 @@ impl Pairing {
                     None => Ok(()),
                 }
             }
-            (kind, Activity::Idle(_) | Activity::Ended(_)) => Err(HistoryError::NotInvoked {
-                place: self.history.place(event),
-                process,
-                kind: kind.as_str(),
-                f: tables.names.get(row.f).to_string(),
-            }),
+            (kind, ProcessState::Idle(_) | ProcessState::Retired(_)) => {
+                Err(HistoryError::NotInvoked {
+                    place: self.history.place(event),
+                    process,
+                    kind: kind.as_str(),
+                    f: tables.names.get(row.f).to_string(),
+                })
+            }
         }
     }
 
@@ -231,13 +233,13 @@ impl Pairing {
             Some(node) => self.nodes.id(node, tables, &mut history.nodes, "nodes")?,
             None => NO_NODE,
         };
-        let is_own = self.dealing.as_mut().is_none_or(|dealing| dealing.has(row.key));
-        let id = is_own.then_some(OpId(history.len() as u32));
+        let is_in_share = self.assigner.as_mut().is_none_or(|assigner| assigner.has(row.key));
+        let id = is_in_share.then_some(OpId(history.len() as u32));
         let pending = Pending { id, event, time: row.time, function, key: row.key };
-        self.activity[process as usize] = Activity::Pending(pending);
+        self.states[process as usize] = ProcessState::Pending(pending);
         self.clock.tick(row.time, false);
         let rank = history.ranks.push();
-        if !is_own {
+        if !is_in_share {
             history.is_share = true;
             return Ok(());
         }
@@ -254,17 +256,17 @@ impl Pairing {
         Ok(())
     }
 
-    /// What the process does from now on.
+    /// Updates the process state, the clock and the ranks for a completion.
     fn end(&mut self, row: &Row, process: u32, event: u32) {
         let history = &mut self.history;
-        self.activity[process as usize] = if outcome(row.kind) == Outcome::Info {
+        self.states[process as usize] = if outcome(row.kind) == Outcome::Info {
             self.clock.is_complete &= row.time.is_some();
             history.ranks.skip();
-            Activity::Ended(event)
+            ProcessState::Retired(event)
         } else {
             self.clock.tick(row.time, true);
             history.ranks.push();
-            Activity::Idle(row.time)
+            ProcessState::Idle(row.time)
         };
     }
 
@@ -285,17 +287,17 @@ impl Pairing {
             let node = self.nodes.id(node, tables, &mut history.nodes, "nodes")?;
             match columns.node[operation] {
                 NO_NODE => columns.node[operation] = node,
-                asked if asked == node => {}
+                requested if requested == node => {}
                 _ => {
-                    history.answered.insert(id.0, node);
+                    history.responders.insert(id.0, node);
                 }
             }
         }
         columns.outcome[operation] = outcome(row.kind);
         if columns.outcome[operation] == Outcome::Info {
-            // The value of an `info` is no result: at best it repeats the argument, and some
+            // The value of an `info` is not a result: it may repeat the argument, and some
             // recorders put the error there.
-            history.ended_in_doubt.insert(id.0, event);
+            history.info_events.insert(id.0, event);
         } else {
             columns.output[operation] = row.value;
             columns.ret[operation] = history.ranks.len() - 1;
@@ -345,7 +347,7 @@ impl Pairing {
         Ok(())
     }
 
-    /// The history, once all events were taken, with the tables that their rows refer to.
+    /// Returns the finished history. `tables` must be those that the rows refer to.
     pub(super) fn finish(mut self, tables: Tables) -> History {
         if self.clock.is_complete && !self.clock.is_in_order {
             self.rank_by_time();
@@ -356,18 +358,19 @@ impl Pairing {
         self.history
     }
 
-    /// Numbers the named events by their positions, as those of a file where some have no index.
-    pub(super) fn number_named(&mut self) {
+    /// Sets the index of each named event to its position, for files in which some events lack an
+    /// index.
+    pub(super) fn renumber_named_events(&mut self) {
         for (event, position) in self.history.named.iter_mut().zip(&self.named) {
             event.index = u64::from(*position);
         }
     }
 
-    /// Gives every invocation and every certain completion its rank by time.
+    /// Ranks all invocations and all `ok` and `fail` completions by time.
     ///
-    /// Within one instant invocations come first, so that equal times do not order operations. Those of one
-    /// process are ordered all the same. Ranks can say so for a single process in each instant: the order of
-    /// two would also order one's operations and the other's.
+    /// At equal times invocations come first, so that ties do not order operations. Consecutive
+    /// operations of one process must still be ordered. Ranks can express that for only one process
+    /// per timestamp: doing it for two would also order their operations relative to each other.
     fn rank_by_time(&mut self) {
         let history = &mut self.history;
         let time = |rank: u32| history.times.get(history.ranks.event(rank));
@@ -391,28 +394,30 @@ impl Pairing {
         };
         let ranks = history.ranks.sort_by_key(key);
         for rank in history.columns.call.iter_mut().chain(&mut history.columns.ret) {
-            // What never returned still has no rank.
+            // Indeterminate operations keep `NEVER` as their completion rank.
             *rank = ranks.get(*rank as usize).copied().unwrap_or(NEVER);
         }
     }
 }
 
-/// More events than ranks and ids can number. A row adds few values, a batch of rows not nearly as
-/// many as lie between this and the ids of integers.
-const MOST_EVENTS: u32 = u32::MAX / 2;
-const MOST_VALUES: u32 = 1 << 30;
+/// Limits that keep ranks and ids from overflowing. The value limit is checked after a batch is
+/// interned, which is safe because a batch adds far fewer values than the gap up to the inline
+/// integer ids.
+const MAX_EVENTS: u32 = u32::MAX / 2;
+const MAX_VALUES: u32 = 1 << 30;
 
 fn too_long(what: &'static str, limit: u32) -> HistoryError {
     HistoryError::TooLong { what, limit: u64::from(limit) }
 }
 
-/// Whether times are there, and in the order of the events.
+/// Tracks whether all events have times, and whether those are in event order.
 #[derive(Debug)]
 struct Clock {
     is_complete: bool,
     is_in_order: bool,
     last: (u64, bool),
-    /// The first process that returned and invoked again at the same time, by that time.
+    /// For each timestamp, the first process that both completed an operation and invoked the next
+    /// one at that time.
     chained: FxHashMap<u64, u32>,
 }
 
@@ -428,14 +433,14 @@ impl Default for Clock {
 }
 
 impl Clock {
-    /// Takes the time at which a process invokes, and that at which it last returned.
+    /// Records `process` in `chained` if it invokes at the same time as it last returned.
     fn chain(&mut self, process: u32, returned: Option<u64>, now: Option<u64>) {
         if let Some(now) = now.filter(|_| now == returned) {
             self.chained.entry(now).or_insert(process);
         }
     }
 
-    /// Takes the time of an event that has a rank.
+    /// Records the time of a ranked event.
     fn tick(&mut self, time: Option<u64>, is_return: bool) {
         let Some(time) = time else {
             self.is_complete = false;
@@ -447,7 +452,7 @@ impl Clock {
     }
 }
 
-/// What a completion says of its operation.
+/// Returns the outcome for a completion of type `kind`.
 fn outcome(kind: EventType) -> Outcome {
     match kind {
         EventType::Ok => Outcome::Ok,
@@ -456,15 +461,16 @@ fn outcome(kind: EventType) -> Outcome {
     }
 }
 
-/// Dense numbers for the processes.
+/// Maps process numbers to dense ids.
 #[derive(Debug, Default)]
 struct Processes {
-    /// For those with small numbers; [`NEVER`] for none.
+    /// Ids of processes below [`SMALL_PROCESS`], indexed by number. [`NEVER`] marks an unused
+    /// entry.
     small: Vec<u32>,
     large: FxHashMap<u64, u32>,
 }
 
-/// A table for all smaller numbers is worth its room.
+/// Process numbers below this limit are looked up in a vector instead of a hash map.
 const SMALL_PROCESS: u64 = 1 << 20;
 
 impl Processes {
@@ -486,20 +492,20 @@ impl Processes {
     }
 }
 
-/// Small numbers for the few names that a column uses.
+/// Maps the names used in one column to dense 16-bit ids.
 #[derive(Debug, Default)]
-struct Shortened {
-    /// By id of the name; [`NO_NODE`] for none.
+struct ShortIds {
+    /// Short ids, indexed by [`NameId`]. [`NO_NODE`] marks an unused entry.
     ids: Vec<u16>,
 }
 
-impl Shortened {
-    /// The number of a name, if it has one.
+impl ShortIds {
+    /// Returns the short id of `name`, if it has one.
     fn known(&self, name: NameId) -> Option<u16> {
         self.ids.get(name.0 as usize).copied().filter(|id| *id != NO_NODE)
     }
 
-    /// The number of a name: its position among `names`, of which it may become one.
+    /// Returns the index of `name` in `names`, appending it if it is new.
     fn id(
         &mut self,
         name: NameId,
@@ -530,7 +536,7 @@ mod tests {
     use super::*;
     use crate::history::Value;
 
-    /// Operations of processes whose clock ticks rarely: process, begin and end.
+    /// Builds a history from `(process, invocation time, completion time)` tuples.
     fn history(operations: &[(u64, u64, u64)]) -> History {
         let event = |process, kind, time| Event {
             index: 0,
@@ -578,7 +584,9 @@ mod tests {
                     if one.0 != other.0 {
                         assert_eq!(is_before, one.2 < other.1, "{operations:?}");
                     } else if first < second {
-                        let alone = instants.values().all(|who| who.iter().all(|it| *it == one.0));
+                        let alone = instants
+                            .values()
+                            .all(|processes| processes.iter().all(|it| *it == one.0));
                         assert!(is_before || !alone, "{operations:?}");
                         chained += u32::from(is_before && one.2 == other.1);
                     }

@@ -1,9 +1,9 @@
-//! The fast reader for plain lines of JSON.
+//! Fast path for simple ("plain") JSON lines.
 //!
-//! Nearly every line of a large recording has nothing in it but digits, short words and short lists of them, so it
-//! can be compared, 16 bytes at a time, rather than parsed. Fields may come in any order: the one that came next on
-//! the line before is tried first. Any other line is left to [`Json`](super::json::Json), and both must agree on
-//! every line that this reader accepts.
+//! Nearly every line of a large recording contains only integers, short strings and short lists of
+//! those, so it can be matched 16 bytes at a time instead of parsed. Fields may come in any order;
+//! the order of the previous line is tried first. All other lines fall back to
+//! [`Json`](super::json::Json), and both parsers must agree on every line that this one accepts.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use super::mapping::Field;
 use super::syntax::MAX_ITEMS;
 use super::value::Value;
 
-/// What follows a [`Label`].
+/// The field whose value follows a [`Label`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Slot {
     Index,
@@ -29,28 +29,28 @@ enum Slot {
     Value,
     Node,
     Error,
-    /// A field that no event needs, and whether it was reported as unused.
+    /// An unknown field. The flag is whether it was already reported as unused.
     Other(bool),
-    /// The next line.
+    /// End of the line.
     End,
 }
 
 /// The text between two values, such as `, "time":`, or before the first, or after the last.
 #[derive(Debug)]
 struct Label {
-    /// The first 16 bytes of `text`, and the bits that they occupy.
+    /// The first 16 bytes of `text`. `mask` selects the bytes that are in use.
     head: u128,
     mask: u128,
     text: Box<[u8]>,
     slot: Slot,
-    /// A bit of its own for each field that must not come twice, and for the opening brace.
+    /// Flags for detecting duplicates: one bit per known field, and one for the opening brace.
     bits: u16,
-    /// The label that followed last time.
+    /// Index of the label that followed this one last time.
     next: usize,
 }
 
-/// The bit of labels that begin a line.
-const OPENS: u16 = 1 << 15;
+/// Flag for labels that start a line.
+const LINE_START: u16 = 1 << 15;
 
 impl Label {
     /// Parses the label at the beginning of `rest`.
@@ -63,11 +63,11 @@ impl Label {
         Some(Label { head: head(text), mask, text: text.into(), slot, bits, next: 0 })
     }
 
-    /// Takes a brace or a comma, and the name of a field with its colon.
+    /// Consumes a brace or comma followed by a field name and its colon.
     fn field(rest: &mut &[u8]) -> Option<(Slot, u16)> {
         let opens =
-            literal(rest, b"{").map(|()| OPENS).or_else(|| literal(rest, b",").map(|()| 0))?;
-        blank(rest);
+            literal(rest, b"{").map(|()| LINE_START).or_else(|| literal(rest, b",").map(|()| 0))?;
+        skip_space(rest);
         let name = word(rest)?;
         literal(rest, b":")?;
         let (slot, bit) = match name {
@@ -81,16 +81,16 @@ impl Label {
             b"node" => (Slot::Node, 1 << 7),
             b"error" => (Slot::Error, 1 << 8),
             b"final?" => return None,
-            // The general reader also knows these names in another case.
+            // The general parser accepts these names in any case, so leave the line to it.
             _ if Field::of_event(str::from_utf8(name).ok()?).is_some() => return None,
             _ => (Slot::Other(false), 0),
         };
         Some((slot, bit | opens))
     }
 
-    /// Whether `rest`, whose [`head`] is given, begins with this label.
+    /// Returns whether `rest` starts with this label. `head` must be [`head`] of `rest`.
     #[inline]
-    fn begins(&self, rest: &[u8], head: u128) -> bool {
+    fn is_prefix_of(&self, rest: &[u8], head: u128) -> bool {
         head & self.mask == self.head && (self.text.len() <= 16 || rest.starts_with(&self.text))
     }
 
@@ -100,88 +100,89 @@ impl Label {
     }
 }
 
-/// The meanings of the words that were met in one role.
+/// Cache from the strings seen in one field to their parsed values.
 #[derive(Debug)]
-struct Words<T> {
-    /// Words of at most 14 bytes with their quotes, each at a position given by its hash.
+struct StringCache<T> {
+    /// Direct-mapped cache of strings of at most 14 bytes, stored with their quotes.
     recent: [Option<(u128, T)>; 64],
     all: FxHashMap<Box<[u8]>, T>,
 }
 
-impl<T: Copy> Words<T> {
+impl<T: Copy> StringCache<T> {
     fn new() -> Self {
-        Words { recent: [None; 64], all: FxHashMap::default() }
+        StringCache { recent: [None; 64], all: FxHashMap::default() }
     }
 
-    /// Takes a quoted word and returns its meaning, which `new` gives for a word that was not met before.
+    /// Consumes a quoted string and returns its cached value, calling `new` on a cache miss.
     #[inline]
     fn take(&mut self, rest: &mut &[u8], mut new: impl FnMut(&[u8]) -> Option<T>) -> Option<T> {
         const ONES: u128 = u128::MAX / 0xff;
         let head = head(rest);
-        // Quotes become zero bytes, except in the first position. The lowest bit of `quotes` marks the first of them.
+        // Turn quotes into zero bytes, except the opening one. The lowest set bit of `quotes` then
+        // marks the closing quote.
         let zeroed = (head ^ (ONES * u128::from(b'"'))) | 1;
         let quotes = zeroed.wrapping_sub(ONES) & !zeroed & (ONES << 7);
         let quoted = head & (quotes ^ quotes.wrapping_sub(1));
         let hash = (quoted as u64 ^ (quoted >> 64) as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let position = (hash >> 58) as usize;
-        if let Some((known, meaning)) = self.recent[position]
+        if let Some((known, parsed)) = self.recent[position]
             && known == quoted
         {
             *rest = &rest[quotes.trailing_zeros() as usize / 8 + 1..];
-            return Some(meaning);
+            return Some(parsed);
         }
-        let meaning = self.look_up(word(rest)?, &mut new)?;
+        let parsed = self.look_up(word(rest)?, &mut new)?;
         if quotes != 0 {
-            self.recent[position] = Some((quoted, meaning));
+            self.recent[position] = Some((quoted, parsed));
         }
-        Some(meaning)
+        Some(parsed)
     }
 
     fn look_up(&mut self, word: &[u8], new: &mut dyn FnMut(&[u8]) -> Option<T>) -> Option<T> {
         if let Some(known) = self.all.get(word) {
             return Some(*known);
         }
-        let meaning = new(word)?;
-        self.all.insert(word.into(), meaning);
-        Some(meaning)
+        let parsed = new(word)?;
+        self.all.insert(word.into(), parsed);
+        Some(parsed)
     }
 }
 
-/// Reads plain lines, and remembers the labels and words in them.
+/// Parser for plain lines, with caches of the labels and strings seen so far.
 #[derive(Debug)]
 pub(super) struct PlainLines {
     labels: Vec<Label>,
-    /// The label that began the last line.
+    /// Index of the label that started the previous line.
     first: usize,
-    kinds: Words<EventType>,
-    functions: Words<NameId>,
-    nodes: Words<NameId>,
-    texts: Words<ValueId>,
+    kinds: StringCache<EventType>,
+    functions: StringCache<NameId>,
+    nodes: StringCache<NameId>,
+    texts: StringCache<ValueId>,
 }
 
-/// Longer texts are rarely met twice.
-const LONGEST: usize = 32;
+/// Maximum string length in a plain line. Longer strings rarely repeat.
+const MAX_STRING_LEN: usize = 32;
 /// Every number of this many digits fits a `u64`.
-const MOST_DIGITS: usize = 19;
-/// Lines with further labels are not plain.
+const MAX_DIGITS: usize = 19;
+/// Maximum number of cached labels. Lines with other labels use the general parser.
 const MAX_LABELS: usize = 64;
-/// Deeper lists are not plain.
-const DEEPEST: usize = 3;
+/// Maximum list nesting in a plain line.
+const MAX_LIST_DEPTH: usize = 3;
 
 impl PlainLines {
     pub(super) fn new() -> Self {
         PlainLines {
             labels: Vec::new(),
             first: 0,
-            kinds: Words::new(),
-            functions: Words::new(),
-            nodes: Words::new(),
-            texts: Words::new(),
+            kinds: StringCache::new(),
+            functions: StringCache::new(),
+            nodes: StringCache::new(),
+            texts: StringCache::new(),
         }
     }
 
-    /// Adds the first line of `lines`, which has the line number `number`, to `batch` if it is plain. Returns its
-    /// length with the newline.
+    /// If the first line of `lines` is plain, adds it to `batch` as line `number` and returns its
+    /// length, including the newline.
     #[inline]
     pub(super) fn read(&mut self, lines: &[u8], number: u32, batch: &mut Batch) -> Option<usize> {
         let (rest, tables) = (&mut { lines }, &mut batch.tables);
@@ -191,8 +192,8 @@ impl PlainLines {
         let mut unreported = Vec::new();
         let mut at = self.label(rest, self.first)?;
         self.first = at;
-        let mut met = self.labels[at].bits;
-        if met & OPENS == 0 {
+        let mut seen = self.labels[at].bits;
+        if seen & LINE_START == 0 {
             return None;
         }
         loop {
@@ -200,7 +201,7 @@ impl PlainLines {
             if slot == Slot::End {
                 break;
             }
-            blank(rest);
+            skip_space(rest);
             match slot {
                 Slot::Index => index = Some(digits(rest)?),
                 Slot::Time => time = Some(digits(rest)?),
@@ -223,10 +224,10 @@ impl PlainLines {
             let following = self.label(rest, next)?;
             self.labels[at].next = following;
             at = following;
-            if met & self.labels[at].bits != 0 {
+            if seen & self.labels[at].bits != 0 {
                 return None;
             }
-            met |= self.labels[at].bits;
+            seen |= self.labels[at].bits;
         }
         batch.rows.push(Row {
             index: index.unwrap_or(0),
@@ -248,18 +249,19 @@ impl PlainLines {
         Some(lines.len() - rest.len())
     }
 
-    /// Takes a label, probably the one at `guess`, and returns its position.
+    /// Consumes a label and returns its index. The label at `guess` is tried first.
     #[inline(always)]
     fn label(&mut self, rest: &mut &[u8], guess: usize) -> Option<usize> {
-        let is_right = self.labels.get(guess).is_some_and(|label| label.begins(rest, head(rest)));
-        let at = if is_right { guess } else { self.find_label(rest)? };
+        let is_hit =
+            self.labels.get(guess).is_some_and(|label| label.is_prefix_of(rest, head(rest)));
+        let at = if is_hit { guess } else { self.find_label(rest)? };
         *rest = &rest[self.labels[at].text.len()..];
         Some(at)
     }
 
     fn find_label(&mut self, rest: &[u8]) -> Option<usize> {
         let head = head(rest);
-        let known = self.labels.iter().position(|label| label.begins(rest, head));
+        let known = self.labels.iter().position(|label| label.is_prefix_of(rest, head));
         if known.is_some() || self.labels.len() == MAX_LABELS {
             return known;
         }
@@ -267,7 +269,7 @@ impl PlainLines {
         Some(self.labels.len() - 1)
     }
 
-    /// A small value at the beginning, which is taken.
+    /// Consumes and interns a simple value.
     #[inline(always)]
     fn value(&mut self, rest: &mut &[u8], tables: &mut Tables, depth: usize) -> Option<ValueId> {
         match rest.first()? {
@@ -276,7 +278,7 @@ impl PlainLines {
             b'n' => literal(rest, b"null").map(|()| ValueId::NIL),
             b't' => literal(rest, b"true").map(|()| tables.values.intern(&Value::Bool(true))),
             b'f' => literal(rest, b"false").map(|()| tables.values.intern(&Value::Bool(false))),
-            b'[' if depth < DEEPEST => self.list(rest, tables, depth),
+            b'[' if depth < MAX_LIST_DEPTH => self.list(rest, tables, depth),
             _ => None,
         }
     }
@@ -290,7 +292,7 @@ impl PlainLines {
                 let (after, left) = rest.split_first()?;
                 *rest = left;
                 match after {
-                    b',' if items.len() < MAX_ITEMS => blank(rest),
+                    b',' if items.len() < MAX_ITEMS => skip_space(rest),
                     b']' => break,
                     _ => return None,
                 }
@@ -321,7 +323,7 @@ fn short_head(bytes: &[u8]) -> u128 {
     bytes.iter().rev().fold(0, |head, byte| head << 8 | u128::from(*byte))
 }
 
-/// Takes a value that nobody needs.
+/// Skips the scalar value of an unknown field.
 fn skip(rest: &mut &[u8]) -> Option<()> {
     match rest.first()? {
         b'0'..=b'9' => digits(rest).map(drop),
@@ -333,9 +335,9 @@ fn skip(rest: &mut &[u8]) -> Option<()> {
     }
 }
 
-/// Takes the blank that some recorders put behind colons and commas.
+/// Skips the single space that some recorders put after colons and commas.
 #[inline]
-fn blank(rest: &mut &[u8]) {
+fn skip_space(rest: &mut &[u8]) {
     if let [b' ', after @ ..] = rest {
         *rest = after;
     }
@@ -345,21 +347,22 @@ fn text(word: &[u8]) -> Arc<str> {
     Arc::from(String::from_utf8_lossy(word))
 }
 
-/// Takes these bytes from the beginning, if they are there.
+/// Consumes `expected` if `rest` starts with it.
 #[inline]
 fn literal(rest: &mut &[u8], expected: &[u8]) -> Option<()> {
     *rest = rest.strip_prefix(expected)?;
     Some(())
 }
 
-/// Takes the digits of a whole number that fits an `i64` and has no leading zero. The caller must check what follows.
+/// Consumes a non-negative integer that fits an `i64` and has no leading zero. The caller must
+/// check what follows.
 #[inline(always)]
 fn digits(rest: &mut &[u8]) -> Option<u64> {
     const POWERS: [u64; 9] =
         [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
     let (mut number, mut length) = leading_digits(rest);
     let mut count = length;
-    while count == 8 && length <= MOST_DIGITS {
+    while count == 8 && length <= MAX_DIGITS {
         let more;
         (more, count) = leading_digits(&rest[length..]);
         number = number.wrapping_mul(POWERS[count]).wrapping_add(more);
@@ -367,11 +370,11 @@ fn digits(rest: &mut &[u8]) -> Option<u64> {
     }
     let has_leading_zero = length > 1 && rest[0] == b'0';
     *rest = &rest[length..];
-    let fits = (1..=MOST_DIGITS).contains(&length) && i64::try_from(number).is_ok();
+    let fits = (1..=MAX_DIGITS).contains(&length) && i64::try_from(number).is_ok();
     (fits && !has_leading_zero).then_some(number)
 }
 
-/// Returns the value and the count of the digits, at most eight, with which `bytes` begin.
+/// Parses up to eight leading digits of `bytes` and returns their value and count.
 #[inline(always)]
 fn leading_digits(bytes: &[u8]) -> (u64, usize) {
     const ONES: u64 = u64::MAX / 0xff;
@@ -380,17 +383,17 @@ fn leading_digits(bytes: &[u8]) -> (u64, usize) {
     let others = (values.wrapping_add(ONES * 118) | values) & (ONES << 7);
     let count = others.trailing_zeros() / 8;
     let ones = values.checked_shl(64 - 8 * count).unwrap_or(0);
-    // Each line joins neighbours: to numbers of two, four and eight digits.
+    // Each step combines neighbours, giving numbers of two, four and then eight digits.
     let twos = (ones.wrapping_mul(10 << 8 | 1) >> 8) & 0x00ff_00ff_00ff_00ff;
     let fours = (twos.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
     (fours.wrapping_mul(10_000 << 32 | 1) >> 32, count as usize)
 }
 
-/// Takes a short text in quotes, of printable ASCII without escapes.
+/// Consumes a short quoted string of printable ASCII without escapes.
 #[inline]
 fn word<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let inside = rest.strip_prefix(b"\"")?;
-    let length = inside.iter().take(LONGEST + 1).position(|byte| *byte == b'"')?;
+    let length = inside.iter().take(MAX_STRING_LEN + 1).position(|byte| *byte == b'"')?;
     let (word, after) = inside.split_at(length);
     *rest = &after[1..];
     word.iter().all(|byte| matches!(byte, b' '..=b'~') && *byte != b'\\').then_some(word)

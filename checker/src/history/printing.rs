@@ -1,21 +1,21 @@
-//! Events as EDN, the way Jepsen prints them: a map on each line.
+//! Writes events as EDN in Jepsen's style, one map per line.
 //!
-//! Functions and names of processes are keywords where they can be, all other text is strings, so
-//! that a reader which tells the two apart finds what it expects.
+//! Function and process names become keywords where possible and all other text becomes strings, as
+//! expected by tools that distinguish the two.
 
 use std::io::{self, Write};
 
-use super::edn::is_spelt;
+use super::edn::round_trips;
 use super::event::{Event, Process};
 use super::syntax::MAX_DEPTH;
 use super::value::Value;
 
 /// Writes an event as one line.
 ///
-/// A number that EDN has no spelling for becomes text.
+/// A number that EDN cannot represent is written as a string.
 pub(super) fn write_edn(out: &mut impl Write, event: &Event) -> io::Result<()> {
     let values = [Some(&event.value), event.key.as_ref(), event.error.as_ref()];
-    // The map of the line itself is one level.
+    // The event's own map counts as one nesting level.
     if values.into_iter().flatten().any(|value| 1 + value.depth() > MAX_DEPTH) {
         return Err(too_deep());
     }
@@ -49,7 +49,7 @@ pub(super) fn write_edn(out: &mut impl Write, event: &Event) -> io::Result<()> {
     out.write_all(&line)
 }
 
-/// The error for a value that no reader of texts would take.
+/// Returns the error for a value that is nested too deeply to be read back.
 pub(super) fn too_deep() -> io::Error {
     let message = format!("a value is nested more than {MAX_DEPTH} deep");
     io::Error::new(io::ErrorKind::InvalidInput, message)
@@ -58,9 +58,9 @@ pub(super) fn too_deep() -> io::Error {
 fn print(out: &mut Vec<u8>, value: &Value) -> io::Result<()> {
     match value {
         Value::Nil => out.write_all(b"nil"),
-        Value::Bool(truth) => write!(out, "{truth}"),
+        Value::Bool(flag) => write!(out, "{flag}"),
         Value::Int(int) => write!(out, "{int}"),
-        Value::Number(spelling) if is_spelt(spelling) => out.write_all(spelling.as_bytes()),
+        Value::Number(spelling) if round_trips(spelling) => out.write_all(spelling.as_bytes()),
         Value::Number(text) | Value::Text(text) => print_text(out, text),
         Value::List(items) => {
             out.write_all(b"[")?;
@@ -83,10 +83,10 @@ fn print(out: &mut Vec<u8>, value: &Value) -> io::Result<()> {
     }
 }
 
-/// A keyword if everyone would read it as such.
+/// Writes `name` as a keyword if every EDN parser would accept it, and otherwise as a string.
 fn print_name(out: &mut Vec<u8>, name: &str) -> io::Result<()> {
-    let may_stand = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.?!*+<>=".contains(&byte);
-    let is_keyword = name.bytes().all(may_stand) && name.starts_with(|c: char| c.is_alphabetic());
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.?!*+<>=".contains(&byte);
+    let is_keyword = name.bytes().all(is_allowed) && name.starts_with(|c: char| c.is_alphabetic());
     if is_keyword { write!(out, ":{name}") } else { print_text(out, name) }
 }
 

@@ -1,15 +1,15 @@
-//! Reading a history of any known format: as events, or straight as operations.
+//! Entry points for reading a history in any supported format, as events or directly as operations.
 
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::assembly::{Assembled, Assembly, Look, Operations, Sink, Visit};
+use super::assembly::{Assembled, Assembly, IndexProbe, PairingSink, Sink, VisitSink};
 use super::batch::Batch;
 use super::blocks::Block;
 use super::completions::Completions;
 use super::decode::{Damage, decode, read_whole};
-use super::error::{Blame, Position, Problem, ReadError, Warning};
+use super::error::{LocatedProblem, Position, Problem, ReadError, Warning};
 use super::event::Event;
 use super::format::{Format, HEAD_BYTES};
 use super::keys::Keys;
@@ -19,89 +19,92 @@ use super::pairing::HistoryError;
 use super::records::{self, Notation, Record};
 use super::rotated::Rotated;
 use super::share::Share;
-use super::syntax::{Cursor, Fault, FaultKind};
+use super::syntax::{Cursor, ParseError, ParseErrorKind};
 use super::table::Table;
 use super::value::Value;
-use super::{etcd, foreign, jepsen, jsonl, log, rash};
+use super::{etcd, jepsen, jsonl, log, mapped, rash};
 
-/// A history as it was read, event by event.
+/// The events read from a history file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recording {
     /// All events, in the order of the file.
     pub events: Vec<Event>,
-    /// The format they were in.
+    /// The format of the file.
     pub format: Format,
-    /// What was odd about the file.
+    /// Problems that did not prevent reading the file.
     pub warnings: Vec<Warning>,
 }
 
-/// A history as it was read, operation by operation.
+/// The operations read from a history file.
 #[derive(Clone, Debug)]
 pub struct Loaded {
     /// The operations.
     pub history: History,
-    /// The format they were in.
+    /// The format of the file.
     pub format: Format,
-    /// What was odd about the file.
+    /// Problems that did not prevent reading the file.
     pub warnings: Vec<Warning>,
 }
 
-/// Why there is no history of a file.
+/// Error from loading a history.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// It cannot be read.
+    /// The file could not be read or parsed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// Its events make no history.
+    /// The events do not form a well-formed history.
     #[error("{file}: {error}")]
     History {
         /// The file's name, as it was given.
         file: String,
-        /// What is wrong; part of this error's own message, so no source of it.
+        /// The cause. It is included in this error's message, so it is not exposed as `source`.
         error: HistoryError,
     },
 }
 
-/// What a reader may be told.
+/// Options for reading a history.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReadOptions {
-    /// The format; found from the content when not told.
+    /// The file format. `None` detects it from the content.
     pub format: Option<Format>,
-    /// Whether client values are Jepsen's independent `[key value]`. When not told, they are
-    /// lifted if evident: every invocation is a pair, every answer has its invocation's key, each
-    /// `cas` holds a pair inside the pair, and some read was invoked with `[key nil]`, which a read
-    /// of a single object never is.
+    /// Whether client values are Jepsen's independent `[key value]` pairs. With `None`, they are
+    /// treated as such if every invocation is a pair, every result has its invocation's key, each
+    /// `cas` holds a nested pair, and some read is invoked with `[key nil]`, which never happens
+    /// with a single object.
     pub keyed: Option<bool>,
-    /// The share of the keys whose operations are kept; all if not told. Events are always read whole.
+    /// The share of keys whose operations are kept, or `None` for all keys. Ignored when reading
+    /// events.
     pub share: Option<Share>,
 }
 
 impl ReadOptions {
-    /// Whether these are the options with which a growing file is read piece by piece.
-    fn may_be_piece(self) -> bool {
+    /// Returns whether these are the options used to read a growing file incrementally.
+    fn is_incremental(self) -> bool {
         (self.format, self.keyed) == (Some(Format::Jsonl), Some(false))
     }
 }
 
-/// Reads the operations of a file, without ever holding all of its events: for large histories,
-/// and for whoever only checks them. Of JSON lines and the binary form, only a small part of the
-/// file is held at a time; other formats take the room of the file, and of half as much for rows.
+/// Reads the operations of a file without holding all its events in memory. Prefer this for large
+/// histories, and whenever the events are not needed.
+///
+/// JSON Lines and the binary format are streamed. Other formats need memory for the whole file,
+/// plus half as much again for the parsed rows.
 ///
 /// # Errors
 ///
-/// [`LoadError::Read`] as [`read_file_with`], and [`LoadError::History`] as
+/// [`LoadError::Read`] as for [`read_file_with`], and [`LoadError::History`] as for
 /// [`History::from_events`].
 pub fn load_file(path: &Path, options: ReadOptions) -> Result<Loaded, LoadError> {
     let name = path.display().to_string();
     load_reader(open(path, &name)?, &name, options)
 }
 
-/// Reads the operations of a stream; `name` is for messages, and its extension a hint of last
-/// resort.
+/// Reads the operations of a stream. `name` is used in messages, and its extension is a fallback
+/// for format detection.
 ///
 /// # Errors
 ///
-/// As [`load_file`].
+/// See [`load_file`].
 pub fn load_reader(
     stream: impl Read + Send,
     name: &str,
@@ -110,11 +113,11 @@ pub fn load_reader(
     load(stream, name, options, None)
 }
 
-/// Reads the operations of a stream whose records have other fields than ours.
+/// Reads the operations of a stream, translating its field names with `map`.
 ///
 /// # Errors
 ///
-/// As [`load_file`].
+/// See [`load_file`].
 pub fn load_mapped(
     stream: impl Read + Send,
     name: &str,
@@ -130,10 +133,10 @@ fn load(
     options: ReadOptions,
     map: Option<&Mapping>,
 ) -> Result<Loaded, LoadError> {
-    let operations = Operations::of_share(options.share);
+    let operations = PairingSink::of_share(options.share);
     let (assembled, format) = assemble(stream, name, options, map, operations)?;
-    assembled.unused.check().map_err(|blame| blamed(name, blame))?;
-    let history = assembled.whole;
+    assembled.unused.check().map_err(|problem| with_file_name(name, problem))?;
+    let history = assembled.output;
     let mut history =
         history.map_err(|error| LoadError::History { file: name.to_owned(), error })?;
     history.clients = assembled.clients.into_iter().collect();
@@ -144,35 +147,36 @@ fn load(
     Ok(Loaded { history, format, warnings: assembled.warnings })
 }
 
-/// What is known of a file whose events were given away.
+/// Information about a file that was read by [`visit_file`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Visited {
-    /// The format they were in.
+    /// The format of the file.
     pub format: Format,
-    /// What was odd about the file.
+    /// Problems that did not prevent reading the file.
     pub warnings: Vec<Warning>,
 }
 
-/// Reads a file and gives its events to `take`, some at a time, in their order, until it fails;
-/// they are those of [`read_file_with`], but need not all be held. The file is read twice: nothing
-/// is given away of one that cannot be read to its end.
+/// Reads a file and passes its events to `take` in order, in batches, until `take` fails.
+///
+/// The events are the same as those of [`read_file_with`], but they are not all held in memory. The
+/// file is read twice, so that `take` is never called for a file that cannot be read to its end.
 ///
 /// # Errors
 ///
-/// As [`read_file_with`], and what `take` fails with.
+/// The errors of [`read_file_with`], and any error from `take`.
 pub fn visit_file<E: From<ReadError> + Send>(
     path: &Path,
     options: ReadOptions,
     take: impl FnMut(&[Event]) -> Result<(), E> + Send,
 ) -> Result<Visited, E> {
     let name = path.display().to_string();
-    let (looked, _) = assemble(open(path, &name)?, &name, options, None, Look)?;
-    looked.unused.check().map_err(|blame| blamed(&name, blame))?;
-    let is_numbered = looked.whole;
-    let visit = Visit { take, is_numbered, events: 0, error: None };
+    let (probed, _) = assemble(open(path, &name)?, &name, options, None, IndexProbe)?;
+    probed.unused.check().map_err(|problem| with_file_name(&name, problem))?;
+    let renumber = probed.output;
+    let visit = VisitSink { take, renumber, events: 0, error: None };
     let (assembled, format) = assemble(open(path, &name)?, &name, options, None, visit)?;
     let warnings = assembled.all_warnings();
-    assembled.whole?;
+    assembled.output?;
     Ok(Visited { format, warnings })
 }
 
@@ -185,21 +189,23 @@ pub fn read_file(path: &Path) -> Result<Recording, ReadError> {
     read_file_with(path, ReadOptions::default())
 }
 
-/// Reads a history from a file, as told.
+/// Reads a history from a file with the given options.
 ///
 /// # Errors
 ///
-/// As [`read_file`], and when keys were told and are not there.
+/// The errors of [`read_file`], and an error if `options.keyed` is `Some(true)` but the values have
+/// no keys.
 pub fn read_file_with(path: &Path, options: ReadOptions) -> Result<Recording, ReadError> {
     let name = path.display().to_string();
     record(open(path, &name)?, &name, options)
 }
 
-/// Reads a history from memory; `name` is for messages, and its extension a hint of last resort.
+/// Reads a history from memory. `name` is used in messages, and its extension is a fallback for
+/// format detection.
 ///
 /// # Errors
 ///
-/// As [`read_file`].
+/// See [`read_file`].
 pub fn read_bytes(
     bytes: &[u8],
     name: &str,
@@ -208,11 +214,11 @@ pub fn read_bytes(
     read_bytes_with(bytes, name, ReadOptions { format, ..ReadOptions::default() })
 }
 
-/// Reads a history from memory, as told.
+/// Reads a history from memory with the given options.
 ///
 /// # Errors
 ///
-/// As [`read_file_with`].
+/// See [`read_file_with`].
 pub fn read_bytes_with(
     bytes: &[u8],
     name: &str,
@@ -226,9 +232,9 @@ pub(crate) struct Part {
     pub(crate) events: Vec<Event>,
     pub(crate) format: Format,
     pub(crate) warnings: Vec<String>,
-    /// The names of clients, by process.
+    /// Client names, by process number.
     pub(crate) clients: Vec<(u64, Arc<str>)>,
-    /// The recorded time that the times of `events` count from, in nanoseconds.
+    /// Recorded timestamp that the times of `events` are relative to, in nanoseconds.
     pub(crate) origin: i128,
 }
 
@@ -240,12 +246,12 @@ pub(crate) fn read_part(
 ) -> Result<Part, ReadError> {
     let name = path.display().to_string();
     let (assembled, format) = assemble(open(path, &name)?, &name, options, map, Vec::new())?;
-    assembled.unused.check().map_err(|blame| blamed(&name, blame))?;
-    let Assembled { whole, warnings, damage, notes, first_skipped, clients, origin, .. } =
+    assembled.unused.check().map_err(|problem| with_file_name(&name, problem))?;
+    let Assembled { output, warnings, damage, notes, first_skipped, clients, origin, .. } =
         assembled;
     let warnings = warnings.iter().map(|warning| warning.quoting(&first_skipped));
     let warnings = warnings.chain(damage).chain(notes).collect();
-    Ok(Part { events: whole, format, warnings, clients, origin })
+    Ok(Part { events: output, format, warnings, clients, origin })
 }
 
 fn open(path: &Path, name: &str) -> Result<Rotated, ReadError> {
@@ -262,55 +268,55 @@ fn record(
     options: ReadOptions,
 ) -> Result<Recording, ReadError> {
     let (assembled, format) = assemble(stream, name, options, None, Vec::new())?;
-    // One piece of a file may well lack values.
-    if !options.may_be_piece() {
-        assembled.unused.check().map_err(|blame| blamed(name, blame))?;
+    // A single piece of a growing file may legitimately have no values.
+    if !options.is_incremental() {
+        assembled.unused.check().map_err(|problem| with_file_name(name, problem))?;
     }
-    Ok(Recording { warnings: assembled.all_warnings(), events: assembled.whole, format })
+    Ok(Recording { warnings: assembled.all_warnings(), events: assembled.output, format })
 }
 
-fn blamed(name: &str, (position, problem): Blame) -> ReadError {
+fn with_file_name(name: &str, (position, problem): LocatedProblem) -> ReadError {
     ReadError { file: name.to_owned(), position, problem }
 }
 
-/// Reads a stream, and says in which format it is.
+/// Reads `stream` into `sink`, and returns the result and the format.
 fn assemble<S: Sink>(
     stream: impl Read + Send,
     name: &str,
     options: ReadOptions,
     map: Option<&Mapping>,
     sink: S,
-) -> Result<(Assembled<S::Whole>, Format), ReadError> {
-    let blamed = |blame| blamed(name, blame);
+) -> Result<(Assembled<S::Output>, Format), ReadError> {
+    let with_file_name = |problem| with_file_name(name, problem);
     let damage = Damage::default();
-    let decoded = decode(stream, &damage).and_then(behead);
-    let (head, rest) = decoded.map_err(|error| blamed((None, Problem::Io(error))))?;
-    let own_names = Mapping::default();
-    let mapping = map.unwrap_or(&own_names);
+    let decoded = decode(stream, &damage).and_then(split_head);
+    let (head, rest) = decoded.map_err(|error| with_file_name((None, Problem::Io(error))))?;
+    let default_mapping = Mapping::default();
+    let mapping = map.unwrap_or(&default_mapping);
     let format = match options.format {
         Some(format) => format,
-        None => Format::find(&head, name, mapping).map_err(blamed)?,
+        None => Format::find(&head, name, mapping).map_err(with_file_name)?,
     };
     let is_streamed = format == Format::Jsonl
         && map.is_none()
         && is_line_by_line(&String::from_utf8_lossy(&head));
     let stream = head.as_slice().chain(rest);
-    let completions = Completions::new(S::PAIRS && options.keyed != Some(true));
+    let completions = Completions::new(S::PAIRS_EVENTS && options.keyed != Some(true));
     let mut assembly = Assembly::new(Keys::new(format, options.keyed), completions, sink);
     let parsed = if is_streamed {
         jsonl::read(stream, |batch| assembly.take(batch)).map(|()| Vec::new())
     } else {
         parse(stream, format, map, &mut assembly)
     };
-    let mut warnings = parsed.map_err(blamed)?;
-    let mut assembled = assembly.finish().map_err(blamed)?;
+    let mut warnings = parsed.map_err(with_file_name)?;
+    let mut assembled = assembly.finish().map_err(with_file_name)?;
     assembled.damage = damage.warnings();
     if map.is_some() && format == Format::Rash {
         let note = "--map does not apply to the binary format; convert it to JSON lines first";
         assembled.notes.push(note.to_owned());
     }
     warnings.append(&mut assembled.warnings);
-    // Skipped lines come first.
+    // Put the warning about skipped lines first.
     crate::sort::by_key(&mut warnings, |warning| !matches!(warning, Warning::Skipped { .. }));
     assembled.warnings = warnings;
     let format = match (options.format, format) {
@@ -320,8 +326,8 @@ fn assemble<S: Sink>(
     Ok((assembled, format))
 }
 
-/// Whether JSON that starts with `head` can be read one line at a time. Otherwise the layout, the
-/// unit of time or the clients are only known from all records.
+/// Returns whether JSON that starts with `head` can be streamed line by line. It cannot if records
+/// span lines, or if the time unit or the clients must be inferred from all records.
 fn is_line_by_line(head: &str) -> bool {
     let mapping = Mapping::default();
     let sample = records::sample(head, Notation::Json, &mapping);
@@ -335,25 +341,26 @@ fn is_line_by_line(head: &str) -> bool {
     };
     let has_process = |record: &Record| mapping.get(&record.value, Field::Process).is_some();
     !sample.spans_lines
-        && !sample.are_foreign(&mapping)
+        && !sample.lack_events(&mapping)
         && sample.all.iter().all(is_plain)
         && sample.all.iter().any(has_process)
 }
 
-/// Takes from a stream what shows its format.
-fn behead<R: Read>(mut stream: R) -> io::Result<(Vec<u8>, R)> {
+/// Reads the first bytes of `stream` for format detection, and returns them with the rest of the
+/// stream.
+fn split_head<R: Read>(mut stream: R) -> io::Result<(Vec<u8>, R)> {
     let mut head = Vec::with_capacity(HEAD_BYTES);
     stream.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head)?;
     Ok((head, stream))
 }
 
-/// Reads a stream in a format into an assembly, and says what is odd about it.
+/// Parses `stream` as `format` into `assembly`, and returns any warnings.
 fn parse<S: Sink>(
     stream: impl Read + Send,
     format: Format,
     map: Option<&Mapping>,
     assembly: &mut Assembly<S>,
-) -> Result<Vec<Warning>, Blame> {
+) -> Result<Vec<Warning>, LocatedProblem> {
     let take = |batch| assembly.take(batch);
     match format {
         Format::Rash => rash::read(stream, take).map(Vec::from_iter),
@@ -367,31 +374,33 @@ fn parse<S: Sink>(
         | Format::JepsenLog => {
             let bytes = read_whole(stream).map_err(|error| (None, Problem::Io(error)))?;
             let (batches, warnings) = parse_whole(&bytes, format, map)
-                .map_err(|fault| (Some(Position::of(&bytes, fault.at)), fault.problem(format)))?;
+                .map_err(|error| (Some(Position::of(&bytes, error.at)), error.problem(format)))?;
             batches.into_iter().for_each(take);
             Ok(warnings)
         }
     }
 }
 
-/// Reads a file in a format that shows only as a whole.
+/// Parses a text file that is held in memory as a whole.
 fn parse_whole(
     bytes: &[u8],
     format: Format,
     map: Option<&Mapping>,
-) -> Result<(Vec<Batch>, Vec<Warning>), Fault> {
+) -> Result<(Vec<Batch>, Vec<Warning>), ParseError> {
     let text = || Block::rest(bytes, 0).text(bytes);
-    let alone = |(batch, warnings)| (vec![batch], warnings);
+    let single_batch = |(batch, warnings)| (vec![batch], warnings);
     let general =
-        |mapping: &Mapping| read_records(text()?, format, mapping, map.is_some()).map(alone);
+        |mapping: &Mapping| read_records(text()?, format, mapping, map.is_some()).map(single_batch);
     let fast = match (format, map) {
-        (Format::PorcupineEtcd | Format::JepsenLog, None) => return log::read(text()?).map(alone),
+        (Format::PorcupineEtcd | Format::JepsenLog, None) => {
+            return log::read(text()?).map(single_batch);
+        }
         (Format::PorcupineEtcd | Format::JepsenLog, Some(map)) => {
-            return log::read_mapped(text()?, map).map(alone);
+            return log::read_mapped(text()?, map).map(single_batch);
         }
         (_, Some(map)) => return general(map),
         (Format::Operations, _) if etcd::is_operation(text()?) => {
-            return etcd::read_operations(text()?).map(alone);
+            return etcd::read_operations(text()?).map(single_batch);
         }
         (Format::Operations, _) => return general(&Mapping::of_porcupine()),
         (Format::EtcdWatch, _) => return Ok((vec![etcd::read(text()?)?], Vec::new())),
@@ -399,13 +408,14 @@ fn parse_whole(
         (Format::Json, _) => jsonl::read_array(text()?).map(|batch| vec![batch]),
         _ => jepsen::read(bytes),
     };
-    // The fast readers take clean files only. If both fail, the one that got further is right.
-    fast.map(|batches| (batches, Vec::new())).or_else(|fault| {
+    // The fast parsers accept only clean files, so fall back to the general one. If both fail,
+    // report the error of the one that got further.
+    fast.map(|batches| (batches, Vec::new())).or_else(|error| {
         general(&Mapping::default()).map_err(|later| {
-            let is_further = bytes.get(fault.at..later.at).is_some_and(|it| it.contains(&b'\n'));
-            // A syntax error is the same error for both, and the fast reader locates it better.
-            let is_same = fault.kind == FaultKind::Syntax && later.kind == FaultKind::End;
-            if is_further && !is_same { later } else { fault }
+            let is_further = bytes.get(error.at..later.at).is_some_and(|it| it.contains(&b'\n'));
+            // Both hit the same syntax error, and the fast parser locates it better.
+            let is_same = error.kind == ParseErrorKind::Syntax && later.kind == ParseErrorKind::End;
+            if is_further && !is_same { later } else { error }
         })
     })
 }
@@ -415,8 +425,8 @@ fn read_records(
     text: &str,
     format: Format,
     mapping: &Mapping,
-    is_users: bool,
-) -> Result<(Batch, Vec<Warning>), Fault> {
+    is_user_mapping: bool,
+) -> Result<(Batch, Vec<Warning>), ParseError> {
     let is_edn = matches!(format, Format::Edn | Format::PorcupineKv);
     let table = Table::find(text, mapping).filter(|_| format == Format::Jsonl);
     let records = match table {
@@ -424,15 +434,15 @@ fn read_records(
         None if is_edn => records::split(text, Notation::Edn, Some(mapping))?,
         None => records::split(text, Notation::Json, Some(mapping))?,
     };
-    let has_none = records.all.is_empty() && records.first_other.is_none();
+    let has_none = records.all.is_empty() && records.first_skipped_record.is_none();
     if has_none && records.skipped.warning().is_some() {
         let at = text.len() - text.trim_ascii_start().len();
         return Err(Cursor { text, at }.expected("`{`"));
     }
     // Without its newline, the last cell of a table may have lost characters.
-    let is_open = table.is_some() && !text.ends_with('\n') && records.cut_off.is_none();
-    let last = records.all.last().filter(|_| is_open).map(|record| record.line);
-    let (batch, mut warnings) = foreign::read(records, mapping, is_users)?;
+    let is_unterminated = table.is_some() && !text.ends_with('\n') && records.cut_off.is_none();
+    let last = records.all.last().filter(|_| is_unterminated).map(|record| record.line);
+    let (batch, mut warnings) = mapped::read(records, mapping, is_user_mapping)?;
     warnings.extend(last.map(|line| Warning::Unterminated { line }));
     Ok((batch, warnings))
 }

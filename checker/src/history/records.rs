@@ -1,14 +1,15 @@
-//! Splits JSON or EDN text into records, and separates them from the log lines around them.
+//! Splits JSON or EDN text into records, and separates them from surrounding log lines.
 //!
-//! A record may span lines, stand in a list, or follow a prefix such as that of `journalctl`.
-//! Other lines are counted. One that looks like an event but cannot be read is an error.
+//! A record may span lines, be an element of a list, or follow a prefix such as that of
+//! `journalctl`. Other lines are skipped and counted. A line that looks like an event but cannot be
+//! parsed is an error.
 
 use super::edn::Edn;
 use super::error::{Skipped, count_newlines};
 use super::event::EventType;
 use super::json::Json;
 use super::mapping::{Field, Mapping, member};
-use super::syntax::{Cursor, Fault, FaultKind, Scratch};
+use super::syntax::{Cursor, ParseError, ParseErrorKind, Scratch};
 use super::value::Value;
 
 /// The notation of records.
@@ -30,20 +31,22 @@ pub(super) struct Record {
 pub(super) struct Records {
     pub(super) all: Vec<Record>,
     pub(super) skipped: Skipped,
-    /// The first record that was skipped because it is no event.
-    pub(super) first_other: Option<Record>,
-    /// The line of a record that the end of the text cut off.
+    /// The first record that was skipped because it is not an event.
+    pub(super) first_skipped_record: Option<Record>,
+    /// Line of a record that is truncated by the end of the text.
     pub(super) cut_off: Option<u32>,
-    /// Whether some record spans lines, or stands in a list, which may.
+    /// Whether some record spans lines or is inside a list, which may span lines.
     pub(super) spans_lines: bool,
-    /// Whether some record stands in a list.
+    /// Whether some record is inside a list.
     pub(super) has_list: bool,
 }
 
 impl Records {
-    /// Whether some record was skipped and none is certainly an event: the file is something else.
-    pub(super) fn are_foreign(&self, mapping: &Mapping) -> bool {
-        self.first_other.is_some() && !self.all.iter().any(|it| is_event(&it.value, mapping))
+    /// Returns whether the file is probably not a history: some record was skipped, and none is
+    /// clearly an event.
+    pub(super) fn lack_events(&self, mapping: &Mapping) -> bool {
+        self.first_skipped_record.is_some()
+            && !self.all.iter().any(|it| is_event(&it.value, mapping))
     }
 }
 
@@ -52,14 +55,14 @@ pub(super) fn split(
     text: &str,
     notation: Notation,
     mapping: Option<&Mapping>,
-) -> Result<Records, Fault> {
+) -> Result<Records, ParseError> {
     let mut splitter = Splitter::new(text, notation, mapping);
     let result = splitter.run(usize::MAX);
     let records = splitter.records;
     match result {
-        Err(fault) if fault.kind != FaultKind::Event => Err(fault),
-        // A file of other records is refused for its first one, by the caller.
-        Err(fault) if !mapping.is_some_and(|mapping| records.are_foreign(mapping)) => Err(fault),
+        Err(error) if error.kind != ParseErrorKind::Event => Err(error),
+        // If no record is an event, the caller reports an error for the first one.
+        Err(error) if !mapping.is_some_and(|mapping| records.lack_events(mapping)) => Err(error),
         _ => Ok(records),
     }
 }
@@ -67,12 +70,12 @@ pub(super) fn split(
 /// Returns the first few records of `head`, as far as it can be read.
 pub(super) fn sample(head: &str, notation: Notation, mapping: &Mapping) -> Records {
     let mut splitter = Splitter::new(head, notation, Some(mapping));
-    // The reader of the whole file reports the fault.
+    // Errors are reported later, when the whole file is parsed.
     let _ = splitter.run(16);
     splitter.records
 }
 
-/// Whether `record` has what only an event or an operation has.
+/// Returns whether `record` has fields that identify it as an event or an operation.
 pub(super) fn is_event(record: &Value, mapping: &Mapping) -> bool {
     let has = |field| mapping.get(record, field).is_some();
     let kind = mapping.get(record, Field::Type).and_then(|kind| mapping.kind(kind));
@@ -85,7 +88,7 @@ pub(super) fn is_event(record: &Value, mapping: &Mapping) -> bool {
     is_typed || has(Field::Call) && has(Field::F)
 }
 
-/// Whether `record` was probably meant as an event, so that it must not be skipped.
+/// Returns whether `record` was probably meant as an event, so that it must not be skipped.
 fn may_be_event(record: &Value, mapping: &Mapping) -> bool {
     let has = |field| mapping.get(record, field).is_some();
     let is_log = || ["msg", "message", "level"].iter().any(|name| member(record, name).is_some());
@@ -94,11 +97,12 @@ fn may_be_event(record: &Value, mapping: &Mapping) -> bool {
         || !is_log() && [Field::Process, Field::Type, Field::Call].into_iter().any(has)
 }
 
-/// Whether `text` names the fields of an event, or is the end of a record without its beginning.
+/// Returns whether `text` contains the field names of an event, or is the tail of a record whose
+/// start is missing.
 fn looks_like_event(text: &str, mapping: &Mapping) -> bool {
     let text = text.trim_end().to_ascii_lowercase();
     let names = |field| {
-        let name = mapping.last_step(field).to_ascii_lowercase();
+        let name = mapping.field_name(field).to_ascii_lowercase();
         let forms = ["\"_\"", "\"_\\\"", "'_'", ":_ ", " _="];
         forms.iter().any(|form| text.contains(&form.replace('_', &name)))
     };
@@ -119,7 +123,7 @@ struct Splitter<'a> {
     notation: Notation,
     mapping: Option<&'a Mapping>,
     scratch: Scratch,
-    /// An offset and its line.
+    /// Byte offset up to which lines have been counted, and the line number there.
     counted: (usize, u32),
     records: Records,
 }
@@ -130,15 +134,15 @@ impl<'a> Splitter<'a> {
         Splitter { text, notation, mapping, scratch, counted: (0, 1), records }
     }
 
-    /// Reads until the text ends or there are `enough` records.
-    fn run(&mut self, enough: usize) -> Result<(), Fault> {
+    /// Parses until the text ends or `limit` records have been found.
+    fn run(&mut self, limit: usize) -> Result<(), ParseError> {
         let mut at = self.skip_space(0)?;
-        while at < self.text.len() && self.records.all.len() < enough {
+        while at < self.text.len() && self.records.all.len() < limit {
             let rest = &self.text[at..];
             let end = if self.starts_record(rest) {
-                self.record_or_cut(at)?
+                self.record_or_truncated(at)?
             } else if rest.starts_with(['[', '(']) && self.starts_list(at) {
-                self.list(at, enough)?
+                self.list(at, limit)?
             } else {
                 self.other_line(at)?
             };
@@ -147,7 +151,7 @@ impl<'a> Splitter<'a> {
         Ok(())
     }
 
-    fn skip_space(&mut self, at: usize) -> Result<usize, Fault> {
+    fn skip_space(&mut self, at: usize) -> Result<usize, ParseError> {
         if self.notation == Notation::Json {
             return Ok(self.text.len() - self.text[at..].trim_ascii_start().len());
         }
@@ -169,7 +173,7 @@ impl<'a> Splitter<'a> {
     }
 
     /// Parses the value at `at`, reading no further than `end`. Also returns where it stopped.
-    fn parse(&mut self, at: usize, end: usize) -> (Result<Value, Fault>, usize) {
+    fn parse(&mut self, at: usize, end: usize) -> (Result<Value, ParseError>, usize) {
         self.scratch.items.clear();
         if self.notation == Notation::Json {
             let mut json = Json::new(&self.text[..end], &mut self.scratch);
@@ -187,17 +191,17 @@ impl<'a> Splitter<'a> {
         self.counted.1
     }
 
-    fn record_or_cut(&mut self, at: usize) -> Result<usize, Fault> {
+    fn record_or_truncated(&mut self, at: usize) -> Result<usize, ParseError> {
         let rest = &self.text[at..];
         match self.parse(at, self.text.len()) {
             (Ok(value), end) => self.keep(value, at, end).map(|()| end),
-            (Err(fault), end) => {
-                let has_ended = fault.kind == FaultKind::End
+            (Err(error), end) => {
+                let has_ended = error.kind == ParseErrorKind::End
                     || self.notation == Notation::Edn && end == self.text.len();
                 let is_last =
                     !rest.ends_with('\n') && !rest.contains("\n{") && !rest.contains("\n#");
                 if !has_ended || !is_last {
-                    return Err(fault);
+                    return Err(error);
                 }
                 self.records.cut_off = Some(self.line(at));
                 Ok(self.text.len())
@@ -206,7 +210,7 @@ impl<'a> Splitter<'a> {
     }
 
     /// Keeps a record, or counts it as skipped if it is a log message.
-    fn keep(&mut self, value: Value, at: usize, end: usize) -> Result<(), Fault> {
+    fn keep(&mut self, value: Value, at: usize, end: usize) -> Result<(), ParseError> {
         let record = Record { value, at, line: self.line(at) };
         let text = &self.text[at..end];
         self.records.spans_lines |= text.contains('\n');
@@ -215,25 +219,25 @@ impl<'a> Splitter<'a> {
                 if looks_like_event(text, mapping) {
                     let message = "it has an event inside another field; extract the events, or \
                                    name their fields, as in --map type=event.type,f=event.f";
-                    return Err(Fault::event(at, message.to_owned()));
+                    return Err(ParseError::event(at, message.to_owned()));
                 }
                 self.records.skipped.add(record.line, text);
-                self.records.first_other.get_or_insert(record);
+                self.records.first_skipped_record.get_or_insert(record);
             }
             _ => self.records.all.push(record),
         }
         Ok(())
     }
 
-    /// Reads the list that opens at `open`, and returns its end.
-    fn list(&mut self, open: usize, enough: usize) -> Result<usize, Fault> {
+    /// Parses the list that starts at offset `open`, and returns its end offset.
+    fn list(&mut self, open: usize, limit: usize) -> Result<usize, ParseError> {
         let close = if self.text[open..].starts_with('[') { ']' } else { ')' };
         (self.records.spans_lines, self.records.has_list) = (true, true);
         let mut at = self.skip_space(open + 1)?;
         while !self.text[at..].starts_with(close) {
             let (value, end) = self.parse(at, self.text.len());
             self.keep(value?, at, end)?;
-            if self.records.all.len() >= enough {
+            if self.records.all.len() >= limit {
                 return Ok(self.text.len());
             }
             at = self.skip_space(end)?;
@@ -244,8 +248,9 @@ impl<'a> Splitter<'a> {
         Ok(at + 1)
     }
 
-    /// Reads the rest of a line that starts with no record, and returns how far it got.
-    fn other_line(&mut self, at: usize) -> Result<usize, Fault> {
+    /// Handles a line that does not start with a record, and returns the offset at which to
+    /// continue.
+    fn other_line(&mut self, at: usize) -> Result<usize, ParseError> {
         let rest = &self.text[at..];
         let text = &rest[..rest.find('\n').unwrap_or(rest.len())];
         let end = at + text.len();
@@ -255,7 +260,7 @@ impl<'a> Splitter<'a> {
             return Err(unexpected(at + zero));
         }
         let is_comment = text.starts_with("# ") || text.starts_with("#{") || text.starts_with("//");
-        // A prefix may have braces of its own, but not many.
+        // A log prefix may contain braces itself, so try the first few.
         for (start, _) in text.match_indices('{').take(if is_comment { 0 } else { 4 }) {
             if let (Ok(value), stop) = self.parse(at + start, end)
                 && is_event(&value, mapping)
@@ -273,7 +278,7 @@ impl<'a> Splitter<'a> {
             self.records.cut_off = Some(line);
         } else {
             let message = "this line looks like an event but cannot be read; repair or delete it";
-            return Err(Cursor::wrong(at, message));
+            return Err(Cursor::syntax_error(at, message));
         }
         Ok(end)
     }

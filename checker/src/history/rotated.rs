@@ -1,13 +1,14 @@
-//! A history in several files: `history.jsonl.gz` goes on in `history.jsonl.gz.001`, `.002` and so on.
+//! Rotated histories: `history.jsonl.gz` continues in `history.jsonl.gz.001`, `.002` and so on.
 //!
-//! A file is complete before the next one is there, and never changes again. So the history of a run of days can be
-//! copied while it grows, and `zcat history.jsonl.gz*` prints all of it.
+//! Each file is complete before the next one is created, and never changes again. The history of a
+//! long run can therefore be copied while it grows, and `zcat history.jsonl.gz*` prints all of it.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// Reads a file, and those that it goes on in. At the end it may be asked again for what has been written since.
+/// Reads a file and its rotated parts as one stream. Reading again after the end returns any data
+/// written since.
 #[derive(Debug)]
 pub struct Rotated {
     first: PathBuf,
@@ -16,20 +17,22 @@ pub struct Rotated {
 }
 
 impl Rotated {
-    /// Only a file of this name goes on in others: elsewhere a number may mean an older one.
+    /// Name of the first file. Only this name is treated as rotated, because other tools use
+    /// numbers for older files.
     pub const FIRST: &str = "history.jsonl.gz";
 
-    /// Opens any file.
+    /// Opens a history file, whether or not it is rotated.
     ///
     /// # Errors
-    /// When it cannot be opened, is a later part, or as [`Self::parts`].
+    /// If the file cannot be opened or is itself a later part, or if [`Self::parts`] fails.
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
-        // The parts are beside the file, not beside a link to it. A pipe has no path.
+        // Resolve symbolic links, because the parts are next to the real file. That fails for a
+        // pipe.
         let first = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         if Self::number(&first).is_some() {
             return Err(io::Error::other(format!(
-                "it is a part of {0}; name {0} alone",
+                "it is a part of {0}; pass only {0}",
                 Self::FIRST
             )));
         }
@@ -37,21 +40,22 @@ impl Rotated {
         Ok(Rotated { first, number: 0, file })
     }
 
-    /// The file with this number, from 1, in which the first one goes on.
+    /// Returns the path of part `number` of `first`. Parts are numbered from 1.
     pub fn part(first: &Path, number: usize) -> PathBuf {
         first.with_file_name(format!("{}.{number:03}", Self::FIRST))
     }
 
-    /// The number of a file, if it is such a part.
+    /// Returns the part number of `path`, or `None` if it is not a rotated part.
     fn number(path: &Path) -> Option<usize> {
         let number = path.extension()?.to_str()?.parse().ok()?;
         (Self::part(path, number) == path).then_some(number)
     }
 
-    /// A file and those that it goes on in, in order.
+    /// Returns `first` followed by its rotated parts, in order.
     ///
     /// # Errors
-    /// When one is missing before the last: a verdict on the others would be none on the history.
+    /// If a part before the last is missing, since a verdict on the remaining parts would be
+    /// unsound.
     pub fn parts(first: &Path) -> io::Result<Vec<PathBuf>> {
         let mut parts = vec![first.to_owned()];
         if !first.ends_with(Self::FIRST) {
@@ -72,10 +76,10 @@ impl Rotated {
         Ok(parts)
     }
 
-    /// The bytes of all of them.
+    /// Returns the total size of `first` and its parts, in bytes.
     ///
     /// # Errors
-    /// When one is missing.
+    /// If a part is missing.
     pub fn size(first: &Path) -> io::Result<u64> {
         Self::parts(first)?.iter().map(|part| Ok(fs::metadata(part)?.len())).sum()
     }
@@ -92,7 +96,7 @@ impl Read for Rotated {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
                 next => next?,
             };
-            // Its end may have been written since.
+            // The writer may have appended to the current file before creating the next one.
             match self.file.read(buffer)? {
                 0 => (self.file, self.number) = (next, self.number + 1),
                 read => return Ok(read),

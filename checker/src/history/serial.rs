@@ -1,8 +1,8 @@
-//! Values in serde's data model, and so in JSON: the form of our recordings and of results.
+//! Serde support for [`Value`], which defines its JSON form in histories and results.
 //!
-//! Two maps with one field carry what JSON cannot say. `{"$number": "1/3"}` is a number with a
-//! spelling that not every reader of JSON keeps, and `{"$map": [[k, v], …]}` is a map whose keys
-//! are not all text, or one that looks like these two.
+//! Two single-field objects encode what JSON cannot. `{"$number": "1/3"}` is a number that not
+//! every JSON parser would preserve. `{"$map": [[k, v], …]}` is a map that has non-string keys, or
+//! that would be mistaken for one of these two forms.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Value::Nil => serializer.serialize_unit(),
-            Value::Bool(truth) => serializer.serialize_bool(*truth),
+            Value::Bool(flag) => serializer.serialize_bool(*flag),
             Value::Int(int) => serializer.serialize_i64(*int),
             Value::Number(spelling) => serialize_number(spelling, serializer),
             Value::Text(text) => serializer.serialize_str(text),
@@ -37,7 +37,8 @@ impl Serialize for Value {
     }
 }
 
-/// A number as such only if serde_json, and so probably anyone, reads it back as it was spelt.
+/// Serialises a number as a JSON number if serde_json would read back the same text, and otherwise
+/// as `$number`.
 fn serialize_number<S: Serializer>(spelling: &str, serializer: S) -> Result<S::Ok, S::Error> {
     if let Ok(large) = spelling.parse::<u64>()
         && i64::try_from(large).is_err()
@@ -55,7 +56,7 @@ fn serialize_number<S: Serializer>(spelling: &str, serializer: S) -> Result<S::O
     map.end()
 }
 
-/// How JSON spells a fraction, if it can.
+/// Formats `fraction` as a JSON number. Returns `None` if it is not finite.
 fn spelling_of(fraction: f64) -> Option<String> {
     serde_json::Number::from_f64(fraction).map(|number| number.to_string())
 }
@@ -69,23 +70,23 @@ fn is_tag(name: &str) -> bool {
     name == NUMBER_TAG || name == MAP_TAG
 }
 
-/// How many lists and objects a value's JSON nests.
+/// Returns the nesting depth of the JSON form of `value`.
 pub(super) fn depth(value: &Value) -> usize {
     let deepest = |values: &mut dyn Iterator<Item = &Value>| values.map(depth).max().unwrap_or(0);
     match value {
         Value::List(items) => 1 + deepest(&mut items.iter()),
-        // The object, the list of its entries, and each entry.
+        // Three levels: the tag object, the list of entries, and each entry.
         Value::Map(pairs) if needs_tag(pairs) => {
             3 + deepest(&mut pairs.iter().flat_map(|(key, value)| [key, value]))
         }
         Value::Map(pairs) => 1 + deepest(&mut pairs.iter().map(|(_, value)| value)),
-        // For a number that has to be tagged.
+        // Assume that the number needs a `$number` object.
         Value::Number(_) => 1,
         _ => 0,
     }
 }
 
-/// The number or map that a map with a tag stands for; anything else is itself.
+/// Decodes a `$number` or `$map` object. Any other value is returned unchanged.
 pub(super) fn untagged(map: Value) -> Value {
     let Value::Map(pairs) = &map else { return map };
     let [(Value::Text(tag), content)] = &**pairs else { return map };
@@ -108,7 +109,7 @@ impl<'de> Deserialize<'de> for Value {
     }
 }
 
-/// Builds a value from whatever comes.
+/// Serde visitor that builds a [`Value`].
 struct ValueVisitor;
 
 impl<'de> Visitor<'de> for ValueVisitor {
@@ -122,8 +123,8 @@ impl<'de> Visitor<'de> for ValueVisitor {
         Ok(Value::Nil)
     }
 
-    fn visit_bool<E>(self, truth: bool) -> Result<Value, E> {
-        Ok(Value::Bool(truth))
+    fn visit_bool<E>(self, flag: bool) -> Result<Value, E> {
+        Ok(Value::Bool(flag))
     }
 
     fn visit_i64<E>(self, int: i64) -> Result<Value, E> {

@@ -1,39 +1,40 @@
-//! A share of a history: the operations on some of its keys.
+//! Sharding of a history by key. A *share* holds the operations on a subset of the keys.
 //!
-//! Linearizability is local (Herlihy & Wing, TOPLAS 1990, theorem 1): each key can be judged by itself, and so
-//! on a machine of its own. Keys are dealt out one by one in the order in which they first occur. So every
-//! reader of the same history deals alike, and shares have almost as many keys.
+//! Linearizability is local (Herlihy & Wing, TOPLAS 1990, theorem 1), so keys can be checked
+//! independently, even on different machines. Keys are assigned round-robin in order of first
+//! occurrence. Every reader of a history therefore computes the same assignment, and shares have
+//! nearly equal numbers of keys.
 
 use rustc_hash::FxHashMap;
 
 use super::intern::ValueId;
 
-/// One of several shares of the keys.
+/// One of several disjoint subsets (shards) of a history's keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// Which one, from 0.
+    /// Index of this share, starting at 0.
     pub index: u32,
-    /// Of how many.
+    /// Total number of shares.
     pub count: u32,
 }
 
-/// Deals out the keys of a history.
+/// Assigns the keys of a history to shares.
 #[derive(Debug)]
-pub(super) struct Dealing {
+pub(super) struct KeyAssigner {
     share: Share,
-    /// The place of each key in the order in which they first occur.
-    places: FxHashMap<ValueId, u32>,
+    /// Index of each key in order of first occurrence.
+    indices: FxHashMap<ValueId, u32>,
 }
 
-impl Dealing {
+impl KeyAssigner {
     pub(super) fn of(share: Share) -> Self {
-        Dealing { share, places: FxHashMap::default() }
+        KeyAssigner { share, indices: FxHashMap::default() }
     }
 
-    /// Whether a key belongs to the share. Operations without a key have one in common.
+    /// Returns whether `key` belongs to this share. Operations without a key count as one key.
     pub(super) fn has(&mut self, key: ValueId) -> bool {
-        let next = self.places.len() as u32;
-        let place = *self.places.entry(key).or_insert(next);
-        place % self.share.count == self.share.index
+        let next = self.indices.len() as u32;
+        let index = *self.indices.entry(key).or_insert(next);
+        index % self.share.count == self.share.index
     }
 }

@@ -1,5 +1,5 @@
-//! What the parsers of JSON and EDN share: a cursor over text, faults that know whether the text
-//! merely ended too early, and short strings that are allocated once.
+//! Code shared by the JSON and EDN parsers: a text cursor, parse errors that distinguish truncation
+//! from bad syntax, and a cache of short strings.
 
 use std::sync::Arc;
 
@@ -10,75 +10,77 @@ use super::error::Problem;
 use super::format::Format;
 use super::value::Value;
 
-/// How deeply values may be nested, so that no file can overflow the stack of who reads, compares
-/// or drops them.
+/// Maximum nesting depth of values. It prevents stack overflows when they are parsed, compared or
+/// dropped.
 pub(super) const MAX_DEPTH: usize = 128;
-/// The most items of a list or map, with those of the lists and maps around it. An item takes
-/// twelve times the room of its shortest text.
+/// Maximum number of items in a list or map, including those of enclosing lists and maps. An item
+/// can take twelve times as much memory as its text.
 pub(super) const MAX_ITEMS: usize = 1 << 24;
 
-/// Something that cannot be read as what it should be.
+/// An error from parsing history text.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Fault {
-    /// The byte at which it shows, from the start of the parsed text.
+pub(super) struct ParseError {
+    /// Byte offset from the start of the parsed text.
     pub(super) at: usize,
-    pub(super) kind: FaultKind,
+    pub(super) kind: ParseErrorKind,
     pub(super) message: String,
 }
 
-/// What to make of a fault.
+/// The category of a [`ParseError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FaultKind {
-    /// The text ends where more was needed: it may have been cut off.
+pub(super) enum ParseErrorKind {
+    /// The text ended unexpectedly and may be truncated.
     End,
-    /// No continuation could repair it.
+    /// A syntax error that more text could not fix.
     Syntax,
-    /// The syntax is right and the event is not.
+    /// The syntax is valid, but the record is not a valid event.
     Event,
-    /// Not text.
+    /// The input contains a NUL byte or invalid UTF-8.
     Binary,
 }
 
-impl Fault {
-    /// The same fault in a text that begins `offset` bytes earlier.
+impl ParseError {
+    /// Adds `offset` to the error's position.
     pub(super) fn shifted(mut self, offset: usize) -> Self {
         self.at += offset;
         self
     }
 
-    /// A well-formed event that is none.
+    /// Creates an error for a record that is not a valid event.
     pub(super) fn event(at: usize, message: String) -> Self {
-        Fault { at, kind: FaultKind::Event, message }
+        ParseError { at, kind: ParseErrorKind::Event, message }
     }
 
-    /// What is wrong with a file in this format.
+    /// Converts the error to a [`Problem`] for a file in `format`.
     pub(super) fn problem(self, format: Format) -> Problem {
         match self.kind {
-            FaultKind::Binary => Problem::Binary,
-            FaultKind::Event => Problem::Event(self.message),
-            FaultKind::End | FaultKind::Syntax => Problem::Syntax { format, message: self.message },
+            ParseErrorKind::Binary => Problem::Binary,
+            ParseErrorKind::Event => Problem::Event(self.message),
+            ParseErrorKind::End | ParseErrorKind::Syntax => {
+                Problem::Syntax { format, message: self.message }
+            }
         }
     }
 }
 
-/// Bytes as text. Where the file may have been cut off at their end, half a character there is
-/// left out: the event it stands in is not complete either.
-pub(super) fn text(bytes: &[u8], may_be_cut: bool) -> Result<&str, Fault> {
+/// Decodes `bytes` as UTF-8. If `may_be_truncated` is set, an incomplete character at the end is
+/// dropped, since the event that contains it is incomplete too.
+pub(super) fn text(bytes: &[u8], may_be_truncated: bool) -> Result<&str, ParseError> {
     let error = match std::str::from_utf8(bytes) {
         Ok(text) => return Ok(text),
         Err(error) => error,
     };
     match std::str::from_utf8(&bytes[..error.valid_up_to()]) {
-        Ok(valid) if may_be_cut && error.error_len().is_none() => Ok(valid),
-        _ => Err(Fault {
+        Ok(valid) if may_be_truncated && error.error_len().is_none() => Ok(valid),
+        _ => Err(ParseError {
             at: error.valid_up_to(),
-            kind: FaultKind::Binary,
+            kind: ParseErrorKind::Binary,
             message: "bytes that are not UTF-8".to_owned(),
         }),
     }
 }
 
-/// A position in text that only moves forward.
+/// Forward-only cursor over text.
 #[derive(Debug)]
 pub(super) struct Cursor<'a> {
     pub(super) text: &'a str,
@@ -90,18 +92,18 @@ impl<'a> Cursor<'a> {
         Cursor { text, at: 0 }
     }
 
-    /// The next byte, if there is one.
+    /// Returns the next byte without consuming it.
     #[inline]
     pub(super) fn peek(&self) -> Option<u8> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    /// The byte after the next.
+    /// Returns the byte after the next one without consuming anything.
     pub(super) fn peek_second(&self) -> Option<u8> {
         self.text.as_bytes().get(self.at + 1).copied()
     }
 
-    /// Takes the next byte if it is this one.
+    /// Consumes the next byte if it equals `byte`, and returns whether it did.
     #[inline]
     pub(super) fn eat(&mut self, byte: u8) -> bool {
         let found = self.peek() == Some(byte);
@@ -109,8 +111,8 @@ impl<'a> Cursor<'a> {
         found
     }
 
-    /// Takes bytes while they please, and gives what was taken. `wanted` must hold for all bytes
-    /// of a non-ASCII character or for none.
+    /// Consumes and returns the longest prefix whose bytes satisfy `wanted`. The predicate must
+    /// hold for all bytes of a non-ASCII character or for none.
     #[inline]
     pub(super) fn take_while(&mut self, wanted: impl Fn(u8) -> bool) -> &'a str {
         let rest = &self.text.as_bytes()[self.at..];
@@ -120,58 +122,58 @@ impl<'a> Cursor<'a> {
         &self.text[start..self.at]
     }
 
-    /// A fault here: `expected` says what should have come.
-    pub(super) fn expected(&self, expected: &str) -> Fault {
+    /// Returns an "expected …, found …" error at the current position.
+    pub(super) fn expected(&self, expected: &str) -> ParseError {
         let found = self.text.get(self.at..).and_then(|rest| rest.chars().next());
         let (kind, found) = match found {
-            None => (FaultKind::End, "the end".to_owned()),
-            Some('\0') => (FaultKind::Binary, "a NUL byte".to_owned()),
-            Some(found) => (FaultKind::Syntax, format!("{found:?}")),
+            None => (ParseErrorKind::End, "the end".to_owned()),
+            Some('\0') => (ParseErrorKind::Binary, "a NUL byte".to_owned()),
+            Some(found) => (ParseErrorKind::Syntax, format!("{found:?}")),
         };
-        Fault { at: self.at, kind, message: format!("expected {expected}, found {found}") }
+        ParseError { at: self.at, kind, message: format!("expected {expected}, found {found}") }
     }
 
-    /// A fault at a given place that more text would not repair.
-    pub(super) fn wrong(at: usize, message: impl Into<String>) -> Fault {
-        Fault { at, kind: FaultKind::Syntax, message: message.into() }
+    /// Returns a syntax error at offset `at`.
+    pub(super) fn syntax_error(at: usize, message: impl Into<String>) -> ParseError {
+        ParseError { at, kind: ParseErrorKind::Syntax, message: message.into() }
     }
 
     /// Fails when a value is nested too deeply.
-    pub(super) fn check_depth(&self, depth: usize) -> Result<(), Fault> {
+    pub(super) fn check_depth(&self, depth: usize) -> Result<(), ParseError> {
         if depth > MAX_DEPTH {
             let message = format!("values are nested more than {MAX_DEPTH} deep");
-            return Err(Cursor::wrong(self.at, message));
+            return Err(Cursor::syntax_error(self.at, message));
         }
         Ok(())
     }
 }
 
-/// What a parser keeps between events, so that a field costs no allocation of its own: the short
-/// strings met lately, and a stack for the items of unfinished lists.
+/// Parser buffers that are reused between events to avoid allocations: a cache of recent short
+/// strings, and a stack for the items of unfinished lists.
 #[derive(Debug)]
 pub(super) struct Scratch {
     texts: Box<[Option<Arc<str>>]>,
     pub(super) items: Vec<Value>,
 }
 
-/// Longer strings are rarely met twice.
-const LONGEST_SHARED: usize = 32;
-/// A power of two; the few words of a history hardly ever collide in it.
-const SHARED_SLOTS: usize = 512;
+/// Maximum length of a cached string. Longer strings rarely repeat.
+const MAX_CACHED_LEN: usize = 32;
+/// Number of slots in the string cache. A power of two, large enough that collisions are rare.
+const CACHE_SLOTS: usize = 512;
 
 impl Scratch {
     pub(super) fn new() -> Self {
-        Scratch { texts: vec![None; SHARED_SLOTS].into_boxed_slice(), items: Vec::new() }
+        Scratch { texts: vec![None; CACHE_SLOTS].into_boxed_slice(), items: Vec::new() }
     }
 
-    /// The string, shared with its last occurrence where that is remembered.
+    /// Returns `text` as an `Arc`, reusing a cached allocation if possible.
     pub(super) fn text(&mut self, text: &str) -> Arc<str> {
-        if text.len() > LONGEST_SHARED {
+        if text.len() > MAX_CACHED_LEN {
             return Arc::from(text);
         }
         let mut hasher = FxHasher::default();
         hasher.write(text.as_bytes());
-        let slot = (hasher.finish() >> 7) as usize % SHARED_SLOTS;
+        let slot = (hasher.finish() >> 7) as usize % CACHE_SLOTS;
         match &self.texts[slot] {
             Some(known) if **known == *text => Arc::clone(known),
             _ => {
@@ -184,21 +186,21 @@ impl Scratch {
 
     /// Adds an item, which ends at byte `at`, to the innermost unfinished list or map.
     #[inline]
-    pub(super) fn push(&mut self, item: Value, at: usize) -> Result<(), Fault> {
+    pub(super) fn push(&mut self, item: Value, at: usize) -> Result<(), ParseError> {
         if self.items.len() >= MAX_ITEMS {
             let message = format!("a value exceeds the limit of {MAX_ITEMS} items");
-            return Err(Cursor::wrong(at, message));
+            return Err(Cursor::syntax_error(at, message));
         }
         self.items.push(item);
         Ok(())
     }
 
-    /// The items above `base` as one list, in one allocation.
+    /// Pops the items above `base` into a list, with one allocation.
     pub(super) fn list(&mut self, base: usize) -> Value {
         Value::List(self.items.drain(base..).collect())
     }
 
-    /// The items above `base` as a map of alternating keys and values.
+    /// Pops the items above `base`, which are alternating keys and values, into a map.
     pub(super) fn map(&mut self, base: usize) -> Value {
         let mut items = self.items.drain(base..);
         let mut pairs = Vec::with_capacity(items.len() / 2);

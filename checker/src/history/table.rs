@@ -1,4 +1,4 @@
-//! Splits CSV or TSV with a header into records. Columns are fields.
+//! Splits CSV or TSV into records, using the header row for field names.
 
 use rustc_hash::FxHashMap;
 
@@ -8,16 +8,16 @@ use super::json::Json;
 use super::mapping::{Field, Mapping};
 use super::number::canonical;
 use super::records::{Record, Records};
-use super::syntax::{Fault, Scratch};
+use super::syntax::{ParseError, Scratch};
 use super::value::Value;
 
-/// How many lines are searched for the header.
+/// Number of lines that are searched for the header.
 const HEADER_LINES: usize = 20;
 
-/// Where a table starts, and what separates its columns.
+/// Layout of a CSV or TSV file: the position of its header and its separator.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Table {
-    /// How many lines stand above the header.
+    /// Number of lines before the header.
     title_lines: usize,
     separator: u8,
 }
@@ -30,7 +30,7 @@ impl Table {
             let is_header = |separator: &u8| {
                 let has = |field| {
                     let mut names = line.split(char::from(*separator));
-                    let name = mapping.last_step(field);
+                    let name = mapping.field_name(field);
                     names.any(|it| it.trim().trim_matches('"').eq_ignore_ascii_case(name))
                 };
                 (has(Field::Type) || has(Field::Call)) && (has(Field::F) || has(Field::Process))
@@ -41,7 +41,7 @@ impl Table {
     }
 
     /// Returns the rows of `text` as records.
-    pub(super) fn split(self, text: &str, mapping: &Mapping) -> Result<Records, Fault> {
+    pub(super) fn split(self, text: &str, mapping: &Mapping) -> Result<Records, ParseError> {
         let mut records = Records::default();
         let mut start = 0;
         for (line, title) in (1..).zip(text.split_inclusive('\n').take(self.title_lines)) {
@@ -55,23 +55,23 @@ impl Table {
             .flexible(true)
             .trim(csv::Trim::Headers)
             .from_reader(&text.as_bytes()[start..]);
-        let malformed = |error: csv::Error| Fault::event(start, error.to_string());
+        let malformed = |error: csv::Error| ParseError::event(start, error.to_string());
         let header = reader.headers().map_err(malformed)?.clone();
         let names: Vec<Value> = header.iter().map(Value::text).collect();
-        let key = mapping.last_step(Field::Key);
+        let key = mapping.field_name(Field::Key);
         let key = header.iter().position(|name| name.eq_ignore_ascii_case(key));
         let (mut scratch, mut keys) = (Scratch::new(), NumericKeys::default());
         let (mut counted, mut line) = (0, 1u32);
         for row in reader.records() {
             let row = row.map_err(malformed)?;
-            // The position of a row may be that of the line ends before it.
+            // The reported position may point at the line endings before the row.
             let at = start + row.position().map_or(0, |position| position.byte() as usize);
             let rest = text[at..].trim_start_matches(['\r', '\n']);
             let at = text.len() - rest.len();
             line = line.saturating_add(count_newlines(&text.as_bytes()[counted..at]));
             counted = at;
             let is_text = row.len() == 1 && !rest.starts_with('"') && !row[0].contains("invoke");
-            // A full row is data, whose first cell may be a key such as `#b`.
+            // A row with all columns is data, even if its first cell is a key such as `#b`.
             let is_comment = rest.starts_with('#') && row.len() != names.len();
             if row.iter().all(|cell| cell.trim().is_empty()) {
                 continue;
@@ -80,7 +80,8 @@ impl Table {
             } else if row.len() == names.len() {
                 if let Some(key) = key.map(|column| row[column].trim()) {
                     let value = cell(key, &mut scratch);
-                    keys.add(&value, key, line).map_err(|message| Fault::event(at, message))?;
+                    keys.add(&value, key, line)
+                        .map_err(|message| ParseError::event(at, message))?;
                 }
                 let cells = row.iter().map(|text| cell(text.trim(), &mut scratch));
                 let value = Value::map(names.iter().cloned().zip(cells));
@@ -94,7 +95,7 @@ impl Table {
                     row.len(),
                     names.len()
                 );
-                return Err(Fault::event(at, message));
+                return Err(ParseError::event(at, message));
             }
         }
         Ok(records)

@@ -1,13 +1,14 @@
-//! Times as recorders write them: nanoseconds, seconds with a fraction, or ISO 8601 dates.
+//! Parsing of recorded timestamps: nanoseconds, fractional seconds or ISO 8601 dates.
 
 use super::number::Decimal;
 use super::value::Value;
 
 const SECOND: i128 = 1_000_000_000;
 
-/// A whole number from here on is not seconds: as nanoseconds it would not fit in 64 bits.
+/// Integers from this value up cannot be seconds, because they would overflow 64 bits as
+/// nanoseconds.
 const TOO_MANY_SECONDS: i128 = 100_000_000_000;
-/// How many digits a spreadsheet keeps of a number that it shows with an exponent.
+/// Number of significant digits that a spreadsheet keeps in scientific notation.
 const SPREADSHEET_DIGITS: usize = 6;
 
 /// A unit of time, as the power of ten that converts it to nanoseconds.
@@ -29,12 +30,13 @@ impl Unit {
     }
 }
 
-/// Whether `number` is whole and too large to be seconds, however it is spelled.
+/// Returns whether `number` is an integer that is too large to be seconds.
 fn is_large(number: &Decimal) -> bool {
     number.is_integer() && number.scaled(0).is_none_or(|whole| whole >= TOO_MANY_SECONDS)
 }
 
-/// Whether `time` is a number with a fraction, which makes all times of its file seconds.
+/// Returns whether `time` has a fractional part, in which case all times in its file are read as
+/// seconds.
 pub(super) fn has_fraction(time: &Value) -> bool {
     let (Value::Number(spelling) | Value::Text(spelling)) = time else { return false };
     Decimal::parse(spelling.trim())
@@ -43,20 +45,20 @@ pub(super) fn has_fraction(time: &Value) -> bool {
 
 /// Converts a time, which may be written as text, to nanoseconds.
 pub(super) fn nanoseconds(time: &Value, Unit(power): Unit) -> Result<i128, String> {
-    let known = match time {
+    let parsed = match time {
         Value::Int(number) => Some(i128::from(*number) * 10i128.pow(power.into())),
         Value::Number(spelling) | Value::Text(spelling) => {
             let spelling = spelling.trim();
-            refuse_formatted(spelling)?;
-            match Decimal::parse(spelling).or_else(|| grouped(spelling)) {
+            reject_formatted(spelling)?;
+            match Decimal::parse(spelling).or_else(|| parse_grouped(spelling)) {
                 Some(number) => number.scaled(power.into()),
-                None => date(spelling),
+                None => parse_date(spelling),
             }
         }
         _ => None,
     };
     // Differences of two times must not overflow.
-    known.filter(|time| time.unsigned_abs() < 1 << 126).ok_or_else(|| {
+    parsed.filter(|time| time.unsigned_abs() < 1 << 126).ok_or_else(|| {
         format!(
             "its time is {time}, which is not nanoseconds, seconds such as 1.5, or an ISO 8601 \
              date; to use the order of the lines instead: --map time=none"
@@ -65,7 +67,7 @@ pub(super) fn nanoseconds(time: &Value, Unit(power): Unit) -> Result<i128, Strin
 }
 
 /// Fails for a time that a spreadsheet has rounded, or written with a comma.
-fn refuse_formatted(spelling: &str) -> Result<(), String> {
+fn reject_formatted(spelling: &str) -> Result<(), String> {
     let is_numeric =
         |text: &str| text.bytes().all(|byte| byte.is_ascii_digit() || b".,".contains(&byte));
     let is_short = |(digits, _): (&str, &str)| {
@@ -88,20 +90,20 @@ fn refuse_formatted(spelling: &str) -> Result<(), String> {
 }
 
 /// Parses a whole number whose thousands are separated by spaces, such as `1 500 000`.
-fn grouped(spelling: &str) -> Option<Decimal> {
+fn parse_grouped(spelling: &str) -> Option<Decimal> {
     let groups = || spelling.split([' ', '\u{A0}', '\u{202F}']);
     let is_grouped = groups().skip(1).all(|group| group.len() == 3) && !spelling.contains('.');
     is_grouped.then(|| Decimal::parse(&groups().collect::<String>()))?
 }
 
 /// Parses `2026-12-25T10:00:01.5+01:00` as nanoseconds since 1970. Without an offset it is UTC.
-fn date(text: &str) -> Option<i128> {
+fn parse_date(text: &str) -> Option<i128> {
     let (day, rest) = text.split_once(['T', 't', ' '])?;
     let (clock, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-', ' ']).unwrap_or(rest.len()));
     let (clock, fraction) = clock.split_once(['.', ',']).unwrap_or((clock, "0"));
     // Go's logger writes `2026/12/25`.
-    let [year, month, day] = three(day, '-').or_else(|| three(day, '/'))?;
-    let [hour, minute, second] = three(clock, ':')?;
+    let [year, month, day] = parse_triple(day, '-').or_else(|| parse_triple(day, '/'))?;
+    let [hour, minute, second] = parse_triple(clock, ':')?;
     let is_valid = (1..=12).contains(&month) && (1..=31).contains(&day) && year >= 1970;
     if !is_valid || hour > 24 || minute > 59 || second > 60 {
         return None;
@@ -109,18 +111,19 @@ fn date(text: &str) -> Option<i128> {
     // Years start in March here, so that the leap day is the last one.
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     let days = year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
-    let seconds = (((days - 719_469) * 24 + hour) * 60 + minute - offset(zone.trim())?) * 60;
+    let seconds =
+        (((days - 719_469) * 24 + hour) * 60 + minute - parse_utc_offset(zone.trim())?) * 60;
     ((seconds + second) * SECOND).checked_add(Decimal::parse(&format!("0.{fraction}"))?.scaled(9)?)
 }
 
-fn three(text: &str, separator: char) -> Option<[i128; 3]> {
+fn parse_triple(text: &str, separator: char) -> Option<[i128; 3]> {
     let mut parts = text.split(separator).map(|part| part.parse::<u16>().ok().map(i128::from));
-    let three = [parts.next()??, parts.next()??, parts.next()??];
-    parts.next().is_none().then_some(three)
+    let parse_triple = [parts.next()??, parts.next()??, parts.next()??];
+    parts.next().is_none().then_some(parse_triple)
 }
 
 /// Parses `Z`, `+01`, `+0100` or `+01:00` as minutes east of UTC.
-fn offset(zone: &str) -> Option<i128> {
+fn parse_utc_offset(zone: &str) -> Option<i128> {
     if matches!(zone, "" | "Z" | "z" | "UTC") {
         return Some(0);
     }

@@ -1,12 +1,12 @@
-//! Where the points of a history stand: their events' lines and times, kept small.
+//! Compact storage for the line number, time and rank of each event.
 //!
-//! Nearly all lines follow their predecessors at the same distance, and nearly all times come soon
-//! after them, so both are kept as runs. A rank leads back to its event without a column for it,
-//! since nearly all events have a rank and nearly all ranks are in the order of the events.
+//! Line numbers usually advance by a constant step and times by small amounts, so both are stored
+//! as runs. Mapping a rank to its event usually needs no column, because nearly all events have a
+//! rank and ranks usually follow event order.
 
 use crate::threads;
 
-/// A number for each event, in runs that progress evenly.
+/// The line number of each event, stored as arithmetic runs.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lines {
     runs: Vec<LineRun>,
@@ -27,7 +27,7 @@ impl LineRun {
 }
 
 impl Lines {
-    /// The line of the next event.
+    /// Appends the line number of the next event.
     #[inline]
     pub(super) fn push(&mut self, line: u32) {
         let event = self.events;
@@ -46,117 +46,117 @@ impl Lines {
         self.runs.push(LineRun { event, line, step: 0 });
     }
 
-    /// How many bytes they take.
+    /// Returns the memory use in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.runs.capacity() * size_of::<LineRun>()
     }
 
-    /// The line of an event.
+    /// Returns the line number of `event`.
     pub(super) fn get(&self, event: u32) -> u32 {
         let run = self.runs.partition_point(|run| run.event <= event);
         run.checked_sub(1).map_or(0, |run| self.runs[run].line(event))
     }
 }
 
-/// A time for each event, or none.
+/// The optional time of each event, stored as a 32-bit offset from the base time of its run.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Times {
-    /// From which event on times count from which moment.
+    /// First event and base time of each run.
     runs: Vec<(u32, u64)>,
-    after: Vec<u32>,
+    offsets: Vec<u32>,
 }
 
-/// Stands for no time.
+/// Offset that marks an event without a time.
 const MISSING: u32 = u32::MAX;
-/// By how much a time may lie before that of its run's first event; the rest of a run's 4.3 seconds
-/// lies after it.
+/// Nanoseconds by which a run's base time precedes its first event, to allow for slightly
+/// out-of-order times. A run spans 4.3 seconds in total.
 const SLACK: u64 = 1 << 30;
 
 impl Times {
-    /// The time of the next event.
+    /// Appends the time of the next event.
     #[inline]
     pub(super) fn push(&mut self, time: Option<u64>) {
-        let after = time.map_or(MISSING, |time| {
+        let offset = time.map_or(MISSING, |time| {
             let start = self.runs.last().and_then(|(_, start)| time.checked_sub(*start));
-            match start.and_then(|after| u32::try_from(after).ok()) {
-                Some(after) if after != MISSING => after,
+            match start.and_then(|offset| u32::try_from(offset).ok()) {
+                Some(offset) if offset != MISSING => offset,
                 _ => self.start_run(time),
             }
         });
-        self.after.push(after);
+        self.offsets.push(offset);
     }
 
     fn start_run(&mut self, time: u64) -> u32 {
         let start = time.saturating_sub(SLACK);
-        self.runs.push((self.after.len() as u32, start));
+        self.runs.push((self.offsets.len() as u32, start));
         (time - start) as u32
     }
 
-    /// How many bytes they take.
+    /// Returns the memory use in bytes.
     pub(super) fn bytes(&self) -> usize {
-        self.runs.capacity() * size_of::<(u32, u64)>() + self.after.capacity() * size_of::<u32>()
+        self.runs.capacity() * size_of::<(u32, u64)>() + self.offsets.capacity() * size_of::<u32>()
     }
 
-    /// The time of an event.
+    /// Returns the time of `event`, if it has one.
     pub(super) fn get(&self, event: u32) -> Option<u64> {
-        let after = self.after.get(event as usize).filter(|after| **after != MISSING)?;
+        let offset = self.offsets.get(event as usize).filter(|offset| **offset != MISSING)?;
         let run = self.runs.partition_point(|(first, _)| *first <= event);
-        Some(self.runs[run - 1].1 + u64::from(*after))
+        Some(self.runs[run - 1].1 + u64::from(*offset))
     }
 
-    /// Forgets room that is not needed.
+    /// Releases unused capacity.
     pub(super) fn shrink(&mut self) {
-        self.after.shrink_to_fit();
+        self.offsets.shrink_to_fit();
     }
 }
 
-/// Which event has which rank.
+/// Mapping from ranks to event positions.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ranks {
-    /// For each event without a rank, in order, how many events with one come before it.
+    /// For each unranked event, in order, the number of ranked events before it.
     unranked: Vec<u32>,
     events: u32,
-    /// Ranks in the order of events, by rank; empty if that order is theirs.
+    /// For each rank, its index among the ranked events. Empty if ranks follow event order.
     order: Vec<u32>,
 }
 
 impl Ranks {
-    /// The next event has a rank: this one, in the order of events.
+    /// Appends a ranked event and returns its rank in event order.
     #[inline]
     pub(super) fn push(&mut self) -> u32 {
         self.events += 1;
         self.len() - 1
     }
 
-    /// The next event has no rank.
+    /// Appends an event without a rank.
     pub(super) fn skip(&mut self) {
         self.unranked.push(self.len());
         self.events += 1;
     }
 
-    /// How many ranks there are.
+    /// Returns the number of ranks.
     pub(super) fn len(&self) -> u32 {
         self.events - self.unranked.len() as u32
     }
 
-    /// How many bytes they take.
+    /// Returns the memory use in bytes.
     pub(super) fn bytes(&self) -> usize {
         (self.unranked.capacity() + self.order.capacity()) * size_of::<u32>()
     }
 
-    /// How many events there are.
+    /// Returns the number of events.
     pub(super) fn events(&self) -> u32 {
         self.events
     }
 
-    /// The event of a rank.
+    /// Returns the position of the event with the given rank.
     pub(super) fn event(&self, rank: u32) -> u32 {
         let position = self.order.get(rank as usize).copied().unwrap_or(rank);
         position + self.unranked.partition_point(|before| *before <= position) as u32
     }
 
-    /// Puts the ranks in the order of a key, where it is equal in the order of events, and says
-    /// which rank each has now. Both count ranks in the order of events.
+    /// Reorders the ranks by `key`, breaking ties by event order, and returns the new rank for each
+    /// old one. `key` receives old ranks, which follow event order.
     pub(super) fn sort_by_key<K: Ord>(&mut self, key: impl Fn(u32) -> K + Sync) -> Vec<u32> {
         self.order = (0..self.len()).collect();
         threads::sort_by_key(&mut self.order, |&position| (key(position), position));
@@ -176,39 +176,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_and_times_of_any_kind_are_kept() {
+    fn arbitrary_lines_and_times_round_trip() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for events in 0..300 {
             let (mut lines, mut times) = (Lines::default(), Times::default());
             let (mut line, mut time) = (rng.random_range(0..3), 0u64);
-            let strangeness = rng.random_range(0..3);
-            let mut told = Vec::new();
+            let irregularity = rng.random_range(0..3);
+            let mut expected = Vec::new();
             for _ in 0..events {
                 line = match rng.random_range(0..20) {
-                    0 if strangeness > 0 => rng.random(),
-                    1..4 if strangeness > 1 => line,
-                    4..6 if strangeness > 1 => u32::MAX,
-                    _ => line.saturating_add(1 + strangeness),
+                    0 if irregularity > 0 => rng.random(),
+                    1..4 if irregularity > 1 => line,
+                    4..6 if irregularity > 1 => u32::MAX,
+                    _ => line.saturating_add(1 + irregularity),
                 };
                 time = match rng.random_range(0..20) {
-                    0 if strangeness > 0 => rng.random(),
-                    1 if strangeness > 0 => u64::MAX,
+                    0 if irregularity > 0 => rng.random(),
+                    1 if irregularity > 0 => u64::MAX,
                     2..5 => time.saturating_sub(rng.random_range(0..3_000_000_000)),
                     _ => time.saturating_add(rng.random_range(0..3_000_000_000)),
                 };
-                let time = (strangeness == 0 || rng.random_ratio(9, 10)).then_some(time);
+                let time = (irregularity == 0 || rng.random_ratio(9, 10)).then_some(time);
                 lines.push(line);
                 times.push(time);
-                told.push((line, time));
+                expected.push((line, time));
             }
-            for (event, told) in (0..).zip(told) {
-                assert_eq!((lines.get(event), times.get(event)), told);
+            for (event, expected) in (0..).zip(expected) {
+                assert_eq!((lines.get(event), times.get(event)), expected);
             }
         }
     }
 
     #[test]
-    fn even_lines_and_times_take_one_run() {
+    fn evenly_spaced_lines_and_times_take_one_run() {
         let (mut lines, mut times) = (Lines::default(), Times::default());
         for event in 0..1000 {
             lines.push(7 + 2 * event);
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn ranks_lead_back_to_their_events() {
+    fn ranks_map_back_to_their_events() {
         let mut rng = ChaCha8Rng::seed_from_u64(2);
         for _ in 0..300 {
             let mut ranks = Ranks::default();

@@ -1,21 +1,21 @@
-//! Values as histories carry them: what was written, read, expected, or said about an error.
+//! The dynamically typed values in histories: arguments, results, keys and errors.
 //!
-//! One small algebra covers JSON, EDN and our own recordings. Equality is structural, so two
-//! readers that meet the same history in two formats build the same values.
+//! One type covers JSON, EDN and the binary format. Equality is structural, so the same history
+//! yields equal values in every format.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// A datum in a history: an operation's argument or result, a key, an error.
+/// A value in a history: an operation's argument or result, a key or an error.
 ///
-/// `Nil` is the absence of a value (`null`, `nil`); what that means (a missing key, a read whose
-/// result is not known yet) is for the model to say.
+/// `Nil` is the absence of a value (`null`, `nil`). The model defines what that means, such as a
+/// missing key or an unknown read result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub enum Value {
     /// No value: JSON `null`, EDN `nil`.
     #[default]
     Nil,
-    /// A truth value.
+    /// A boolean.
     Bool(bool),
     /// An integer; numbers that do not fit are kept as [`Value::Number`].
     Int(i64),
@@ -32,29 +32,30 @@ pub enum Value {
 }
 
 impl Value {
-    /// Text from anything that can be read as a string slice.
+    /// Creates a text value.
     pub fn text(text: impl AsRef<str>) -> Self {
         Value::Text(Arc::from(text.as_ref()))
     }
 
-    /// A list of values.
+    /// Creates a list value.
     pub fn list(items: impl IntoIterator<Item = Value>) -> Self {
         Value::List(items.into_iter().collect())
     }
 
-    /// A map of these pairs, in any order.
+    /// Creates a map from `pairs`, which may be in any order.
     pub fn map(pairs: impl IntoIterator<Item = (Value, Value)>) -> Self {
         let mut pairs: Vec<_> = pairs.into_iter().collect();
         pairs.sort_by(|(left, _), (right, _)| left.cmp(right));
         Value::Map(pairs.into())
     }
 
-    /// What it is called where it names something, such as a key: text without quotes.
+    /// Formats the value for use as a name, such as a key. Unlike `Display`, it does not quote
+    /// text.
     pub fn name(&self) -> String {
         self.as_text().map_or_else(|| self.to_string(), str::to_owned)
     }
 
-    /// How many bytes it owns, itself not counted.
+    /// Returns the heap memory that the value owns, in bytes.
     pub(super) fn bytes(&self) -> usize {
         match self {
             Value::Nil | Value::Bool(_) | Value::Int(_) => 0,
@@ -69,12 +70,12 @@ impl Value {
         }
     }
 
-    /// Whether this is [`Value::Nil`].
+    /// Returns whether this is [`Value::Nil`].
     pub fn is_nil(&self) -> bool {
         matches!(self, Value::Nil)
     }
 
-    /// The integer, if it is one.
+    /// Returns the integer if this is a [`Value::Int`].
     pub fn as_int(&self) -> Option<i64> {
         match self {
             Value::Int(int) => Some(*int),
@@ -82,7 +83,7 @@ impl Value {
         }
     }
 
-    /// The text, if it is text.
+    /// Returns the text if this is a [`Value::Text`].
     pub fn as_text(&self) -> Option<&str> {
         match self {
             Value::Text(text) => Some(text),
@@ -90,19 +91,21 @@ impl Value {
         }
     }
 
-    /// How many lists and maps are nested in it.
+    /// Returns the nesting depth of lists and maps.
     pub(super) fn depth(&self) -> usize {
-        let around = |values: &mut dyn Iterator<Item = &Value>| {
+        let nested_depth = |values: &mut dyn Iterator<Item = &Value>| {
             1 + values.map(Value::depth).max().unwrap_or(0)
         };
         match self {
-            Value::List(items) => around(&mut items.iter()),
-            Value::Map(pairs) => around(&mut pairs.iter().flat_map(|(key, value)| [key, value])),
+            Value::List(items) => nested_depth(&mut items.iter()),
+            Value::Map(pairs) => {
+                nested_depth(&mut pairs.iter().flat_map(|(key, value)| [key, value]))
+            }
             _ => 0,
         }
     }
 
-    /// The items, if it is a list.
+    /// Returns the items if this is a [`Value::List`].
     pub fn as_list(&self) -> Option<&[Value]> {
         match self {
             Value::List(items) => Some(items),
@@ -117,7 +120,7 @@ impl From<i64> for Value {
     }
 }
 
-/// Nothing is [`Value::Nil`].
+/// Converts `None` to [`Value::Nil`].
 impl<T: Into<Value>> From<Option<T>> for Value {
     fn from(value: Option<T>) -> Self {
         value.map_or(Value::Nil, Into::into)
@@ -130,12 +133,12 @@ impl From<&str> for Value {
     }
 }
 
-/// The short human form used in sentences and timelines: `nil`, `3`, `"x"`, `[0 3]`, `{a 1}`.
+/// Formats the value compactly for messages and timelines: `nil`, `3`, `"x"`, `[0 3]`, `{a 1}`.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Value::Nil => f.write_str("nil"),
-            Value::Bool(truth) => write!(f, "{truth}"),
+            Value::Bool(flag) => write!(f, "{flag}"),
             Value::Int(int) => write!(f, "{int}"),
             Value::Number(spelling) => f.write_str(spelling),
             Value::Text(text) => write!(f, "{text:?}"),

@@ -1,4 +1,4 @@
-//! Writing a history in any of the formats that can hold one.
+//! Writes a history in any of the writable formats.
 
 use std::io::{self, Write};
 
@@ -7,12 +7,12 @@ use super::format::Format;
 use super::{jsonl, printing, rash};
 
 impl Format {
-    /// Those that can be written. The others have neither times nor keys, or are a way of using
-    /// one of these.
+    /// The formats that can be written. The others lack times and keys, or are special uses of one
+    /// of these.
     pub const WRITABLE: [Format; 4] = [Format::Jsonl, Format::Json, Format::Edn, Format::Rash];
 }
 
-/// Writes events in a format.
+/// Writes events in a chosen [`Format`].
 #[derive(Debug)]
 pub struct Writer<W> {
     kind: Kind<W>,
@@ -27,11 +27,11 @@ enum Kind<W> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Begins a file.
+    /// Starts a new file in `format`.
     ///
     /// # Errors
     ///
-    /// What the writer fails with, and [`io::ErrorKind::Unsupported`] for a format that is not
+    /// Any error from `out`, or [`io::ErrorKind::Unsupported`] if `format` is not in
     /// [`Format::WRITABLE`].
     pub fn new(out: W, format: Format) -> io::Result<Self> {
         let kind = match format {
@@ -52,15 +52,17 @@ impl<W: Write> Writer<W> {
         Ok(Writer { kind })
     }
 
-    /// Adds an event. Reading it back gives the same event, but for [`Event::line`], for a key or
-    /// error of `Some(Nil)`, which mean and are read back as none, and for what EDN leaves to its
-    /// readers: a number in a spelling it does not have becomes text, the text of an operation
-    /// that did not succeed is taken for the error, and lists of two may be taken for keys.
+    /// Adds an event. The event round-trips, except that [`Event::line`] is not stored and a key or
+    /// error of `Some(Nil)` is read back as `None`.
+    ///
+    /// EDN is lossy in three more ways: a number that it cannot represent becomes text, the text
+    /// value of a failed or indeterminate operation is read back as its error, and two-element
+    /// lists may be read back as `[key value]`.
     ///
     /// # Errors
     ///
-    /// What the writer fails with, and [`io::ErrorKind::InvalidInput`] for a value nested too
-    /// deeply to be read back.
+    /// Any error from the underlying writer, or [`io::ErrorKind::InvalidInput`] if a value is
+    /// nested too deeply to be read back.
     pub fn write_event(&mut self, event: &Event) -> io::Result<()> {
         match &mut self.kind {
             Kind::Jsonl(out) => jsonl::write_event(out, event),
@@ -75,11 +77,11 @@ impl<W: Write> Writer<W> {
         }
     }
 
-    /// Ends the file, and gives the writer back.
+    /// Finishes the file and returns the underlying writer.
     ///
     /// # Errors
     ///
-    /// What the writer fails with.
+    /// Any error from the underlying writer.
     pub fn finish(self) -> io::Result<W> {
         match self.kind {
             Kind::Jsonl(out) | Kind::Edn(out) => Ok(out),

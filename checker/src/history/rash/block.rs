@@ -1,26 +1,26 @@
-//! The payload of a block: a batch of events in columns.
+//! Encoding and decoding of a block's payload, which stores a batch of events in columns.
 
 use std::sync::Arc;
 
 use super::END;
 use super::value::{put_value, value};
-use super::varint::{Cursor, Nonsense, put, put_text, unzigzag, zigzag};
+use super::varint::{Cursor, DecodeError, put, put_text, unzigzag, zigzag};
 use crate::history::batch::{Actor, Batch, Row, Tables};
 use crate::history::event::EventType;
 use crate::history::intern::{NameId, ValueId};
 use crate::history::value::Value;
 
 const KINDS: [EventType; 4] = [EventType::Invoke, EventType::Ok, EventType::Fail, EventType::Info];
-/// In `what`: the process has a name.
+/// Flag in the `what` column for an event of a named process.
 const NAMED: u64 = 4;
 
-/// The most events of a block that is read; 64 times as many as the writer puts in one.
+/// Maximum number of events accepted in a block, 64 times the writer's limit.
 const MAX_EVENTS: u32 = 1 << 20;
 
-const SAME: u8 = 0;
-const EACH: u8 = 1;
+const CONSTANT_COLUMN: u8 = 0;
+const PER_ROW_COLUMN: u8 = 1;
 
-/// The payload of a block with these events.
+/// Encodes `batch` as a block payload.
 pub(super) fn encode(batch: &Batch) -> Vec<u8> {
     let Batch { rows, tables, .. } = batch;
     let mut out = Vec::with_capacity(16 * rows.len());
@@ -29,9 +29,9 @@ pub(super) fn encode(batch: &Batch) -> Vec<u8> {
     let mut values = Values::new(tables);
     let codes = rows.iter().map(|row| [row.key, row.value, row.error].map(|id| values.code(id)));
     let codes: Vec<[u64; 3]> = codes.collect();
-    put(&mut out, values.listed.len() as u64);
-    values.listed.iter().for_each(|value| put_value(&mut out, value));
-    rows.iter().for_each(|row| put(&mut out, what(row)));
+    put(&mut out, values.dictionary.len() as u64);
+    values.dictionary.iter().for_each(|value| put_value(&mut out, value));
+    rows.iter().for_each(|row| put(&mut out, encode_what(row)));
     put_column(&mut out, differences(rows.iter().map(|row| row.index), u64::MAX));
     put_column(&mut out, rows.iter().map(|row| u64::from(row.time.is_none())));
     put_column(&mut out, differences(rows.iter().filter_map(|row| row.time), 0));
@@ -44,7 +44,7 @@ pub(super) fn encode(batch: &Batch) -> Vec<u8> {
     out
 }
 
-fn what(row: &Row) -> u64 {
+fn encode_what(row: &Row) -> u64 {
     let named = if row.client().is_some() { 0 } else { NAMED };
     let kind = KINDS.iter().position(|kind| *kind == row.kind).expect("all kinds are listed");
     u64::from(row.f.0) << 3 | named | kind as u64
@@ -71,19 +71,19 @@ fn put_column(out: &mut Vec<u8>, mut numbers: impl Iterator<Item = u64> + Clone)
     let all = numbers.clone();
     let first = numbers.next().unwrap_or(0);
     if numbers.all(|number| number == first) {
-        out.push(SAME);
+        out.push(CONSTANT_COLUMN);
         put(out, first);
     } else {
-        out.push(EACH);
+        out.push(PER_ROW_COLUMN);
         all.for_each(|number| put(out, number));
     }
 }
 
-/// The values of a block that are no small integers, in the order of their use.
+/// Dictionary of a block's values, except small integers, in order of first use.
 struct Values<'a> {
     tables: &'a Tables,
-    listed: Vec<Value>,
-    /// By id in the tables; 0 for what is not listed.
+    dictionary: Vec<Value>,
+    /// Code of each value, indexed by [`ValueId`]; 0 if it is not in the dictionary yet.
     codes: Vec<u64>,
 }
 
@@ -91,7 +91,7 @@ impl<'a> Values<'a> {
     fn new(tables: &'a Tables) -> Self {
         let mut codes = vec![0; tables.values.len()];
         codes[ValueId::NIL.0 as usize] = 1;
-        Values { tables, listed: Vec::new(), codes }
+        Values { tables, dictionary: Vec::new(), codes }
     }
 
     fn code(&mut self, id: ValueId) -> u64 {
@@ -99,50 +99,51 @@ impl<'a> Values<'a> {
             Some(0) => {}
             Some(code) => return *code,
             None => {
-                // What is in no table is a small integer.
+                // An id without a table entry is an inline integer.
                 let int = self.tables.values.get(id).as_int().unwrap_or_default();
                 return zigzag(int) << 1;
             }
         }
-        self.listed.push(self.tables.values.get(id));
-        let code = (self.listed.len() as u64) << 1 | 1;
+        self.dictionary.push(self.tables.values.get(id));
+        let code = (self.dictionary.len() as u64) << 1 | 1;
         self.codes[id.0 as usize] = code;
         code
     }
 }
 
-/// The events of a block.
-pub(super) fn decode(payload: &[u8], events: u32) -> Result<Batch, Nonsense> {
+/// Decodes a payload that holds `events` events.
+pub(super) fn decode(payload: &[u8], events: u32) -> Result<Batch, DecodeError> {
     if events > MAX_EVENTS {
-        return Err(Nonsense("it has more events than a block may have"));
+        return Err(DecodeError("it has more events than a block may have"));
     }
     let mut cursor = Cursor { rest: payload };
-    let mut batch = Batch::with_capacity(cursor.fitting(u64::from(events))?);
+    let mut batch = Batch::with_capacity(cursor.bounded_count(u64::from(events))?);
     let Batch { rows, tables, .. } = &mut batch;
     let names = Names::take(&mut cursor, tables)?;
-    let mut listed = vec![ValueId::NIL];
+    let mut dictionary = vec![ValueId::NIL];
     for _ in 0..cursor.count()? {
-        listed.push(tables.values.intern(&value(&mut cursor, 0)?));
+        dictionary.push(tables.values.intern(&value(&mut cursor, 0)?));
     }
     for _ in 0..events {
         rows.push(row(cursor.number()?, &names)?);
     }
-    take_moments(&mut cursor, rows)?;
-    take_contents(&mut cursor, rows, &names, |code| match code & 1 {
+    decode_indices_and_times(&mut cursor, rows)?;
+    decode_contents(&mut cursor, rows, &names, |code| match code & 1 {
         0 => Ok(tables.values.intern_int(unzigzag(code >> 1))),
         _ => {
-            let listed = usize::try_from(code >> 1).ok().and_then(|place| listed.get(place));
-            listed.copied().ok_or(Nonsense("a value is not listed"))
+            let dictionary =
+                usize::try_from(code >> 1).ok().and_then(|index| dictionary.get(index));
+            dictionary.copied().ok_or(DecodeError("a value is missing from the dictionary"))
         }
     })?;
     match cursor.rest {
         [END] => Ok(batch),
-        _ => Err(Nonsense("it does not end where its columns do")),
+        _ => Err(DecodeError("its end marker does not follow the last column")),
     }
 }
 
-/// Takes the columns that tell where and when.
-fn take_moments(cursor: &mut Cursor<'_>, rows: &mut [Row]) -> Result<(), Nonsense> {
+/// Decodes the `index`, `untimed` and `time` columns.
+fn decode_indices_and_times(cursor: &mut Cursor<'_>, rows: &mut [Row]) -> Result<(), DecodeError> {
     let mut index = u64::MAX;
     column(cursor, rows.iter_mut(), |row, difference| {
         index = index.wrapping_add(unzigzag(difference) as u64);
@@ -161,13 +162,14 @@ fn take_moments(cursor: &mut Cursor<'_>, rows: &mut [Row]) -> Result<(), Nonsens
     })
 }
 
-/// Takes the columns that tell who and what; `id` makes ids of codes.
-fn take_contents(
+/// Decodes the `process`, `key`, `value`, `node` and `error` columns. `id` converts value codes to
+/// ids.
+fn decode_contents(
     cursor: &mut Cursor<'_>,
     rows: &mut [Row],
     names: &Names,
-    mut id: impl FnMut(u64) -> Result<ValueId, Nonsense>,
-) -> Result<(), Nonsense> {
+    mut id: impl FnMut(u64) -> Result<ValueId, DecodeError>,
+) -> Result<(), DecodeError> {
     column(cursor, rows.iter_mut(), |row, process| {
         row.actor = match row.actor {
             Actor::Client(_) => Actor::Client(process),
@@ -184,8 +186,9 @@ fn take_contents(
     column(cursor, rows.iter_mut(), |row, code| id(code).map(|error| row.error = error))
 }
 
-/// A row of which only what is done is known, and whether a client does it.
-fn row(what: u64, names: &Names) -> Result<Row, Nonsense> {
+/// Creates a row from an entry of the `what` column. The other columns fill in the remaining
+/// fields.
+fn row(what: u64, names: &Names) -> Result<Row, DecodeError> {
     Ok(Row {
         index: 0,
         time: None,
@@ -200,28 +203,28 @@ fn row(what: u64, names: &Names) -> Result<Row, Nonsense> {
     })
 }
 
-/// Takes a column, and has `set` put its numbers into the rows.
+/// Decodes one column, calling `set` with each row and its number.
 #[inline]
 fn column<'a>(
     cursor: &mut Cursor<'_>,
     mut rows: impl Iterator<Item = &'a mut Row>,
-    mut set: impl FnMut(&mut Row, u64) -> Result<(), Nonsense>,
-) -> Result<(), Nonsense> {
+    mut set: impl FnMut(&mut Row, u64) -> Result<(), DecodeError>,
+) -> Result<(), DecodeError> {
     match cursor.byte()? {
-        SAME => {
+        CONSTANT_COLUMN => {
             let number = cursor.number()?;
             rows.try_for_each(|row| set(row, number))
         }
-        EACH => rows.try_for_each(|row| set(row, cursor.number()?)),
-        _ => Err(Nonsense("a column is of no known kind")),
+        PER_ROW_COLUMN => rows.try_for_each(|row| set(row, cursor.number()?)),
+        _ => Err(DecodeError("a column has an unknown encoding")),
     }
 }
 
-/// The names of a block, in their order.
+/// A block's name dictionary, in stored order.
 struct Names(Vec<NameId>);
 
 impl Names {
-    fn take(cursor: &mut Cursor<'_>, tables: &mut Tables) -> Result<Self, Nonsense> {
+    fn take(cursor: &mut Cursor<'_>, tables: &mut Tables) -> Result<Self, DecodeError> {
         let mut names = Vec::with_capacity(cursor.count()?);
         for _ in 0..names.capacity() {
             let length = cursor.number()?;
@@ -230,9 +233,9 @@ impl Names {
         Ok(Names(names))
     }
 
-    fn get(&self, place: u64) -> Result<NameId, Nonsense> {
-        let known = usize::try_from(place).ok().and_then(|place| self.0.get(place));
-        known.copied().ok_or(Nonsense("a name is not listed"))
+    fn get(&self, index: u64) -> Result<NameId, DecodeError> {
+        let known = usize::try_from(index).ok().and_then(|index| self.0.get(index));
+        known.copied().ok_or(DecodeError("a name is missing from the dictionary"))
     }
 }
 
@@ -244,7 +247,7 @@ mod tests {
     use super::*;
     use crate::history::{Event, Process};
 
-    fn any_value(rng: &mut impl Rng, depth: usize) -> Value {
+    fn random_value(rng: &mut impl Rng, depth: usize) -> Value {
         match rng.random_range(0..if depth > 2 { 6 } else { 8 }) {
             0 => Value::Nil,
             1 => Value::Bool(rng.random()),
@@ -252,17 +255,19 @@ mod tests {
             3 => Value::Int(rng.random()),
             4 => Value::Number("1/3".into()),
             5 => Value::text("x".repeat(rng.random_range(0..5))),
-            6 => Value::list((0..rng.random_range(0..4)).map(|_| any_value(rng, depth + 1))),
-            _ => Value::map((0..2).map(|_| (any_value(rng, depth + 1), any_value(rng, depth + 1)))),
+            6 => Value::list((0..rng.random_range(0..4)).map(|_| random_value(rng, depth + 1))),
+            _ => Value::map(
+                (0..2).map(|_| (random_value(rng, depth + 1), random_value(rng, depth + 1))),
+            ),
         }
     }
 
-    fn any_batch(rng: &mut impl Rng) -> Batch {
+    fn random_batch(rng: &mut impl Rng) -> Batch {
         let mut batch = Batch::with_capacity(0);
         for index in 0..rng.random_range(1..20) {
             let present = |rng: &mut dyn Rng| rng.random_ratio(1, 2);
             let node = present(rng).then(|| "n1".into());
-            let error = present(rng).then(|| any_value(rng, 0));
+            let error = present(rng).then(|| random_value(rng, 0));
             let event = Event {
                 index: if present(rng) { index } else { rng.random() },
                 time: present(rng).then(|| rng.random()),
@@ -272,8 +277,8 @@ mod tests {
                 },
                 kind: KINDS[rng.random_range(0..4)],
                 f: "write".into(),
-                key: present(rng).then(|| any_value(rng, 0)),
-                value: any_value(rng, 0),
+                key: present(rng).then(|| random_value(rng, 0)),
+                value: random_value(rng, 0),
                 node,
                 error,
                 line: 0,
@@ -287,13 +292,13 @@ mod tests {
         batch.rows.iter().map(|row| batch.tables.event(row)).collect()
     }
 
-    /// A checksum keeps most of this away, but not a writer who means it.
+    /// Checksums catch accidental corruption, but not a crafted file.
     #[test]
-    fn any_payload_is_decoded_or_refused() {
+    fn corrupt_payloads_never_panic() {
         let mut rng = ChaCha8Rng::seed_from_u64(3);
         let mut accepted = 0;
         for _ in 0..20_000 {
-            let batch = any_batch(&mut rng);
+            let batch = random_batch(&mut rng);
             let mut payload = encode(&batch);
             let count = batch.rows.len() as u32;
             assert_eq!(events(&decode(&payload, count).unwrap()), events(&batch));
@@ -314,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn values_nested_too_deeply_are_refused() {
+    fn values_nested_too_deeply_are_rejected() {
         let deep = |lists: usize| {
             let value = (0..lists).fold(Value::Nil, |inner, _| Value::list([inner]));
             let mut bytes = Vec::new();

@@ -1,13 +1,12 @@
-//! `history.rash`: histories in a compact binary form, about a tenth of the size of JSON lines.
+//! `history.rash`: a compact binary history format, about a tenth of the size of JSON lines.
 //!
-//! A file is a header and blocks. Every block stands for itself: it has a checksum, and a
-//! dictionary of its own, so that blocks can be read in parallel, more can be appended at any
-//! time, and whatever becomes of a file, the blocks before stay readable. The columns of a block
-//! are coded the way column stores do it (Abadi, Madden & Ferreira, "Integrating compression and
-//! execution in column-oriented database systems", SIGMOD 2006): by dictionary, by difference
-//! from the row before, and once if all rows agree.
+//! A file is a header followed by blocks. Each block has its own checksum and dictionaries, so
+//! blocks can be decoded in parallel and appended at any time, and damage to one block leaves
+//! the earlier ones readable. Columns are encoded as in column stores (Abadi, Madden & Ferreira,
+//! "Integrating compression and execution in column-oriented database systems", SIGMOD 2006): with
+//! dictionaries, as deltas from the previous row, and as a single value if all rows are equal.
 //!
-//! All fixed numbers are little-endian; a *number* is a base-128 varint (LEB128) of at most 64
+//! Fixed-width integers are little-endian; a *number* is a base-128 varint (LEB128) of at most 64
 //! bits; a *text* is its length in bytes as a number, and UTF-8.
 //!
 //! ```text
@@ -17,8 +16,8 @@
 //!             CRC-32 of these twelve bytes and of the block's number: u64, from 0;
 //!             payload
 //! payload  := names values columns A5
-//! names    := how many, texts                                   functions, nodes, named processes
-//! values   := how many, values
+//! names    := count, texts                                   functions, nodes, named processes
+//! values   := count, values
 //! value    := a number n, by n mod 8, with m = n div 8
 //!             0: the integer whose zigzag is m        3: a number's spelling: m bytes
 //!             1: nil, false, true for m = 0, 1, 2;    4: a list of m values
@@ -27,18 +26,18 @@
 //! columns  := what index untimed time process key value node error
 //! what     := a number for each event: 8 × name + 4 if the process has a name
 //!             + 0, 1, 2, 3 for invoke, ok, fail, info
-//! others   := 0 and one number that is every event's, or 1 and a number for each event
+//! others   := 0 and one number shared by all events, or 1 and a number for each event
 //! ```
 //!
 //! `index` and `time` are the zigzag of the difference from the event before (from -1 and 0 at the
 //! beginning of a block); `untimed` is 1 where there is no time, and `time` leaves such events out;
-//! `process` is a client's number or a name's; `node` is 0 or one more than a name's. In `key`,
+//! `process` is a client number or a name index; `node` is 0 or a name index plus one. In `key`,
 //! `value` and `error` an even number is twice the zigzag of an integer, and an odd number is
 //! 2 × i + 1 for nil (i = 0) or the i-th of the values, counting from 1.
 //!
-//! A recorder that is killed leaves a last block that is too short, or one that the file system
-//! filled up with zeros; as the last byte of a block is never zero, that can be told from damage.
-//! Such a block is left out with a warning. Damage anywhere is an error that names the block.
+//! A killed recorder leaves a *torn* last block: one that is too short, or that the file system
+//! padded with zeros. A block never ends in zero, so this can be distinguished from corruption.
+//! A torn block is skipped with a warning. Corruption is an error that names the block.
 
 mod block;
 mod frame;
@@ -50,39 +49,41 @@ use std::io::Read;
 
 use super::batch::Batch;
 use super::blocks;
-use super::error::{Blame, Problem, Warning};
+use super::error::{LocatedProblem, Problem, Warning};
 use crate::threads;
 use frame::{Frame, Frames};
 
 pub use writer::Writer;
 
-/// What a file begins with: no text, and nothing that survives a change of line ends.
+/// Magic number of the format. It is not valid text, and line-ending conversion corrupts it
+/// detectably.
 pub(super) const MAGIC: [u8; 8] = *b"\x89RASH\r\n\x1a";
-/// The only version of the format so far.
+/// Current format version.
 const VERSION: u32 = 1;
 /// The last byte of each block.
 const END: u8 = 0xA5;
-/// Enough to keep each thread busy, and little beside a large history.
-const BLOCKS_A_THREAD: usize = 2;
+/// Number of blocks read ahead per thread: enough to keep it busy while using little memory.
+const BLOCKS_PER_THREAD: usize = 2;
 
-/// Reads a whole stream, and gives out its batches in order; says if its end is missing.
+/// Reads `stream` to its end and passes its batches to `take` in order. Returns a warning if the
+/// last block is torn.
 pub(super) fn read(
     stream: impl Read + Send,
     take: impl FnMut(Batch) + Send,
-) -> Result<Option<Warning>, Blame> {
-    let blame = |problem: Problem| (None, problem);
-    let mut frames = Frames::new(stream).map_err(blame)?;
-    let at_once = BLOCKS_A_THREAD * threads::count();
+) -> Result<Option<Warning>, LocatedProblem> {
+    let unlocated = |problem: Problem| (None, problem);
+    let mut frames = Frames::new(stream).map_err(unlocated)?;
+    let read_ahead = BLOCKS_PER_THREAD * threads::count();
     let next = |_| {
-        let mut some = Vec::with_capacity(at_once);
-        while some.len() < at_once
-            && let Some(frame) = frames.next().map_err(blame)?
+        let mut group = Vec::with_capacity(read_ahead);
+        while group.len() < read_ahead
+            && let Some(frame) = frames.next().map_err(unlocated)?
         {
-            some.push(frame);
+            group.push(frame);
         }
-        Ok((!some.is_empty()).then_some(some))
+        Ok((!group.is_empty()).then_some(group))
     };
-    let parse = |some: &Vec<Frame>| blocks::read_all(some, Frame::decode).map_err(blame);
+    let parse = |group: &Vec<Frame>| blocks::read_all(group, Frame::decode).map_err(unlocated);
     blocks::read_pieces(next, parse, take)?;
     Ok(frames.torn())
 }

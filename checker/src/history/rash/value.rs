@@ -1,27 +1,27 @@
-//! Values in bytes: a number that tells the kind and how much of it follows.
+//! Binary encoding of values: a varint that holds the kind and the length, followed by the content.
 
 use std::sync::Arc;
 
-use super::varint::{Cursor, Nonsense, put, unzigzag, zigzag};
+use super::varint::{Cursor, DecodeError, put, unzigzag, zigzag};
 use crate::history::Value;
 use crate::history::syntax::{MAX_DEPTH, MAX_ITEMS};
 
 const INT: u64 = 0;
-const WORD: u64 = 1;
+const SPECIAL: u64 = 1;
 const TEXT: u64 = 2;
 const NUMBER: u64 = 3;
 const LIST: u64 = 4;
 const MAP: u64 = 5;
 
-/// Appends a value.
+/// Appends the encoding of `value` to `out`.
 pub(super) fn put_value(out: &mut Vec<u8>, value: &Value) {
-    let head = |out: &mut Vec<u8>, kind: u64, much: u64| put(out, much << 3 | kind);
+    let head = |out: &mut Vec<u8>, kind: u64, argument: u64| put(out, argument << 3 | kind);
     match value {
-        Value::Nil => head(out, WORD, 0),
-        Value::Bool(truth) => head(out, WORD, 1 + u64::from(*truth)),
+        Value::Nil => head(out, SPECIAL, 0),
+        Value::Bool(flag) => head(out, SPECIAL, 1 + u64::from(*flag)),
         Value::Int(int) if zigzag(*int) < 1 << 61 => head(out, INT, zigzag(*int)),
         Value::Int(int) => {
-            head(out, WORD, 3);
+            head(out, SPECIAL, 3);
             out.extend_from_slice(&int.to_le_bytes());
         }
         Value::Text(text) => {
@@ -46,16 +46,16 @@ pub(super) fn put_value(out: &mut Vec<u8>, value: &Value) {
     }
 }
 
-/// Takes a value; `depth` is how many others it stands in.
-pub(super) fn value(cursor: &mut Cursor<'_>, depth: usize) -> Result<Value, Nonsense> {
+/// Decodes a value. `depth` is the current nesting depth.
+pub(super) fn value(cursor: &mut Cursor<'_>, depth: usize) -> Result<Value, DecodeError> {
     if depth > MAX_DEPTH {
-        return Err(Nonsense("values are nested too deeply"));
+        return Err(DecodeError("values are nested too deeply"));
     }
     let head = cursor.number()?;
-    let much = head >> 3;
+    let argument = head >> 3;
     Ok(match head & 7 {
-        INT => Value::Int(unzigzag(much)),
-        WORD => match much {
+        INT => Value::Int(unzigzag(argument)),
+        SPECIAL => match argument {
             0 => Value::Nil,
             1 => Value::Bool(false),
             2 => Value::Bool(true),
@@ -66,32 +66,32 @@ pub(super) fn value(cursor: &mut Cursor<'_>, depth: usize) -> Result<Value, Nons
                 }
                 Value::Int(i64::from_le_bytes(bytes))
             }
-            _ => return Err(Nonsense("a value is of no known kind")),
+            _ => return Err(DecodeError("a value has an unknown type")),
         },
-        TEXT => Value::Text(Arc::from(cursor.text(much)?)),
-        NUMBER => Value::Number(Arc::from(cursor.text(much)?)),
-        LIST | MAP if much > MAX_ITEMS as u64 => {
-            return Err(Nonsense("a value has too many items"));
+        TEXT => Value::Text(Arc::from(cursor.text(argument)?)),
+        NUMBER => Value::Number(Arc::from(cursor.text(argument)?)),
+        LIST | MAP if argument > MAX_ITEMS as u64 => {
+            return Err(DecodeError("a value has too many items"));
         }
         LIST => {
-            let mut items = Vec::with_capacity(cursor.fitting(much)?);
-            for _ in 0..much {
+            let mut items = Vec::with_capacity(cursor.bounded_count(argument)?);
+            for _ in 0..argument {
                 items.push(value(cursor, depth + 1)?);
             }
             Value::List(items.into())
         }
         MAP => {
-            let mut pairs = Vec::with_capacity(cursor.fitting(much)?);
-            for _ in 0..much {
+            let mut pairs = Vec::with_capacity(cursor.bounded_count(argument)?);
+            for _ in 0..argument {
                 pairs.push((value(cursor, depth + 1)?, value(cursor, depth + 1)?));
             }
             Value::map(pairs)
         }
-        _ => return Err(Nonsense("a value is of no known kind")),
+        _ => return Err(DecodeError("a value has an unknown type")),
     })
 }
 
-/// How many bytes a value may well take.
+/// Estimates the encoded size of `value` in bytes.
 pub(super) fn size(value: &Value) -> usize {
     match value {
         Value::Nil | Value::Bool(_) | Value::Int(_) => 4,

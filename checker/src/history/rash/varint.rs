@@ -1,6 +1,6 @@
-//! Numbers of few bytes: LEB128, and zigzag for those that may be negative.
+//! Variable-length integers: LEB128, with zigzag encoding for signed values.
 
-/// Appends a number.
+/// Appends `number` as LEB128.
 #[inline]
 pub(super) fn put(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
@@ -10,38 +10,38 @@ pub(super) fn put(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// Appends a text.
+/// Appends `text`, prefixed with its length in bytes.
 pub(super) fn put_text(out: &mut Vec<u8>, text: &str) {
     put(out, text.len() as u64);
     out.extend_from_slice(text.as_bytes());
 }
 
-/// 0, -1, 1, -2, … as 0, 1, 2, 3, …
+/// Maps 0, -1, 1, -2, … to 0, 1, 2, 3, …
 #[inline]
 pub(super) fn zigzag(signed: i64) -> u64 {
     ((signed << 1) ^ (signed >> 63)) as u64
 }
 
-/// What [`zigzag`] made of it.
+/// Reverses [`zigzag`].
 #[inline]
 pub(super) fn unzigzag(number: u64) -> i64 {
     (number >> 1) as i64 ^ -((number & 1) as i64)
 }
 
-/// What is wrong with the content of a block; its checksum is right.
+/// Error for a block whose checksum is valid but whose content is malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Nonsense(pub(super) &'static str);
+pub(super) struct DecodeError(pub(super) &'static str);
 
-/// A position in bytes that only moves forward.
+/// Forward-only cursor over bytes.
 #[derive(Debug)]
 pub(super) struct Cursor<'a> {
     pub(super) rest: &'a [u8],
 }
 
 impl<'a> Cursor<'a> {
-    /// Takes a number.
+    /// Reads a varint.
     #[inline]
-    pub(super) fn number(&mut self) -> Result<u64, Nonsense> {
+    pub(super) fn number(&mut self) -> Result<u64, DecodeError> {
         if let [byte @ 0..=0x7F, rest @ ..] = self.rest {
             self.rest = rest;
             return Ok(u64::from(*byte));
@@ -49,7 +49,7 @@ impl<'a> Cursor<'a> {
         self.long_number()
     }
 
-    fn long_number(&mut self) -> Result<u64, Nonsense> {
+    fn long_number(&mut self) -> Result<u64, DecodeError> {
         let mut number = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = self.byte()?;
@@ -63,34 +63,34 @@ impl<'a> Cursor<'a> {
                 return Ok(number);
             }
         }
-        Err(Nonsense("a number has more than 64 bits"))
+        Err(DecodeError("a number has more than 64 bits"))
     }
 
-    /// Takes a number that counts something of which each takes a byte at least.
-    pub(super) fn count(&mut self) -> Result<usize, Nonsense> {
+    /// Reads the number of items that follow, each of which occupies at least one byte.
+    pub(super) fn count(&mut self) -> Result<usize, DecodeError> {
         let count = self.number()?;
-        self.fitting(count)
+        self.bounded_count(count)
     }
 
-    /// A count, if the rest has a byte at least for each.
-    pub(super) fn fitting(&self, count: u64) -> Result<usize, Nonsense> {
+    /// Returns `count`, or fails if fewer than `count` bytes remain.
+    pub(super) fn bounded_count(&self, count: u64) -> Result<usize, DecodeError> {
         let count = usize::try_from(count).ok().filter(|count| *count <= self.rest.len());
-        count.ok_or(Nonsense("there is more of something than there are bytes"))
+        count.ok_or(DecodeError("a count exceeds the remaining bytes"))
     }
 
-    /// Takes a byte.
+    /// Reads one byte.
     #[inline]
-    pub(super) fn byte(&mut self) -> Result<u8, Nonsense> {
-        let (byte, rest) = self.rest.split_first().ok_or(Nonsense("bytes are missing"))?;
+    pub(super) fn byte(&mut self) -> Result<u8, DecodeError> {
+        let (byte, rest) = self.rest.split_first().ok_or(DecodeError("bytes are missing"))?;
         self.rest = rest;
         Ok(*byte)
     }
 
-    /// Takes a text of so many bytes.
-    pub(super) fn text(&mut self, length: u64) -> Result<&'a str, Nonsense> {
-        let (text, rest) = self.rest.split_at(self.fitting(length)?);
+    /// Reads `length` bytes as UTF-8 text.
+    pub(super) fn text(&mut self, length: u64) -> Result<&'a str, DecodeError> {
+        let (text, rest) = self.rest.split_at(self.bounded_count(length)?);
         self.rest = rest;
-        std::str::from_utf8(text).map_err(|_| Nonsense("a text is not UTF-8"))
+        std::str::from_utf8(text).map_err(|_| DecodeError("a text is not UTF-8"))
     }
 }
 
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_of_any_size_come_back() {
+    fn numbers_of_any_size_round_trip() {
         let edges = (0..64).flat_map(|bit| [(1u64 << bit) - 1, 1 << bit, (1 << bit) + 1]);
         for number in edges.chain([u64::MAX]) {
             let mut bytes = Vec::new();
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_is_not_taken_for_one() {
+    fn invalid_varints_are_rejected() {
         let too_large = [&[0xFF; 9][..], &[2]].concat();
         for bytes in [&[][..], &[0x80], &[0xFF; 12], &too_large] {
             assert!((Cursor { rest: bytes }).number().is_err(), "{bytes:?}");

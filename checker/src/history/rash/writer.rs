@@ -1,4 +1,4 @@
-//! Writing events into blocks.
+//! Writer for the binary history format.
 
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
@@ -12,31 +12,32 @@ use crate::history::event::Event;
 use crate::history::printing::too_deep;
 use crate::history::syntax::MAX_DEPTH;
 
-/// Enough that a block's dictionary does not weigh, and few enough to spread over threads.
-const MOST_EVENTS: usize = 16 << 10;
-/// A block with large values is written before it becomes one itself.
-const MOST_BYTES: usize = 4 << 20;
+/// Maximum number of events per block: enough to amortise its dictionaries, few enough for parallel
+/// reads.
+const MAX_BLOCK_EVENTS: usize = 16 << 10;
+/// Estimated size at which a block is written early, so that large values do not make it huge.
+const MAX_BLOCK_BYTES: usize = 4 << 20;
 
-/// Writes events as `history.rash`.
+/// Writes events in the `history.rash` format.
 ///
-/// Events are kept until there are enough for a block. Whoever wants them to survive what may
-/// happen to the process calls [`Writer::end_block`]; and at the end, [`Writer::finish`].
+/// Events are buffered until they fill a block. Call [`Writer::end_block`] to make them survive a
+/// crash of the process, and [`Writer::finish`] at the end.
 #[derive(Debug)]
 pub struct Writer<W> {
     out: W,
     batch: Batch,
-    /// How many bytes the batch may well take.
+    /// Estimated encoded size of `batch`, in bytes.
     bytes: usize,
     /// The number of the next block.
     number: u64,
 }
 
 impl<W: Write> Writer<W> {
-    /// Begins a file.
+    /// Starts a new file by writing its header.
     ///
     /// # Errors
     ///
-    /// What the writer fails with.
+    /// Any error from `out`.
     pub fn new(mut out: W) -> io::Result<Self> {
         out.write_all(&file_header())?;
         Ok(Writer::at(out, 0))
@@ -46,13 +47,13 @@ impl<W: Write> Writer<W> {
         Writer { out, batch: Batch::with_capacity(0), bytes: 0, number }
     }
 
-    /// Adds an event. Reading it back gives the same event, but for [`Event::line`], and for a key
-    /// or error of `Some(Nil)`, which mean and are read back as none.
+    /// Adds an event. The event round-trips, except that [`Event::line`] is not stored and a key or
+    /// error of `Some(Nil)` is read back as `None`.
     ///
     /// # Errors
     ///
-    /// What the writer fails with, and [`io::ErrorKind::InvalidInput`] for a value nested too
-    /// deeply to be read back.
+    /// Any error from the underlying writer, or [`io::ErrorKind::InvalidInput`] if a value is
+    /// nested too deeply to be read back.
     pub fn write_event(&mut self, event: &Event) -> io::Result<()> {
         let values = [Some(&event.value), event.key.as_ref(), event.error.as_ref()];
         for value in values.into_iter().flatten() {
@@ -63,18 +64,18 @@ impl<W: Write> Writer<W> {
         }
         let row = self.batch.tables.row(event);
         self.batch.rows.push(row);
-        if self.batch.rows.len() >= MOST_EVENTS || self.bytes >= MOST_BYTES {
+        if self.batch.rows.len() >= MAX_BLOCK_EVENTS || self.bytes >= MAX_BLOCK_BYTES {
             self.end_block()?;
         }
         Ok(())
     }
 
-    /// Writes what was kept as a block, in a single write.
+    /// Writes the buffered events as one block, in a single write.
     ///
     /// # Errors
     ///
-    /// What the writer fails with, and [`io::ErrorKind::InvalidInput`] for events that take more
-    /// than four gigabytes.
+    /// Any error from the underlying writer, or [`io::ErrorKind::InvalidInput`] if the block
+    /// exceeds 4 GiB.
     pub fn end_block(&mut self) -> io::Result<()> {
         if self.batch.rows.is_empty() {
             return Ok(());
@@ -92,11 +93,11 @@ impl<W: Write> Writer<W> {
         self.out.flush()
     }
 
-    /// Writes what was kept, and gives the writer back.
+    /// Writes the buffered events and returns the underlying writer.
     ///
     /// # Errors
     ///
-    /// As [`Writer::end_block`].
+    /// See [`Writer::end_block`].
     pub fn finish(mut self) -> io::Result<W> {
         self.end_block()?;
         Ok(self.out)
@@ -104,21 +105,21 @@ impl<W: Write> Writer<W> {
 }
 
 impl Writer<File> {
-    /// Goes on with a file, which must be open for reading and writing, after its last whole
-    /// block; says how many bytes of a torn one were cut off.
+    /// Continues an existing file after its last complete block. `file` must be open for reading
+    /// and writing. Also returns the number of bytes of a torn block that were removed.
     ///
     /// # Errors
     ///
-    /// What the file fails with, and [`io::ErrorKind::InvalidData`] if it is damaged or no such
-    /// file.
+    /// Any I/O error, or [`io::ErrorKind::InvalidData`] if the file is corrupt or not in this
+    /// format.
     pub fn append(mut file: File) -> io::Result<(Self, u64)> {
         file.seek(SeekFrom::Start(0))?;
-        let failed = |problem| match problem {
+        let to_io_error = |problem| match problem {
             Problem::Io(error) => error,
             other => io::Error::new(io::ErrorKind::InvalidData, other.to_string()),
         };
-        let mut frames = Frames::new(io::BufReader::new(&file)).map_err(failed)?;
-        while frames.next().map_err(failed)?.is_some() {}
+        let mut frames = Frames::new(io::BufReader::new(&file)).map_err(to_io_error)?;
+        while frames.next().map_err(to_io_error)?.is_some() {}
         let (number, end) = frames.position();
         let torn = file.metadata()?.len() - end;
         file.set_len(end)?;

@@ -1,9 +1,9 @@
-//! Reading records of other programs, by a [`Mapping`].
+//! Reads records with arbitrary field names through a [`Mapping`].
 //!
-//! A record is either an event, as in our own format, or a whole operation with the times of its call and
-//! its return, as Porcupine has it. Operations become events: a client that seems to do two things at once,
-//! or goes on after an operation that never returned, gets a new process number, as Jepsen's clients do.
-//! [`Clients`] knows who is who.
+//! A record is either an event, as in Rashomon's own format, or a whole operation with call and
+//! return times, as in Porcupine. Operations are converted to events. A client with overlapping
+//! operations, or one that continues after an operation that never returned, gets a new process
+//! number, as in Jepsen. [`Clients`] allocates the numbers.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -17,37 +17,38 @@ use super::error::Warning;
 use super::event::{Event, EventType, Process};
 use super::mapping::{Field, Mapping};
 use super::records::{Record, Records};
-use super::syntax::Fault;
+use super::syntax::ParseError;
 use super::time::{Unit, has_fraction, nanoseconds};
 use super::unused::Unused;
 use super::value::Value;
 
-/// Reads the records of a file. `is_users` is false for a built-in mapping, whose paths are guesses.
+/// Converts the records of a file to a batch. `is_user_mapping` is false for built-in mappings,
+/// whose paths are guesses and are not validated.
 pub(super) fn read(
     mut records: Records,
     mapping: &Mapping,
-    is_users: bool,
-) -> Result<(Batch, Vec<Warning>), Fault> {
-    if records.are_foreign(mapping)
-        && let Some(other) = records.first_other
+    is_user_mapping: bool,
+) -> Result<(Batch, Vec<Warning>), ParseError> {
+    if records.lack_events(mapping)
+        && let Some(other) = records.first_skipped_record
     {
-        // Nothing is an event, so the error should be about the first record.
+        // No record is an event, so make the error refer to the first record.
         records.all.insert(records.all.partition_point(|it| it.at < other.at), other);
     }
-    if let Some(first) = records.all.first().filter(|_| is_users) {
+    if let Some(first) = records.all.first().filter(|_| is_user_mapping) {
         let values = records.all.iter().map(|record| &record.value);
-        mapping.check_paths(&values).map_err(|message| Fault::event(first.at, message))?;
+        mapping.check_paths(&values).map_err(|message| ParseError::event(first.at, message))?;
     }
     let (mut batch, warnings) = read_records(&records.all, mapping)?;
     (batch.skipped, batch.cut_off) = (records.skipped, records.cut_off);
     Ok((batch, warnings))
 }
 
-/// Reads records that were parsed already.
+/// Converts parsed records to a batch, without validating the mapping's paths.
 pub(super) fn read_records(
     records: &[Record],
     mapping: &Mapping,
-) -> Result<(Batch, Vec<Warning>), Fault> {
+) -> Result<(Batch, Vec<Warning>), ParseError> {
     let processes = || records.iter().filter_map(|it| mapping.get(&it.value, Field::Process));
     let is_anonymous = processes().next().is_none();
     let has_outputs = records.iter().any(|it| mapping.get(&it.value, Field::Output).is_some());
@@ -55,19 +56,23 @@ pub(super) fn read_records(
         mapping,
         clients: Clients::of(processes()),
         is_anonymous,
-        is_answers_only: records.iter().all(|it| is_answer(&it.value, mapping)),
-        answer_field: if has_outputs { Field::Output } else { Field::Value },
+        has_only_completions: records
+            .iter()
+            .all(|it| is_transaction_completion(&it.value, mapping)),
+        result_field: if has_outputs { Field::Output } else { Field::Value },
         unit: mapping.unit.unwrap_or_else(|| guess_unit(records.iter(), mapping)),
         operations: Vec::new(),
     };
     let mut batch = Batch::with_capacity(records.len());
-    batch.unused.settled = Unused::FIELDS.map(|field| mapping.names(field));
+    batch.unused.present = Unused::FIELDS.map(|field| mapping.maps(field));
     for record in records {
-        let who = mapping.get(&record.value, Field::Process);
-        if !who.is_some_and(|who| reader.is_named(&who)) {
+        let client = mapping.get(&record.value, Field::Process);
+        if !client.is_some_and(|client| reader.is_named(&client)) {
             mapping.unused(&record.value, &[], &mut |name| batch.unused.add(name, record.line));
         }
-        if let Some(event) = reader.take(record).map_err(|what| Fault::event(record.at, what))? {
+        if let Some(event) =
+            reader.take(record).map_err(|message| ParseError::event(record.at, message))?
+        {
             batch.push(event);
         }
     }
@@ -78,34 +83,35 @@ pub(super) fn read_records(
     Ok((batch, if is_anonymous { vec![Warning::Anonymous] } else { Vec::new() }))
 }
 
-/// A whole operation.
+/// An operation read from a single record, with its call and return times.
 #[derive(Clone, Debug)]
 struct Operation {
     client: Process,
     call: i128,
-    /// `None` if nobody knows whether it ever returned.
+    /// Return time, or `None` if no return was observed.
     ret: Option<i128>,
     kind: EventType,
-    /// All but its times and its process.
+    /// The invocation event. Its time and process are filled in later.
     invocation: Event,
-    answer: Value,
+    result: Value,
 }
 
 struct Reader<'m> {
     mapping: &'m Mapping,
     clients: Clients,
-    /// Whether no record says who did it.
+    /// Whether no record has a process.
     is_anonymous: bool,
     /// Whether all records are completions of transactions.
-    is_answers_only: bool,
+    has_only_completions: bool,
     /// The field with the result of a whole operation: `output`, or `value` if no record has that.
-    answer_field: Field,
+    result_field: Field,
     unit: Unit,
     operations: Vec<Operation>,
 }
 
 impl Reader<'_> {
-    /// Takes a record, and gives its event if it is one.
+    /// Reads one record. Returns its event, or `None` if it is a whole operation, which is stored
+    /// instead.
     fn take(&mut self, record: &Record) -> Result<Option<(Event, bool)>, String> {
         let get = |field| self.mapping.get(&record.value, field);
         if !matches!(record.value, Value::Map(_)) {
@@ -117,23 +123,23 @@ impl Reader<'_> {
         {
             return Err("it has no field process".to_owned());
         }
-        // A `type` that holds the function is the cause of a missing `f`, so it is checked first.
+        // Validate `type` first: if it holds the function, that explains why `f` is missing.
         if let (Some(_), Some(kind)) = (&call, get(Field::Type)) {
             self.outcome(&kind)?;
         }
         let mut draft = Draft::default();
         for field in [Field::F, Field::Key, Field::Value, Field::Node] {
             let value = get(field).unwrap_or_default();
-            // Elle leaves out the function of a transaction.
+            // Elle omits `f` for transactions.
             let is_implied = field == Field::F
                 && value.is_nil()
                 && get(Field::Value).is_some_and(|value| is_transaction(&value));
             if !is_implied {
-                draft.set(field.name(), self.word(field, value)?)?;
+                draft.set(field.name(), self.translate(field, value)?)?;
             }
         }
-        let who = get(Field::Process);
-        draft.set("process", self.process(who.as_ref(), call.is_some())?)?;
+        let client = get(Field::Process);
+        draft.set("process", self.process(client.as_ref(), call.is_some())?)?;
         let Some(call) = call else {
             for field in [Field::Index, Field::Error] {
                 draft.set(field.name(), get(field).unwrap_or_default())?;
@@ -146,13 +152,13 @@ impl Reader<'_> {
                 ));
             }
             draft.set("time", time.map_or(Value::Nil, integer))?;
-            let kind = get(Field::Type).ok_or("it has no field type, and no call")?;
-            draft.set("type", self.word(Field::Type, kind)?)?;
+            let kind = get(Field::Type).ok_or("it has neither a field type nor a field call")?;
+            draft.set("type", self.translate(Field::Type, kind)?)?;
             let (mut event, has_index) = draft.finish(record.line)?;
-            match who {
-                None if self.is_answers_only => {}
+            match client {
+                None if self.has_only_completions => {}
                 None => event.process = self.clients.claim(&event)?,
-                Some(who) if event.kind == EventType::Info => self.clients.doubts(&who),
+                Some(client) if event.kind == EventType::Info => self.clients.retire(&client),
                 Some(_) => {}
             }
             return Ok(Some((event, has_index)));
@@ -171,24 +177,24 @@ impl Reader<'_> {
         self.operations.push(Operation {
             client: invocation.process.clone(),
             call: nanoseconds(&call, self.unit)?,
-            // Go's largest number stands for a return that nobody saw.
+            // Go's `math.MaxInt64` marks an operation that never returned.
             ret: ret.filter(|ret| *ret < i128::from(i64::MAX)),
             kind,
             invocation,
-            answer: get(self.answer_field).unwrap_or_default(),
+            result: get(self.result_field).unwrap_or_default(),
         });
         Ok(None)
     }
 
-    /// Returns the outcome that the type of a whole operation stands for.
+    /// Parses the `type` field of a whole operation as its outcome.
     fn outcome(&self, kind: &Value) -> Result<EventType, String> {
         let remedy = match self.mapping.kind(kind.clone()) {
             Some(EventType::Invoke) => "if each record is one event: --map call=none".to_owned(),
             Some(outcome) => return Ok(outcome),
             None => format!(
-                "if it is the function: --map f={}; if it is the outcome, say which, as in --map \
+                "if it is the function: --map f={}; if it is the outcome, map it, as in --map \
                  ok={}; to ignore it: --map type=none",
-                self.mapping.last_step(Field::Type),
+                self.mapping.field_name(Field::Type),
                 kind.name().escape_debug()
             ),
         };
@@ -198,36 +204,43 @@ impl Reader<'_> {
         ))
     }
 
-    /// The value of a field, in our words.
-    fn word(&self, field: Field, value: Value) -> Result<Value, String> {
+    /// Translates the value of a `type` or `f` field through the mapping. Other fields are
+    /// unchanged.
+    fn translate(&self, field: Field, value: Value) -> Result<Value, String> {
         match field {
             Field::Type => {
-                let word = self.mapping.word(value);
+                let word = self.mapping.translate(value);
                 Ok(word.as_text().map_or(word.clone(), |word| Value::text(word.to_lowercase())))
             }
-            Field::F => match self.mapping.word(value) {
+            Field::F => match self.mapping.translate(value) {
                 name @ Value::Text(_) if self.mapping.is_empty() => Ok(name),
                 Value::Text(name) => Ok(Value::text(name.to_lowercase())),
                 Value::Nil => Err("it has no field f; name it, as in --map f=Input.op".to_owned()),
                 other => Err(format!(
-                    "its f is {other}, which is no name; say what it means, as in --map read={other}"
+                    "its f is {other}, which is not a name; map it to a function, as in --map read={other}"
                 )),
             },
             _ => Ok(value),
         }
     }
 
-    /// Whether `who` is no client. Only with a mapping are names those of clients.
-    fn is_named(&self, who: &Value) -> bool {
-        who.as_text().is_some_and(|name| name == "nemesis" || self.mapping.is_empty())
+    /// Returns whether `client` is a named process rather than a client. Names denote clients only
+    /// if a mapping is given.
+    fn is_named(&self, client: &Value) -> bool {
+        client.as_text().is_some_and(|name| name == "nemesis" || self.mapping.is_empty())
     }
 
-    /// Who did it. If no record says that, everybody does one thing only; of an event it is yet to be found out.
-    fn process(&mut self, who: Option<&Value>, is_whole: bool) -> Result<Value, String> {
-        match who {
-            Some(who) if !is_whole && self.is_named(who) => Ok(who.clone()),
-            Some(who) => Ok(self.clients.process(who)),
-            None if self.is_anonymous && !is_whole => Ok(integer(0)),
+    /// Returns the process of a record. If no record has one, each whole operation gets a new
+    /// process, and an event gets a placeholder that is resolved later.
+    fn process(
+        &mut self,
+        client: Option<&Value>,
+        is_whole_operation: bool,
+    ) -> Result<Value, String> {
+        match client {
+            Some(client) if !is_whole_operation && self.is_named(client) => Ok(client.clone()),
+            Some(client) => Ok(self.clients.process(client)),
+            None if self.is_anonymous && !is_whole_operation => Ok(integer(0)),
             None if self.is_anonymous => Ok(integer(self.clients.fresh().into())),
             None => Err("it has no field process; name it, as in --map process=client".to_owned()),
         }
@@ -238,8 +251,8 @@ pub(super) fn integer(number: i128) -> Value {
     i64::try_from(number).map_or_else(|_| Value::Number(number.to_string().into()), Value::Int)
 }
 
-/// Whether `record` is the completion of a transaction.
-fn is_answer(record: &Value, mapping: &Mapping) -> bool {
+/// Returns whether `record` is the completion of a transaction.
+fn is_transaction_completion(record: &Value, mapping: &Mapping) -> bool {
     let kind = mapping.get(record, Field::Type).and_then(|kind| mapping.kind(kind));
     kind.is_some_and(|kind| kind != EventType::Invoke)
         && mapping.get(record, Field::Value).is_some_and(|value| is_transaction(&value))
@@ -254,7 +267,8 @@ fn guess_unit<'r>(records: impl Iterator<Item = &'r Record>, mapping: &Mapping) 
     if in_seconds { Unit::SECONDS } else { Unit::NANOSECONDS }
 }
 
-/// The events of all operations in the order of their times, invocations before returns.
+/// Converts operations to events sorted by time. At equal times, invocations come before
+/// completions.
 fn events(mut operations: Vec<Operation>, clients: &mut Clients) -> Vec<Event> {
     operations.sort_by_key(|operation| operation.call);
     let start = operations.first().map_or(0, |operation| operation.call);
@@ -263,18 +277,18 @@ fn events(mut operations: Vec<Operation>, clients: &mut Clients) -> Vec<Event> {
     let mut events: Vec<(i128, bool, Event)> = Vec::with_capacity(2 * operations.len());
     for operation in operations {
         let process = processes.next(&operation);
-        let Operation { call, ret, kind, mut invocation, answer, .. } = operation;
+        let Operation { call, ret, kind, mut invocation, result, .. } = operation;
         invocation.process = process;
         let error = invocation.error.take();
         let completion = ret.map(|ret| {
-            let value = if kind == EventType::Ok { answer } else { Value::Nil };
+            let value = if kind == EventType::Ok { result } else { Value::Nil };
             let event = Event { kind, value, time: time(ret), error, ..invocation.clone() };
             (ret, true, event)
         });
         events.push((call, false, Event { time: time(call), ..invocation }));
         events.extend(completion);
     }
-    // Stable: an operation without duration keeps its order.
+    // The sort is stable, so simultaneous events of the same kind keep their order.
     events.sort_by(|one, other| match one.0.cmp(&other.0) {
         Ordering::Equal => one.1.cmp(&other.1),
         order => order,
@@ -282,9 +296,9 @@ fn events(mut operations: Vec<Operation>, clients: &mut Clients) -> Vec<Event> {
     events.into_iter().map(|(_, _, event)| event).collect()
 }
 
-/// Gives each client's operations to processes that do one thing at a time.
+/// Assigns each client's operations to processes so that no process has overlapping operations.
 struct Processes<'c> {
-    /// The processes of each client that are free again, and since when.
+    /// Idle processes of each client, with the time at which each became idle.
     free: FxHashMap<u64, Vec<(i128, u64)>>,
     taken: BTreeSet<u64>,
     clients: &'c mut Clients,
@@ -322,7 +336,7 @@ mod tests {
     use super::super::{History, read_bytes};
     use super::*;
 
-    /// Many programs write two seconds as `2` beside `1.5`.
+    /// Many recorders write two seconds as `2` in the same file as `1.5`.
     #[test]
     fn one_fraction_makes_all_times_seconds() {
         let event = |at: &str, kind: &str| {
@@ -330,10 +344,10 @@ mod tests {
         };
         let text = event("\"1.5\"", "invoke") + &event("2", "ok");
         let expected = ["0 invoke read nil at 1500000000", "0 ok read nil at 2000000000"];
-        assert_eq!(told(&text, Some("time=time")), expected);
+        assert_eq!(read_events(&text, Some("time=time")), expected);
     }
 
-    fn told(text: &str, map: Option<&str>) -> Vec<String> {
+    fn read_events(text: &str, map: Option<&str>) -> Vec<String> {
         let map = map.map_or_else(Mapping::of_porcupine, |map| map.parse().expect("a mapping"));
         let records = split(text, Notation::Json, Some(&map)).expect("JSON");
         let (batch, _) = read(records, &map, false).expect("records");
@@ -368,15 +382,18 @@ mod tests {
             "1 invoke read x nil at 1500000000",
             "0 ok write x nil at 2250000000",
         ];
-        assert_eq!(told(text, Some(map)), expected);
-        assert_eq!(told(&format!("[{}]", text.replace("}}\n", "}},\n")), Some(map)), expected);
+        assert_eq!(read_events(text, Some(map)), expected);
+        assert_eq!(
+            read_events(&format!("[{}]", text.replace("}}\n", "}},\n")), Some(map)),
+            expected
+        );
     }
 
     #[test]
     fn without_any_output_the_value_is_the_result() {
         let text = r#"[{"process":0,"f":"write","key":"x","value":1,"call":1,"return":2},
                        {"process":1,"f":"read","key":"x","value":1,"call":3,"return":4}]"#;
-        assert_eq!(told(text, Some("f=f"))[3], "1 ok read x 1 at 3");
+        assert_eq!(read_events(text, Some("f=f"))[3], "1 ok read x 1 at 3");
     }
 
     #[test]
@@ -389,12 +406,12 @@ mod tests {
             "0 ok put x {} at 10",
             "1 ok get x \"1\" at 10",
         ];
-        assert_eq!(told(text, None), expected);
+        assert_eq!(read_events(text, None), expected);
     }
 
-    /// Porcupine does not care whether a client does one thing at a time; a history does.
+    /// Porcupine allows overlapping operations of one client, but a history does not.
     #[test]
-    fn a_client_that_goes_on_after_an_unknown_outcome_gets_a_new_number() {
+    fn client_gets_a_new_process_after_an_indeterminate_operation() {
         let line = |call: u32, ret: &str| {
             format!(
                 "{{\"ClientId\":3,\"Input\":{{\"f\":\"read\"}},\"Call\":{call},\"Return\":{ret}}}\n"
@@ -403,14 +420,14 @@ mod tests {
         let text =
             [line(1, "9223372036854775807"), line(5, "9"), line(7, "8"), line(10, "11")].concat();
         let processes: Vec<String> =
-            told(&text, None).iter().map(|event| event[..8].to_owned()).collect();
+            read_events(&text, None).iter().map(|event| event[..8].to_owned()).collect();
         assert_eq!(processes[..3], ["3 invoke", "4 invoke", "5 invoke"]);
         assert_eq!(processes[5], "4 invoke");
         assert_eq!(processes.len(), 7);
     }
 
     #[test]
-    fn a_record_that_lacks_something_says_what() {
+    fn incomplete_record_error_suggests_a_mapping() {
         let error =
             |text: &str| read_bytes(text.as_bytes(), "h.json", None).unwrap_err().to_string();
         let record = r#"{"ClientId":0,"Input":{"op":1},"Call":10,"Return":20}"#;

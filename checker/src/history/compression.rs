@@ -1,6 +1,7 @@
-//! Compressed files: gzip and zstd, known by their first bytes.
+//! Decompression of gzip and zstd files, which are detected by their magic numbers.
 //!
-//! Only with the feature `packed`: who judges histories from memory needs no decompressor.
+//! The decoders require the `compressed` feature, so that users who check in-memory histories need not
+//! compile them.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -11,14 +12,14 @@ use super::expansion;
 const GZIP: [u8; 2] = [0x1F, 0x8B];
 const ZSTD: [u8; 4] = [0x28, 0xB5, 0x2F, 0xFD];
 
-/// Whether `magic` starts a skippable frame of zstd, which holds no content.
+/// Returns whether `magic` starts a skippable frame of zstd, which holds no content.
 fn is_skippable(magic: &[u8]) -> bool {
     matches!(magic, [0x50..=0x5F, 0x2A, 0x4D, 0x18])
 }
 
-/// What a stream holds once it is unpacked; one that is not packed is given back as it is.
-/// `is_truncated` is set when a gzip stream ends inside a member.
-pub(super) fn unpack<'a>(
+/// Wraps `stream` in a decompressor, or returns it unchanged if it is not compressed.
+/// `is_truncated` is set if a gzip stream ends inside a member.
+pub(super) fn decompress<'a>(
     mut stream: impl Read + Send + 'a,
     is_truncated: &'a AtomicBool,
 ) -> io::Result<Box<dyn Read + Send + 'a>> {
@@ -33,8 +34,8 @@ pub(super) fn unpack<'a>(
     }
 }
 
-/// A path without the extension that says how the file is packed.
-pub(super) fn unpacked_name(path: &Path) -> &Path {
+/// Returns the file name of `path` without a `.gz` or `.zst` extension. Other paths are unchanged.
+pub(super) fn decompressed_name(path: &Path) -> &Path {
     match path.extension().and_then(|extension| extension.to_str()) {
         Some("gz" | "zst") => path.file_stem().map_or(path, Path::new),
         _ => path,
@@ -45,14 +46,18 @@ pub(super) fn unpacked_name(path: &Path) -> &Path {
 mod decoders {
     use std::io::{self, Read};
 
-    type Unpacked<'a> = io::Result<Box<dyn Read + Send + 'a>>;
+    type Decompressed<'a> = io::Result<Box<dyn Read + Send + 'a>>;
 
-    pub(super) fn gzip<'a>(_: impl Read + Send + 'a, _: &super::AtomicBool) -> Unpacked<'a> {
-        Err(io::Error::other("it is packed by gzip; unpack it, or build with the feature `packed`"))
+    pub(super) fn gzip<'a>(_: impl Read + Send + 'a, _: &super::AtomicBool) -> Decompressed<'a> {
+        Err(io::Error::other(
+            "it is compressed with gzip; decompress it, or build with the feature `packed`",
+        ))
     }
 
-    pub(super) fn zstd<'a>(_: impl Read + Send + 'a) -> Unpacked<'a> {
-        Err(io::Error::other("it is packed by zstd; unpack it, or build with the feature `packed`"))
+    pub(super) fn zstd<'a>(_: impl Read + Send + 'a) -> Decompressed<'a> {
+        Err(io::Error::other(
+            "it is compressed with zstd; decompress it, or build with the feature `packed`",
+        ))
     }
 }
 
@@ -64,45 +69,48 @@ mod decoders {
     use flate2::bufread::GzDecoder;
     use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 
-    type Unpacked<'a> = io::Result<Box<dyn Read + Send + 'a>>;
+    type Decompressed<'a> = io::Result<Box<dyn Read + Send + 'a>>;
 
     #[allow(clippy::unnecessary_wraps)]
     pub(super) fn gzip<'a>(
         stream: impl Read + Send + 'a,
         is_truncated: &'a AtomicBool,
-    ) -> Unpacked<'a> {
-        Ok(Box::new(Members { now: Some(GzDecoder::new(BufReader::new(stream))), is_truncated }))
+    ) -> Decompressed<'a> {
+        Ok(Box::new(Members {
+            current: Some(GzDecoder::new(BufReader::new(stream))),
+            is_truncated,
+        }))
     }
 
-    /// A gzip stream: one member after the other. A killed writer leaves the last one incomplete;
-    /// its content is read as far as it goes.
+    /// Reader for concatenated gzip members. If the last one is incomplete, as after a killed
+    /// writer, it is read as far as possible.
     struct Members<'a, R: Read> {
-        now: Option<GzDecoder<BufReader<R>>>,
+        current: Option<GzDecoder<BufReader<R>>>,
         is_truncated: &'a AtomicBool,
     }
 
     impl<R: Read> Read for Members<'_, R> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-            while let Some(member) = &mut self.now {
+            while let Some(member) = &mut self.current {
                 match member.read(buffer) {
                     Ok(0) if !buffer.is_empty() => {}
                     Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                         self.is_truncated.store(true, Ordering::Relaxed);
-                        self.now = None;
+                        self.current = None;
                         return Ok(0);
                     }
                     read => return read,
                 }
-                let Some(mut rest) = self.now.take().map(GzDecoder::into_inner) else { break };
+                let Some(mut rest) = self.current.take().map(GzDecoder::into_inner) else { break };
                 if skip_zeros(&mut rest)? {
-                    self.now = Some(GzDecoder::new(rest));
+                    self.current = Some(GzDecoder::new(rest));
                 }
             }
             Ok(0)
         }
     }
 
-    /// Skips padding, and returns whether anything follows it.
+    /// Skips zero padding and returns whether more data follows.
     fn skip_zeros(stream: &mut impl BufRead) -> io::Result<bool> {
         loop {
             let bytes = stream.fill_buf()?;
@@ -113,14 +121,15 @@ mod decoders {
         }
     }
 
-    pub(super) fn zstd<'a>(stream: impl Read + Send + 'a) -> Unpacked<'a> {
+    pub(super) fn zstd<'a>(stream: impl Read + Send + 'a) -> Decompressed<'a> {
         Ok(Box::new(Frames(next_frame(BufReader::new(stream))?)))
     }
 
-    /// A decoder of the magic number, which was read ahead, and of the rest of a frame.
+    /// Decoder for one frame. Its input is the magic number, which was read ahead, followed by the
+    /// stream.
     type Frame<R> = StreamingDecoder<io::Chain<io::Cursor<[u8; 4]>, BufReader<R>>, FrameDecoder>;
 
-    /// A zstd stream: one frame after the other.
+    /// Reader for concatenated zstd frames.
     struct Frames<R: Read>(Option<Frame<R>>);
 
     /// Starts the next frame that has content, if there is one.
@@ -174,35 +183,36 @@ mod tests {
 
     use super::*;
 
-    fn unpacked(bytes: &[u8]) -> io::Result<Vec<u8>> {
+    fn decompressed(bytes: &[u8]) -> io::Result<Vec<u8>> {
         let mut all = Vec::new();
-        unpack(bytes, &AtomicBool::default())?.read_to_end(&mut all)?;
+        decompress(bytes, &AtomicBool::default())?.read_to_end(&mut all)?;
         Ok(all)
     }
 
     #[test]
-    fn what_was_packed_in_several_parts_comes_back_whole() {
+    fn concatenated_members_and_frames_round_trip() {
         let parts: [Vec<u8>; 2] = [vec![b'a'; 200_000], (0..=255).cycle().take(70_000).collect()];
         let gzip = |part: &Vec<u8>| {
-            let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-            packed
+            let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
+            compressed
                 .write_all(part)
-                .and_then(|()| packed.finish())
-                .expect("a vector takes everything")
+                .and_then(|()| compressed.finish())
+                .expect("writing to a vector cannot fail")
         };
         let zstd = |part: &Vec<u8>| compress_to_vec(&part[..], CompressionLevel::Fastest);
-        for packed in [parts.each_ref().map(gzip), parts.each_ref().map(zstd)] {
-            assert_eq!(unpacked(&packed.concat()).expect("sound"), parts.concat());
-            let cut = &packed[1][..packed[1].len() / 2];
-            if packed[0].starts_with(&GZIP) {
-                let read = unpacked(&[&packed[0], cut].concat()).expect("its writer was killed");
+        for compressed in [parts.each_ref().map(gzip), parts.each_ref().map(zstd)] {
+            assert_eq!(decompressed(&compressed.concat()).expect("valid data"), parts.concat());
+            let cut = &compressed[1][..compressed[1].len() / 2];
+            if compressed[0].starts_with(&GZIP) {
+                let read = decompressed(&[&compressed[0], cut].concat())
+                    .expect("a truncated gzip member is accepted");
                 assert!(read.len() >= parts[0].len() && parts.concat().starts_with(&read));
             } else {
-                assert!(unpacked(cut).is_err(), "half a frame is none");
+                assert!(decompressed(cut).is_err(), "a truncated zstd frame is an error");
             }
         }
         for plain in [&b""[..], b"(", b"plain text"] {
-            assert_eq!(unpacked(plain).expect("plain"), plain);
+            assert_eq!(decompressed(plain).expect("plain"), plain);
         }
     }
 }
