@@ -1,4 +1,4 @@
-//! Registers: `read`, `write`, and for the cas-register `cas`, compare and set.
+//! Register models: `read`, `write` and, for `cas-register`, `cas` (compare-and-set).
 
 use std::hint::select_unpredictable;
 
@@ -23,22 +23,22 @@ pub struct CasRegister {
 /// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RegisterOperation {
-    /// Returned this value.
+    /// A read that returned this value.
     Read(ValueId),
-    /// Set the value.
+    /// A write of this value.
     Write(ValueId),
-    /// Found the first value and set the second.
+    /// A compare-and-set that found the first value and wrote the second.
     Cas(ValueId, ValueId),
-    /// Looked for this value and found another.
+    /// A compare-and-set that expected this value but found another.
     CasMismatch(ValueId),
-    /// Returned something that is not known.
+    /// A read whose result is unknown.
     ReadUnknown,
 }
 
 use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 impl RegisterOperation {
-    /// The value that the operation brings about; `None` if it leaves the one it found.
+    /// Returns the value that the operation writes, or `None` if it leaves the register unchanged.
     pub(crate) fn produces(self) -> Option<ValueId> {
         match self {
             Write(value) => Some(value),
@@ -47,7 +47,7 @@ impl RegisterOperation {
         }
     }
 
-    /// The value that the operation must find.
+    /// Returns the value that the register must hold for the operation to be legal, if any.
     pub(crate) fn needs(self) -> Option<ValueId> {
         match self {
             Read(value) | Cas(value, _) => Some(value),
@@ -57,7 +57,7 @@ impl RegisterOperation {
 }
 
 impl CasRegister {
-    /// The register that a model promises, if it is one.
+    /// Returns the specification for `model`, or `None` if it is not a register model.
     pub(crate) fn of(model: &Model, history: &History) -> Option<Self> {
         match model {
             Model::Register { initial, nil } => Some(Self::new(history, initial, *nil, false)),
@@ -66,7 +66,8 @@ impl CasRegister {
         }
     }
 
-    /// A register that is nothing at first, with compare-and-set.
+    /// Returns a compare-and-set register whose initial value is `nil`, with the id
+    /// [`ValueId::FOREIGN`].
     pub(crate) fn plain() -> Self {
         let (initial, initial_value) = (ValueId::FOREIGN, Value::Nil);
         CasRegister { initial, initial_value, nil: NilRead::Absent, has_cas: true }
@@ -78,7 +79,7 @@ impl CasRegister {
     }
 }
 
-/// What the functions of a history mean to a register.
+/// The register operation that a function name denotes.
 #[derive(Clone, Copy, Debug)]
 enum Function {
     Read,
@@ -87,7 +88,7 @@ enum Function {
     Unknown,
 }
 
-/// Reads the operations of a history.
+/// Decodes a history's operations as register operations.
 #[derive(Debug)]
 pub(crate) struct Decoder<'a> {
     history: &'a History,
@@ -106,11 +107,12 @@ impl<'a> Decoder<'a> {
         Decoder { history, register, functions: history.functions().map(function).collect() }
     }
 
-    /// What an operation did that certainly happened, if that is as simple as it mostly is.
+    /// Fast path: decodes a successful read or write of a non-nil value. Returns `None` for
+    /// anything else.
     #[inline(always)]
     pub(crate) fn decode_plain(&self, operation: Operation<'_>) -> Option<RegisterOperation> {
         let function = self.functions[operation.function_id()];
-        // Whether something was read or written is a coin toss: no branch may hang on it.
+        // Reads and writes alternate unpredictably, so avoid branching on the function.
         let wrote = matches!(function, Function::Write);
         let value = select_unpredictable(wrote, operation.input_id(), operation.output_id());
         let is_plain = matches!(function, Function::Read | Function::Write)
@@ -119,7 +121,8 @@ impl<'a> Decoder<'a> {
         is_plain.then_some(if wrote { Write(value) } else { Read(value) })
     }
 
-    /// What an operation did; `None` if nobody knows and it can have changed nothing.
+    /// Decodes any operation. Returns `None` for an indeterminate read, which imposes no
+    /// constraint.
     pub(crate) fn decode(
         &self,
         operation: Operation<'_>,
@@ -145,8 +148,8 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// A `cas` is `[expected new]`. Its completion repeats that, says `true`, or says nothing, if it
-/// took place, and says `false` if the value was another.
+/// Decodes a `cas`, whose argument is `[expected new]`. A result of the same pair, `true` or `nil`
+/// means that it succeeded, and `false` that the comparison failed.
 fn cas(history: &History, operation: Operation<'_>) -> Result<RegisterOperation, ModelError> {
     let Some(&[expected, new]) = history.values().items(operation.input_id()) else {
         return Err(bad_input(operation, "a pair [expected new]"));
@@ -191,7 +194,7 @@ impl Specification for CasRegister {
         }
     }
 
-    /// A cas that sets what it found is a read.
+    /// A `cas` whose new value equals the expected one counts as a read.
     fn is_read(&self, operation: &RegisterOperation) -> bool {
         operation.produces().is_none()
     }
@@ -209,17 +212,17 @@ impl Specification for CasRegister {
         }
     }
 
-    /// A crashed mutator whose value nobody needs later changes nothing: whatever is legal right
-    /// after it is a write, which is legal without it too. Somebody needs a value if it completed
-    /// and read or expected it, or crashed, expected it, and is needed itself. One failed cas
-    /// needs every value but one, and so keeps all.
+    /// An indeterminate write or `cas` can be dropped if its value is not needed: only a write
+    /// could follow it, and a write is legal without it. A value is needed if a successful
+    /// operation read or expected it, or if an indeterminate `cas` that is itself needed expected
+    /// it. A mismatched `cas` may need any value but one, so then nothing is dropped.
     fn unneeded(&self, calls: &[Call<RegisterOperation>]) -> Vec<bool> {
         let mut needed = FxHashSet::default();
-        let mut crashed_cas: Vec<(ValueId, ValueId)> = Vec::new();
+        let mut indeterminate_cas: Vec<(ValueId, ValueId)> = Vec::new();
         for call in calls {
             match call.operation {
                 CasMismatch(_) => return vec![false; calls.len()],
-                Cas(expected, new) if call.ret == NEVER => crashed_cas.push((expected, new)),
+                Cas(expected, new) if call.ret == NEVER => indeterminate_cas.push((expected, new)),
                 Read(value) | Cas(value, _) => {
                     needed.insert(value);
                 }
@@ -227,15 +230,15 @@ impl Specification for CasRegister {
             }
         }
         loop {
-            let before = crashed_cas.len();
-            crashed_cas.retain(|&(expected, new)| {
+            let before = indeterminate_cas.len();
+            indeterminate_cas.retain(|&(expected, new)| {
                 let wanted = needed.contains(&new);
                 if wanted {
                     needed.insert(expected);
                 }
                 !wanted
             });
-            if crashed_cas.len() == before {
+            if indeterminate_cas.len() == before {
                 break;
             }
         }

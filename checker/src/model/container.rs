@@ -1,8 +1,7 @@
-//! Containers: what is put in comes out again, in the order that a discipline dictates.
+//! Shared model for queues, stacks and priority queues.
 //!
-//! A queue, a stack and a priority queue differ only in where a newcomer goes and in who comes out
-//! next. They share everything else: their operations, the engine, and what an explanation may
-//! leave out.
+//! These containers differ only in where a new item is inserted, which determines the removal
+//! order. They share their operations, their engine, and the rules for shrinking counterexamples.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -14,49 +13,49 @@ use super::{Call, ModelError, Part, Specification, bad_input, bad_output, split,
 use crate::history::{History, NEVER, Operation, Outcome, ValueId};
 use crate::linearizability::{self, Budget, Engine, Items, Problem, decide_container};
 
-/// In what order things come out.
+/// The removal order of a container, such as FIFO or LIFO.
 pub trait Discipline: Clone + Debug + Send + Sync + Sized + 'static {
-    /// What is put in.
+    /// Type of the stored items.
     type Item: Copy + Eq + Hash + Debug + Send + Sync;
     /// The name of the model.
     const MODEL: &'static str;
-    /// The operation that puts something in, and the one that takes something out.
+    /// Names of the insert and remove operations.
     const NAMES: [&'static str; 2];
-    /// What can be put in, for who puts in something else.
+    /// Description of a valid item, for error messages.
     const EXPECTED: &'static str;
 
-    /// The item that a value stands for; `nil` stands for none.
+    /// Converts `value` to an item. Returns `None` if it is not a valid item; `nil` never is.
     fn item(history: &History, value: ValueId) -> Option<Self::Item>;
 
-    /// The item in words.
+    /// Formats `item` for messages.
     fn describe(history: &History, item: Self::Item) -> String;
 
-    /// Puts an item where it belongs. The first item is always the one to come out next.
+    /// Inserts `item` so that the front of `items` is always the next to be removed.
     fn put(&self, items: &mut VecDeque<Self::Item>, item: Self::Item);
 
-    /// Whether an unknown taker can always be thought to take what the container would give him of
-    /// all that nobody else takes, as soon as there is anything.
+    /// Whether an indeterminate removal can be assumed, without loss of generality, to remove the
+    /// next item that no other operation removes, as soon as there is one.
     const TAKES_IN_ORDER: bool;
 
-    /// Finds an order of distinct items, each put in once, and tells it operation by operation;
-    /// `false` if there is none.
-    fn order(&self, items: &Items<Self::Item>, tell: impl FnMut(u32)) -> bool;
+    /// Finds a linearization for distinct items that are each inserted once, and passes its
+    /// operations to `emit` in order. Returns `false` if there is none.
+    fn order(&self, items: &Items<Self::Item>, emit: impl FnMut(u32)) -> bool;
 }
 
-/// A container with its discipline.
+/// Specification of a container with the discipline `D`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Container<D>(pub(super) D);
 
 /// An operation on a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ContainerOperation<T> {
-    /// Put this in.
+    /// Inserted this item.
     Put(T),
-    /// Took this out; it was next.
+    /// Removed this item, which must have been next.
     Take(T),
     /// Found the container empty.
     TakeNothing,
-    /// Crashed: may have taken out whatever was next, if anything, and nobody knows what.
+    /// An indeterminate removal, which may have removed the next item.
     TakeUnknown,
 }
 
@@ -75,7 +74,7 @@ pub(super) fn parts<D: Discipline>(
     })
 }
 
-/// What a function of a history does.
+/// The container operation that a function name denotes.
 #[derive(Clone, Copy, Debug)]
 enum Function {
     Put,
@@ -120,7 +119,7 @@ impl<D: Discipline> Container<D> {
 
 impl<D: Discipline> Specification for Container<D> {
     type Operation = ContainerOperation<D::Item>;
-    /// What is in it, from the next to come out to the last.
+    /// The stored items in removal order.
     type State = VecDeque<D::Item>;
 
     fn init(&self) -> Self::State {
@@ -147,8 +146,8 @@ impl<D: Discipline> Specification for Container<D> {
         matches!(operation, TakeNothing)
     }
 
-    /// Without an item, only who took it is at a loss: everything else finds the same next, or
-    /// need not have happened. Without somebody who took anything, all later takers are.
+    /// Dropping an insertion affects only the removal of that item. Dropping an indeterminate
+    /// removal can affect every later removal.
     fn observes(&self, observer: &Self::Operation, mutator: &Self::Operation) -> bool {
         match (mutator, observer) {
             (Put(item), Take(taken)) => item == taken,
@@ -157,12 +156,12 @@ impl<D: Discipline> Specification for Container<D> {
         }
     }
 
-    /// What was taken out must not stay in because its taker is left out.
+    /// An item's insertion and removal must be dropped together, or the item would wrongly remain.
     fn inseparable(&self, one: &Self::Operation, other: &Self::Operation) -> bool {
         matches!((one, other), (Put(put), Take(taken)) | (Take(taken), Put(put)) if put == taken)
     }
 
-    /// A crashed putting in of what nobody took out is in nobody's way if it did not happen.
+    /// An indeterminate insertion can be dropped if no operation removed its item.
     fn unneeded(&self, calls: &[Call<Self::Operation>]) -> Vec<bool> {
         let taken = |call: &Call<Self::Operation>| match call.operation {
             Take(item) => Some(item),

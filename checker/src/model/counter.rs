@@ -1,4 +1,4 @@
-//! A counter that begins at 0: `add` of an integer, and `read`.
+//! Counter model with `add` and `read`. The counter starts at 0.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"add","value":1}
@@ -7,13 +7,13 @@
 //! {"process":1,"type":"ok","f":"read","value":1}
 //! ```
 //!
-//! What is added may be negative. `increment` and `decrement` add and take away their value, or 1
-//! if they have none. A counter that nobody touched may read as `nil`, which is 0. `add` and `read` are the
-//! names of Jepsen's counter tests.
+//! The amount may be negative. `increment` and `decrement` add and subtract their argument, which
+//! defaults to 1. A read of `nil` counts as 0. `add` and `read` are the names used by Jepsen's
+//! counter tests.
 //!
-//! An addition may answer with a number: the sum before it, as `fetch_add` does, or after it, as Redis's
-//! `INCR` does. Which of them follows from the history: one of both must explain all answers. If every answer
-//! repeats what was to be added, as in Jepsen's histories, it says nothing.
+//! An addition may return the previous sum, like `fetch_add`, or the new sum, like Redis's `INCR`.
+//! The convention is inferred from the history, and one convention must explain all results. If
+//! every result only echoes the argument, as in Jepsen's histories, the results are ignored.
 
 use rustc_hash::FxHashSet;
 
@@ -21,64 +21,68 @@ use super::{ModelError, Part, Specification, bad_input, bad_output, by_key, part
 use crate::history::{History, Operation, Outcome, Value};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_counter};
 
-/// The counter.
+/// Specification of a counter.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
 /// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CounterOperation {
-    /// Added this.
+    /// Added this amount.
     Add(i128),
-    /// Added this, which is not 0, and returned a sum.
+    /// Added a non-zero amount and returned a sum.
     AddAndTell {
-        /// What was added.
+        /// The amount added.
         amount: i128,
-        /// The sum before it, or after it.
+        /// The returned sum, from either before or after the addition.
         told: i128,
     },
-    /// Returned this.
+    /// A read that returned this sum.
     Read(i128),
 }
 
 use CounterOperation::{Add, AddAndTell, Read};
 
-/// What a counter holds.
+/// State of a counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Sum {
-    /// The sum; no number of 64-bit integers that fits in memory overflows it.
+    /// Current sum. No history of 64-bit amounts that fits in memory can overflow it.
     pub sum: i128,
-    /// Which sum additions tell, once one has told it.
+    /// Whether additions return the old or the new sum; `None` until one has returned a sum.
     pub tells: Option<Tells>,
 }
 
-/// Which sum an addition tells.
+/// The sum that an addition returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Tells {
-    /// That before it.
+    /// The sum before the addition, as with `fetch_add`.
     Before,
-    /// That after it.
+    /// The sum after the addition, as with Redis's `INCR`.
     After,
 }
 
 pub(super) fn parts(history: &History) -> Result<Vec<Part<Counter>>, ModelError> {
-    let telling = telling(history);
+    let sum_functions = functions_returning_sums(history);
     by_key(history)
         .into_iter()
         .map(|(key, ids)| {
-            part(history, key, &ids, Counter, |_, operation| decode(operation, &telling))
+            part(history, key, &ids, Counter, |_, operation| decode(operation, &sum_functions))
         })
         .collect()
 }
 
-/// The functions that answer with sums, and do not just repeat what they were given.
-fn telling(history: &History) -> FxHashSet<usize> {
-    let tells = |it: &Operation<'_>| it.f() != "read" && tells_sum(*it);
-    history.operations().filter(tells).map(|operation| operation.function_id()).collect()
+/// Returns the ids of the functions that return sums instead of echoing their argument.
+fn functions_returning_sums(history: &History) -> FxHashSet<usize> {
+    let is_addition_with_sum = |it: &Operation<'_>| it.f() != "read" && returns_sum(*it);
+    history
+        .operations()
+        .filter(is_addition_with_sum)
+        .map(|operation| operation.function_id())
+        .collect()
 }
 
-/// Whether an addition was answered with another number than it was given.
-pub(super) fn tells_sum(operation: Operation<'_>) -> bool {
+/// Returns whether `operation` succeeded with an integer result that differs from its argument.
+pub(super) fn returns_sum(operation: Operation<'_>) -> bool {
     operation.outcome() == Outcome::Ok
         && operation.output_id() != operation.input_id()
         && operation.output().as_int().is_some()
@@ -86,26 +90,26 @@ pub(super) fn tells_sum(operation: Operation<'_>) -> bool {
 
 fn decode(
     operation: Operation<'_>,
-    telling: &FxHashSet<usize>,
+    sum_functions: &FxHashSet<usize>,
 ) -> Result<Option<CounterOperation>, ModelError> {
-    let given = || match operation.input() {
+    let argument = || match operation.input() {
         Value::Int(int) => Ok(i128::from(int)),
         Value::Nil if operation.f() != "add" => Ok(1),
         _ => Err(bad_input(operation, "an integer")),
     };
-    let told = || {
-        let tells =
-            operation.outcome() == Outcome::Ok && telling.contains(&operation.function_id());
-        operation.output().as_int().filter(|_| tells).map(i128::from)
+    let returned_sum = || {
+        let has_sum =
+            operation.outcome() == Outcome::Ok && sum_functions.contains(&operation.function_id());
+        operation.output().as_int().filter(|_| has_sum).map(i128::from)
     };
-    let add = |amount| match told() {
+    let add = |amount| match returned_sum() {
         None => Add(amount),
         Some(told) if amount == 0 => Read(told),
         Some(told) => AddAndTell { amount, told },
     };
     match (operation.f(), operation.outcome()) {
-        ("add" | "increment", _) => Ok(Some(add(given()?))),
-        ("decrement", _) => Ok(Some(add(-given()?))),
+        ("add" | "increment", _) => Ok(Some(add(argument()?))),
+        ("decrement", _) => Ok(Some(add(-argument()?))),
         ("read", Outcome::Info | Outcome::Fail) => Ok(None),
         ("read", Outcome::Ok) => match operation.output() {
             Value::Int(int) => Ok(Some(Read(int.into()))),
@@ -129,13 +133,13 @@ impl Specification for Counter {
         match *operation {
             Add(amount) => Some(Sum { sum: sum + amount, tells }),
             AddAndTell { amount, told } => {
-                let which = match told {
+                let convention = match told {
                     told if told == sum => Tells::Before,
                     told if told == sum + amount => Tells::After,
                     _ => return None,
                 };
-                let agrees = tells.is_none_or(|tells| tells == which);
-                agrees.then_some(Sum { sum: sum + amount, tells: Some(which) })
+                let agrees = tells.is_none_or(|tells| tells == convention);
+                agrees.then_some(Sum { sum: sum + amount, tells: Some(convention) })
             }
             Read(returned) => (sum == returned).then_some(*state),
         }

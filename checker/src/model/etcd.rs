@@ -1,16 +1,16 @@
-//! etcd's requests as its robustness tests record them: ranges, transactions and leases, with the revisions that etcd
-//! answered.
+//! Model of etcd for the recordings of its robustness tests: ranges, transactions and leases, with
+//! revisions.
 //!
-//! Names and fields are those of etcd's tests (`tests/robustness/model/types.go`). An operation's argument is the request,
-//! its result the response; what is nothing, zero or empty may be left out:
+//! Names and fields follow etcd's `tests/robustness/model/types.go`. An operation's argument is the
+//! request and its result is the response. Fields that are null, zero or empty may be omitted:
 //!
 //! ```json
 //! {"process":1,"type":"invoke","f":"range","value":{"Start":"a"}}
 //! {"process":1,"type":"ok","f":"range","value":{"Range":{"KVs":[],"Count":0},"Revision":1}}
 //! ```
 //!
-//! Every change raises the revision by one, and every answer tells it. That leaves few orders to try, however many
-//! operations there are.
+//! Every change increments the revision and every response includes it, so few orders need to be
+//! tried, even in long histories.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,24 +21,24 @@ use super::{ModelError, Part, Specification, bad_input, bad_output, part, unknow
 use crate::explain::OperationRecord;
 use crate::history::{History, OpId, Operation, Outcome, Value};
 
-/// A server of etcd, with all its keys.
+/// Specification of an etcd server, covering all keys.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Etcd {
-    /// Revisions that were answered to those who made them. No other change can have them, which spares trying
-    /// all requests of unknown outcome everywhere.
-    known: FxHashSet<i64>,
+    /// Revisions created by acknowledged writes. No other change can have them, which limits where
+    /// an indeterminate request must be tried.
+    acknowledged_revisions: FxHashSet<i64>,
 }
 
-/// What was asked, and answered if that is known.
+/// A request and its response, if known.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Asked {
+pub(super) struct EtcdOperation {
     request: Request,
-    answer: Option<Answer>,
+    response: Option<Response>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Request {
-    /// The keys of a range as they are, or as they were at an earlier revision.
+    /// A range read at the given revision, or at the current one if that is 0.
     Range(Range, i64),
     Txn {
         conditions: Vec<Condition>,
@@ -52,7 +52,7 @@ enum Request {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Range {
     start: Arc<str>,
-    /// The key after the last one; empty for `start` alone.
+    /// Exclusive upper bound. Empty if only `start` is read.
     end: Arc<str>,
     limit: i64,
     keys_only: bool,
@@ -73,22 +73,22 @@ enum Step {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Answer {
+struct Response {
     revision: i64,
-    /// Of what nobody saw only the revision may be known.
-    rest: Option<Rest>,
+    /// The response body, or `None` if only the revision is known.
+    body: Option<ResponseBody>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Rest {
-    /// Whether the conditions did not hold.
+struct ResponseBody {
+    /// Whether the transaction's conditions were false.
     has_failed: bool,
-    results: Vec<Found>,
+    results: Vec<StepResult>,
 }
 
-/// What one step of a transaction answers.
+/// Result of one step of a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Found {
+struct StepResult {
     keys: Vec<Entry>,
     count: i64,
     deleted: i64,
@@ -96,7 +96,7 @@ struct Found {
 
 type Entry = (Arc<str>, Stored);
 
-/// A value with its revision and its version, 0 where recordings have none.
+/// A value with its modification revision and version. The version is 0 if it was not recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Stored {
     value: Value,
@@ -104,7 +104,7 @@ struct Stored {
     version: i64,
 }
 
-/// All keys, and the leases.
+/// Server state: the revision, the keys with their leases, and the granted leases.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Server {
     revision: i64,
@@ -115,12 +115,12 @@ pub(super) struct Server {
 pub(super) fn parts(history: &History) -> Result<Vec<Part<Etcd>>, ModelError> {
     let ids: Vec<OpId> = history.operations().map(|operation| operation.id()).collect();
     let mut part = part(history, None, &ids, Etcd::default(), |_, operation| decode(operation))?;
-    let changes = part.calls.iter().filter_map(|call| call.operation.changed());
-    part.specification.known = changes.collect();
+    let changes = part.calls.iter().filter_map(|call| call.operation.created_revision());
+    part.specification.acknowledged_revisions = changes.collect();
     Ok(vec![part])
 }
 
-fn decode(operation: Operation<'_>) -> Result<Option<Asked>, ModelError> {
+fn decode(operation: Operation<'_>) -> Result<Option<EtcdOperation>, ModelError> {
     let malformed = || bad_input(operation, "a request of etcd's robustness tests");
     let input = operation.input();
     if !matches!(input, Value::Map(_)) {
@@ -131,35 +131,35 @@ fn decode(operation: Operation<'_>) -> Result<Option<Asked>, ModelError> {
         "txn" => txn(&input),
         "leasegrant" => Some(Request::Grant(number(&input, "LeaseID"))),
         "leaserevoke" => Some(Request::Revoke(number(&input, "LeaseID"))),
-        // They change no key.
+        // These requests do not change any key.
         "defragment" | "compact" => return Ok(None),
         _ => return Err(unknown(operation, "etcd")),
     };
     let request = request.ok_or_else(malformed)?;
     if operation.outcome() != Outcome::Ok {
-        return Ok((!request.is_read()).then_some(Asked { request, answer: None }));
+        return Ok((!request.is_read()).then_some(EtcdOperation { request, response: None }));
     }
     let output = operation.output();
-    // The request was refused: its revision is compacted, or in the future.
+    // etcd rejected the request because its revision is compacted or in the future.
     if member(&output, "ClientError")
         .and_then(Value::as_text)
         .is_some_and(|error| !error.is_empty())
     {
         return Ok(None);
     }
-    let answer = answer(&output)
+    let response = parse_response(&output)
         .ok_or_else(|| bad_output(operation, "a response of etcd's robustness tests"))?;
-    Ok(Some(Asked { request, answer }))
+    Ok(Some(EtcdOperation { request, response }))
 }
 
-/// A field that is there. Go writes `null` for what is not.
+/// Returns the field `name`, treating `null` as absent, since Go writes it for missing fields.
 fn member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     let Value::Map(pairs) = value else { return None };
-    let found = pairs.iter().find(|(key, _)| key.as_text() == Some(name));
-    found.map(|(_, value)| value).filter(|value| !value.is_nil())
+    let entry = pairs.iter().find(|(key, _)| key.as_text() == Some(name));
+    entry.map(|(_, value)| value).filter(|value| !value.is_nil())
 }
 
-/// A number; 0 may be left out.
+/// Returns the integer field `name`, or 0 if it is absent.
 fn number(value: &Value, name: &str) -> i64 {
     member(value, name).and_then(Value::as_int).unwrap_or(0)
 }
@@ -168,8 +168,8 @@ fn text(value: &Value, name: &str) -> Arc<str> {
     member(value, name).and_then(Value::as_text).unwrap_or_default().into()
 }
 
-/// Each item of a list; none where there is no list.
-fn all<T>(value: &Value, name: &str, read: impl Fn(&Value) -> Option<T>) -> Option<Vec<T>> {
+/// Parses each item of the list field `name` with `read`. An absent field gives an empty list.
+fn list_field<T>(value: &Value, name: &str, read: impl Fn(&Value) -> Option<T>) -> Option<Vec<T>> {
     match member(value, name) {
         None => Some(Vec::new()),
         Some(list) => list.as_list()?.iter().map(read).collect(),
@@ -188,9 +188,9 @@ fn txn(value: &Value) -> Option<Request> {
         Some(Condition { key: text(it, "Key"), revision, version })
     };
     Some(Request::Txn {
-        conditions: all(value, "Conditions", condition)?,
-        then: all(value, "OperationsOnSuccess", step)?,
-        otherwise: all(value, "OperationsOnFailure", step)?,
+        conditions: list_field(value, "Conditions", condition)?,
+        then: list_field(value, "OperationsOnSuccess", step)?,
+        otherwise: list_field(value, "OperationsOnFailure", step)?,
     })
 }
 
@@ -207,7 +207,7 @@ fn step(value: &Value) -> Option<Step> {
     }
 }
 
-/// A value, or the hash of a long one.
+/// Returns the `Value` field as text, or as a hash if the value was too long to be recorded.
 fn content(value: &Value) -> Value {
     let Some(value) = member(value, "Value") else { return Value::text("") };
     match number(value, "Hash") {
@@ -216,48 +216,52 @@ fn content(value: &Value) -> Value {
     }
 }
 
-/// What is known of an answer; nothing of an operation that certainly happened, but at an unknown revision.
-fn answer(value: &Value) -> Option<Option<Answer>> {
+/// Parses a response. Returns `None` if it is malformed, and `Some(None)` if the request was
+/// persisted at an unknown revision.
+fn parse_response(value: &Value) -> Option<Option<Response>> {
     if member(value, "Persisted") == Some(&Value::Bool(true)) {
         let revision = number(value, "PersistedRevision");
-        return Some((revision != 0).then_some(Answer { revision, rest: None }));
+        return Some((revision != 0).then_some(Response { revision, body: None }));
     }
     let revision = member(value, "Revision")?.as_int()?;
     if member(value, "PartialResponse") == Some(&Value::Bool(true)) {
-        return Some(Some(Answer { revision, rest: None }));
+        return Some(Some(Response { revision, body: None }));
     }
-    let rest = match (member(value, "Txn"), member(value, "Range")) {
+    let body = match (member(value, "Txn"), member(value, "Range")) {
         (Some(txn), _) => {
             let has_failed = member(txn, "Failure") == Some(&Value::Bool(true));
-            Rest { has_failed, results: all(txn, "Results", found)? }
+            ResponseBody { has_failed, results: list_field(txn, "Results", parse_result)? }
         }
-        (None, Some(range)) => Rest { has_failed: false, results: vec![found(range)?] },
-        (None, None) => Rest::default(),
+        (None, Some(range)) => {
+            ResponseBody { has_failed: false, results: vec![parse_result(range)?] }
+        }
+        (None, None) => ResponseBody::default(),
     };
-    Some(Some(Answer { revision, rest: Some(rest) }))
+    Some(Some(Response { revision, body: Some(body) }))
 }
 
-fn found(value: &Value) -> Option<Found> {
+fn parse_result(value: &Value) -> Option<StepResult> {
     let key = |it: &Value| {
         let (revision, version) = (number(it, "ModRevision"), number(it, "Version"));
         Some((text(it, "Key"), Stored { value: content(it), revision, version }))
     };
     let (count, deleted) = (number(value, "Count"), number(value, "Deleted"));
-    Some(Found { keys: all(value, "KVs", key)?, count, deleted })
+    Some(StepResult { keys: list_field(value, "KVs", key)?, count, deleted })
 }
 
-impl Asked {
-    /// The revision that it certainly made.
-    fn changed(&self) -> Option<i64> {
-        let (Request::Txn { then, otherwise, .. }, Some(answer)) = (&self.request, &self.answer)
+impl EtcdOperation {
+    /// Returns the revision that this operation definitely created, if any.
+    fn created_revision(&self) -> Option<i64> {
+        let (Request::Txn { then, otherwise, .. }, Some(response)) =
+            (&self.request, &self.response)
         else {
             return None;
         };
-        let rest = answer.rest.as_ref()?;
-        let steps = if rest.has_failed { otherwise } else { then };
+        let body = response.body.as_ref()?;
+        let steps = if body.has_failed { otherwise } else { then };
         let has_put = steps.iter().any(|step| matches!(step, Step::Put { lease: 0, .. }));
-        let has_deleted = rest.results.iter().any(|found| found.deleted > 0);
-        (has_put || has_deleted).then_some(answer.revision)
+        let has_deleted = body.results.iter().any(|result| result.deleted > 0);
+        (has_put || has_deleted).then_some(response.revision)
     }
 }
 
@@ -274,21 +278,22 @@ impl Request {
 }
 
 impl Server {
-    fn answer(&mut self, request: &Request) -> Answer {
-        let mut rest = Rest::default();
+    fn execute(&mut self, request: &Request) -> Response {
+        let mut body = ResponseBody::default();
         match request {
             Request::Range(range, revision) => {
                 if *revision != 0 && *revision != self.revision {
-                    // What was there is not kept.
-                    return Answer { revision: self.revision, rest: None };
+                    // The model does not keep old revisions, so the body is unknown.
+                    return Response { revision: self.revision, body: None };
                 }
-                rest.results.push(self.find(range));
+                body.results.push(self.find(range));
             }
             Request::Txn { conditions, then, otherwise } => {
-                rest.has_failed = !conditions.iter().all(|condition| self.holds(condition));
-                let steps = if rest.has_failed { otherwise } else { then };
+                body.has_failed = !conditions.iter().all(|condition| self.holds(condition));
+                let steps = if body.has_failed { otherwise } else { then };
                 let revision = self.revision;
-                rest.results = steps.iter().map(|step| self.take(step, revision + 1)).collect();
+                body.results =
+                    steps.iter().map(|step| self.execute_step(step, revision + 1)).collect();
             }
             Request::Grant(lease) => {
                 Arc::make_mut(&mut self.leases).insert(*lease);
@@ -296,11 +301,11 @@ impl Server {
             Request::Revoke(lease) => {
                 Arc::make_mut(&mut self.leases).remove(lease);
                 let before = self.keys.len();
-                Arc::make_mut(&mut self.keys).retain(|_, (_, of)| of != lease);
+                Arc::make_mut(&mut self.keys).retain(|_, (_, key_lease)| key_lease != lease);
                 self.revision += i64::from(self.keys.len() < before);
             }
         }
-        Answer { revision: self.revision, rest: Some(rest) }
+        Response { revision: self.revision, body: Some(body) }
     }
 
     fn holds(&self, condition: &Condition) -> bool {
@@ -311,11 +316,11 @@ impl Server {
         }
     }
 
-    /// Executes a step of a transaction whose changes have this revision.
-    fn take(&mut self, step: &Step, revision: i64) -> Found {
+    /// Executes one step of a transaction. Its changes get `revision`.
+    fn execute_step(&mut self, step: &Step, revision: i64) -> StepResult {
         match step {
             Step::Range(range) => return self.find(range),
-            // A lease that is not there lets the rest of the transaction pass.
+            // A put with an unknown lease is skipped, and the rest of the transaction continues.
             Step::Put { lease, .. } if *lease != 0 && !self.leases.contains(lease) => {}
             Step::Put { key, value, lease } => {
                 let version = self.keys.get(key).map_or(0, |(stored, _)| stored.version) + 1;
@@ -327,19 +332,19 @@ impl Server {
                 if self.keys.contains_key(key) {
                     Arc::make_mut(&mut self.keys).remove(key);
                     self.revision = revision;
-                    return Found { deleted: 1, ..Found::default() };
+                    return StepResult { deleted: 1, ..StepResult::default() };
                 }
             }
         }
-        Found::default()
+        StepResult::default()
     }
 
-    fn find(&self, range: &Range) -> Found {
+    fn find(&self, range: &Range) -> StepResult {
         let Range { start, end, limit, keys_only } = range;
-        let is_there = |key: &Arc<str>| if end.is_empty() { key == start } else { key < end };
-        let found = self.keys.range(Arc::clone(start)..).take_while(|(key, _)| is_there(key));
+        let is_in_range = |key: &Arc<str>| if end.is_empty() { key == start } else { key < end };
+        let entries = self.keys.range(Arc::clone(start)..).take_while(|(key, _)| is_in_range(key));
         let mut keys: Vec<Entry> =
-            found.map(|(key, (stored, _))| (Arc::clone(key), stored.clone())).collect();
+            entries.map(|(key, (stored, _))| (Arc::clone(key), stored.clone())).collect();
         let count = keys.len() as i64;
         if *limit != 0 {
             keys.truncate(*limit as usize);
@@ -347,14 +352,15 @@ impl Server {
         if *keys_only {
             keys.iter_mut().for_each(|(_, stored)| stored.value = Value::text(""));
         }
-        Found { keys, count, deleted: 0 }
+        StepResult { keys, count, deleted: 0 }
     }
 }
 
-impl Answer {
-    /// Whether etcd could have answered this, as far as it is known.
-    fn agrees(&self, with: &Answer) -> bool {
-        let is_same = |(one, other): (&Found, &Found)| {
+impl Response {
+    /// Returns whether this recorded response matches the model's response in all fields that both
+    /// have.
+    fn matches(&self, model: &Response) -> bool {
+        let is_same = |(one, other): (&StepResult, &StepResult)| {
             let is_same = |(one, other): (&Entry, &Entry)| {
                 let (Stored { value, revision, version }, expected) = (&one.1, &other.1);
                 // Older recordings have no versions.
@@ -366,44 +372,51 @@ impl Answer {
                 == (other.count, other.deleted, other.keys.len())
                 && one.keys.iter().zip(&other.keys).all(is_same)
         };
-        let (Some(one), Some(other)) = (&self.rest, &with.rest) else {
-            return self.revision == with.revision;
+        let (Some(one), Some(other)) = (&self.body, &model.body) else {
+            return self.revision == model.revision;
         };
         (self.revision, one.has_failed, one.results.len())
-            == (with.revision, other.has_failed, other.results.len())
+            == (model.revision, other.has_failed, other.results.len())
             && one.results.iter().zip(&other.results).all(is_same)
     }
 }
 
 impl Specification for Etcd {
-    type Operation = Asked;
+    type Operation = EtcdOperation;
     type State = Server;
 
     fn init(&self) -> Server {
         Server { revision: 1, keys: Arc::default(), leases: Arc::default() }
     }
 
-    fn step(&self, server: &Server, Asked { request, answer }: &Asked) -> Option<Server> {
+    fn step(
+        &self,
+        server: &Server,
+        EtcdOperation { request, response }: &EtcdOperation,
+    ) -> Option<Server> {
         let mut next = server.clone();
-        let expected = next.answer(request);
-        let is_possible = match answer {
-            Some(answer) => answer.agrees(&expected),
-            None => next.revision == server.revision || !self.known.contains(&next.revision),
+        let expected = next.execute(request);
+        let is_possible = match response {
+            Some(response) => response.matches(&expected),
+            None => {
+                next.revision == server.revision
+                    || !self.acknowledged_revisions.contains(&next.revision)
+            }
         };
         is_possible.then_some(next)
     }
 
-    fn is_read(&self, operation: &Asked) -> bool {
+    fn is_read(&self, operation: &EtcdOperation) -> bool {
         operation.request.is_read()
     }
 
-    /// Revisions only grow.
-    fn is_past(&self, server: &Server, operation: &Asked) -> bool {
-        operation.answer.as_ref().is_some_and(|answer| answer.revision < server.revision)
+    /// Revisions only increase, so a response with an older revision can never become legal.
+    fn is_past(&self, server: &Server, operation: &EtcdOperation) -> bool {
+        operation.response.as_ref().is_some_and(|response| response.revision < server.revision)
     }
 
     fn size(&self, server: &Server) -> usize {
-        // Most of a state is shared with others.
+        // Most of a state is shared with other states.
         size_of::<Server>() + server.keys.len() * size_of::<(Arc<str>, Stored, i64)>()
     }
 
@@ -423,26 +436,26 @@ impl Specification for Etcd {
         &self,
         history: &History,
         states: &[Server],
-        operation: &Asked,
+        operation: &EtcdOperation,
     ) -> (Vec<String>, Vec<String>) {
-        let legal = |server: &Server| server.clone().answer(&operation.request).to_string();
+        let legal = |server: &Server| server.clone().execute(&operation.request).to_string();
         let describe = |server: &Server| self.describe(history, server);
         (states.iter().map(describe).collect(), states.iter().map(legal).collect())
     }
 
-    fn tell(&self, operation: &Asked, record: &mut OperationRecord) {
+    fn tell(&self, operation: &EtcdOperation, record: &mut OperationRecord) {
         record.input = operation.request.to_string();
-        record.output = operation.answer.as_ref().map_or(String::new(), Answer::to_string);
+        record.output = operation.response.as_ref().map_or(String::new(), Response::to_string);
     }
 }
 
-/// Several things with commas between them.
+/// Displays a slice as a comma-separated list.
 struct List<'a, T>(&'a [T]);
 
 impl<T: std::fmt::Display> std::fmt::Display for List<'_, T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        for (place, item) in self.0.iter().enumerate() {
-            write!(f, "{}{item}", if place > 0 { ", " } else { "" })?;
+        for (index, item) in self.0.iter().enumerate() {
+            write!(f, "{}{item}", if index > 0 { ", " } else { "" })?;
         }
         Ok(())
     }
@@ -494,15 +507,15 @@ impl std::fmt::Display for Step {
     }
 }
 
-impl std::fmt::Display for Answer {
+impl std::fmt::Display for Response {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "revision {}", self.revision)?;
-        let Some(rest) = &self.rest else { return Ok(()) };
-        if rest.has_failed {
+        let Some(body) = &self.body else { return Ok(()) };
+        if body.has_failed {
             f.write_str(", conditions failed")?;
         }
-        for found in &rest.results {
-            for (key, stored) in &found.keys {
+        for result in &body.results {
+            for (key, stored) in &result.keys {
                 write!(f, ", {} = {} at {}", key.escape_debug(), stored.value, stored.revision)?;
             }
         }
@@ -520,7 +533,7 @@ mod tests {
     use crate::history::read_bytes;
     use crate::{Model, Options, Verdict, check};
 
-    fn draw(rng: &mut impl Rng, number: i64) -> Request {
+    fn random_request(rng: &mut impl Rng, number: i64) -> Request {
         let key: Arc<str> = format!("key{}", rng.random_range(0..3)).into();
         let range = |end: &str| Range {
             start: if end.is_empty() { Arc::clone(&key) } else { "key".into() },
@@ -548,7 +561,7 @@ mod tests {
         }
     }
 
-    /// The request as Go writes it.
+    /// Serialises `request` as Go does.
     fn input(request: &Request) -> Json {
         let range = |Range { start, end, limit, .. }: &Range| json!({"Start": **start, "End": **end, "Limit": limit});
         let step = |step: &Step| match step {
@@ -573,54 +586,54 @@ mod tests {
                 });
                 ("txn", Json::Null, txn)
             }
-            _ => unreachable!("not drawn"),
+            _ => unreachable!("leases are never generated"),
         };
         json!({"Type": kind, "LeaseGrant": null, "Defragment": null, "Range": range, "Txn": txn})
     }
 
-    fn output(answer: &Answer, request: &Request) -> Json {
-        let rest = answer.rest.clone().unwrap_or_default();
-        let found = |found: &Found| {
+    fn output(response: &Response, request: &Request) -> Json {
+        let body = response.body.clone().unwrap_or_default();
+        let result = |result: &StepResult| {
             let stored = |(key, Stored { value, revision, version }): &Entry| {
                 let value = json!({"Value": value.name()});
                 json!({"Key": **key, "Value": value, "ModRevision": revision, "Version": version})
             };
-            let keys: Vec<Json> = found.keys.iter().map(stored).collect();
-            json!({"KVs": keys, "Count": found.count, "Deleted": found.deleted})
+            let keys: Vec<Json> = result.keys.iter().map(stored).collect();
+            json!({"KVs": keys, "Count": result.count, "Deleted": result.deleted})
         };
-        let results: Vec<Json> = rest.results.iter().map(found).collect();
+        let results: Vec<Json> = body.results.iter().map(result).collect();
         match request {
             Request::Range(..) => {
-                json!({"Range": results[0], "Txn": null, "Revision": answer.revision})
+                json!({"Range": results[0], "Txn": null, "Revision": response.revision})
             }
             _ => {
-                json!({"Txn": {"Failure": rest.has_failed, "Results": results}, "Revision": answer.revision})
+                json!({"Txn": {"Failure": body.has_failed, "Results": results}, "Revision": response.revision})
             }
         }
     }
 
-    /// `operations.json` of a server that does everything right, with requests that nobody saw answered.
+    /// Generates the `operations.json` of a correct server, with some requests timing out.
     fn record(seed: u64) -> Vec<Json> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut server = Etcd::default().init();
         let mut line = |number: i64| {
-            // It happens at a hundred times its number; three or four are under way at a time.
+            // Operations take effect 100 time units apart, with three or four in flight at a time.
             let at = 1_000 + 100 * number;
             let (call, ret) = (at - rng.random_range(1..200), at + rng.random_range(1..200));
-            let request = draw(&mut rng, number);
+            let request = random_request(&mut rng, number);
             let is_lost = rng.random_ratio(1, 10);
-            let mut told = json!({"Error": "timed out", "Revision": 0});
+            let mut output_json = json!({"Error": "timed out", "Revision": 0});
             if !is_lost || rng.random() {
-                let answer = server.answer(&request);
-                told = if is_lost { told } else { output(&answer, &request) };
+                let response = server.execute(&request);
+                output_json = if is_lost { output_json } else { output(&response, &request) };
             }
-            let asked = input(&request);
-            json!({"ClientId": number % 7, "Input": asked, "Call": call, "Output": told, "Return": ret})
+            let input_json = input(&request);
+            json!({"ClientId": number % 7, "Input": input_json, "Call": call, "Output": output_json, "Return": ret})
         };
         (0..60).map(&mut line).collect()
     }
 
-    fn judge(lines: &[Json]) -> Verdict {
+    fn check_lines(lines: &[Json]) -> Verdict {
         let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
         let recording = read_bytes(text.as_bytes(), "operations.json", None).expect("operations");
         let history = History::from_events(&recording.events).expect("a history");
@@ -629,19 +642,19 @@ mod tests {
     }
 
     #[test]
-    fn recordings_of_robustness_tests_are_judged() {
+    fn robustness_test_recordings_are_checked() {
         for seed in 0..50 {
             let mut lines = record(seed);
-            let verdict = judge(&lines);
+            let verdict = check_lines(&lines);
             assert!(matches!(verdict, Verdict::Valid(_)), "seed {seed}: {verdict:?}");
-            // A read at the end that shows how everything was long ago.
+            // Append a stale read: a copy of an early read, moved to the end.
             let is_read =
                 |line: &&Json| line["Input"]["Type"] == "range" && line["Output"]["Revision"] != 0;
             let mut stale = lines[..30].iter().find(is_read).expect("a read").clone();
             (stale["Call"], stale["Return"], stale["ClientId"]) =
                 (json!(90_000), json!(90_001), json!(9));
             lines.push(stale);
-            let verdict = judge(&lines);
+            let verdict = check_lines(&lines);
             let Verdict::Invalid(why) = verdict else { panic!("seed {seed}: {verdict:?}") };
             assert!(why.legal.iter().all(|legal| legal.starts_with("revision")), "{:?}", why.legal);
         }

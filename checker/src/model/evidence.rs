@@ -1,47 +1,47 @@
-//! Which model a history gives evidence of.
+//! Infers the model of a history from its functions and values.
 //!
-//! A wrong model gives a wrong verdict, so a name alone is not enough: a register needs a write and a
-//! read of plain values, a counter a sum that was read. And whatever the model, a history in which
-//! nothing was observed says nothing.
+//! A wrong model gives a wrong verdict, so function names alone are not enough. A register needs a
+//! write and a read of scalar values, and a counter needs a read of an integer. This module also
+//! detects histories in which no result depends on the state, and which therefore test nothing.
 
-use super::counter::tells_sum;
+use super::counter::returns_sum;
 use super::{Model, NilRead};
 use crate::history::{History, Operation, Outcome, Value, ValueId};
 
-/// What kinds of values were met.
+/// Bit set of the kinds of values seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Kinds(u8);
 
 impl Kinds {
-    pub(crate) const NOTHING: Kinds = Kinds(1);
+    pub(crate) const NIL: Kinds = Kinds(1);
     pub(crate) const INTEGER: Kinds = Kinds(2);
-    /// Text, truth values and other numbers.
-    pub(crate) const WORD: Kinds = Kinds(4);
+    /// Text, booleans and numbers that are not an `i64`.
+    pub(crate) const OTHER_SCALAR: Kinds = Kinds(4);
     pub(crate) const LIST: Kinds = Kinds(8);
     /// A transaction of reads and writes: `[[read k v] [write k v] …]`.
     pub(crate) const READS_AND_WRITES: Kinds = Kinds(16);
     pub(crate) const MAP: Kinds = Kinds(32);
-    /// What a register holds.
-    const PLAIN: Kinds = Kinds(1 | 2 | 4);
+    /// The kinds that a register can hold: nil, integers and other scalars.
+    const SCALAR: Kinds = Kinds(1 | 2 | 4);
 
     pub(crate) const fn or(self, other: Kinds) -> Kinds {
         Kinds(self.0 | other.0)
     }
 
-    /// Whether nothing else was met.
-    pub(crate) fn are(self, allowed: Kinds) -> bool {
+    /// Returns whether all kinds seen are in `allowed`.
+    pub(crate) fn is_subset_of(self, allowed: Kinds) -> bool {
         self.0 & !allowed.0 == 0
     }
 
-    /// Whether some of these were met.
-    pub(crate) fn have(self, wanted: Kinds) -> bool {
+    /// Returns whether any kind in `wanted` was seen.
+    pub(crate) fn intersects(self, wanted: Kinds) -> bool {
         self.0 & wanted.0 != 0
     }
 
     fn of(history: &History, id: ValueId) -> Kinds {
         let values = history.values();
         if id == ValueId::NIL {
-            return Kinds::NOTHING;
+            return Kinds::NIL;
         }
         if let Some(items) = values.items(id) {
             let is_step = |item: &ValueId| {
@@ -55,124 +55,136 @@ impl Kinds {
         match values.atom(id) {
             None | Some(Value::Int(_)) => Kinds::INTEGER,
             Some(Value::Map(_)) => Kinds::MAP,
-            Some(_) => Kinds::WORD,
+            Some(_) => Kinds::OTHER_SCALAR,
         }
     }
 }
 
-/// How the functions of a history were used.
+/// The kinds of arguments and results seen for each function of a history.
 #[derive(Debug)]
 pub(crate) struct Uses<'h> {
-    functions: Vec<Use<'h>>,
+    functions: Vec<FunctionUse<'h>>,
 }
 
 #[derive(Debug)]
-struct Use<'h> {
+struct FunctionUse<'h> {
     f: &'h str,
-    /// The arguments of all operations.
-    given: Kinds,
-    /// The answers of those that happened.
-    answered: Kinds,
+    /// Kinds of the arguments of all operations.
+    arguments: Kinds,
+    /// Kinds of the results of successful operations.
+    results: Kinds,
 }
 
 impl<'h> Uses<'h> {
     pub(crate) fn of(history: &'h History) -> Self {
-        let none = |f| Use { f, given: Kinds::default(), answered: Kinds::default() };
-        let mut functions: Vec<Use<'_>> = history.functions().map(none).collect();
+        let none = |f| FunctionUse { f, arguments: Kinds::default(), results: Kinds::default() };
+        let mut functions: Vec<FunctionUse<'_>> = history.functions().map(none).collect();
         for operation in history.operations() {
             let function = &mut functions[operation.function_id()];
-            function.given = function.given.or(Kinds::of(history, operation.input_id()));
+            function.arguments = function.arguments.or(Kinds::of(history, operation.input_id()));
             if operation.outcome() == Outcome::Ok {
-                let answer = Kinds::of(history, operation.output_id());
-                function.answered = function.answered.or(answer);
+                let result = Kinds::of(history, operation.output_id());
+                function.results = function.results.or(result);
             }
         }
         Uses { functions }
     }
 
-    fn named<'a>(&'a self, names: &'a [&str]) -> impl Iterator<Item = &'a Use<'h>> {
+    fn named<'a>(&'a self, names: &'a [&str]) -> impl Iterator<Item = &'a FunctionUse<'h>> {
         self.functions.iter().filter(move |function| names.contains(&function.f))
     }
 
-    /// Whether there is an operation of one of these names.
+    /// Returns whether the history uses any of the functions `names`.
     pub(crate) fn has(&self, names: &[&str]) -> bool {
         self.named(names).next().is_some()
     }
 
-    /// Whether there are operations, all of these names.
+    /// Returns whether the history is non-empty and uses only the functions `names`.
     pub(crate) fn has_only(&self, names: &[&str]) -> bool {
         !self.functions.is_empty() && self.named(names).count() == self.functions.len()
     }
 
-    /// What the functions of these names were given.
-    pub(crate) fn given(&self, names: &[&str]) -> Kinds {
-        self.named(names).fold(Kinds::default(), |kinds, function| kinds.or(function.given))
+    /// Returns the kinds of arguments of the functions `names`.
+    pub(crate) fn arguments(&self, names: &[&str]) -> Kinds {
+        self.named(names).fold(Kinds::default(), |kinds, function| kinds.or(function.arguments))
     }
 
-    /// What the functions of these names answered.
-    pub(crate) fn answered(&self, names: &[&str]) -> Kinds {
-        self.named(names).fold(Kinds::default(), |kinds, function| kinds.or(function.answered))
+    /// Returns the kinds of results of the functions `names`.
+    pub(crate) fn results(&self, names: &[&str]) -> Kinds {
+        self.named(names).fold(Kinds::default(), |kinds, function| kinds.or(function.results))
     }
 
-    /// Whether the operations are those of a model, and their values too.
-    fn support(&self, model: &str) -> bool {
+    /// Returns whether the history's functions and values fit `model`.
+    fn fits_model(&self, model: &str) -> bool {
         const READ: &[&str] = &["read", "r", "get"];
         const WRITE: &[&str] = &["write", "w", "put"];
         const COUNT: &[&str] = &["add", "increment", "decrement"];
-        let (has, answered, given) =
-            (|f: &str| self.has(&[f]), |f: &[&str]| self.answered(f), |f: &[&str]| self.given(f));
-        let is_plain = || given(WRITE).are(Kinds::PLAIN) && answered(READ).are(Kinds::PLAIN);
+        let (has, results, arguments) = (
+            |f: &str| self.has(&[f]),
+            |f: &[&str]| self.results(f),
+            |f: &[&str]| self.arguments(f),
+        );
+        let is_plain = || {
+            arguments(WRITE).is_subset_of(Kinds::SCALAR)
+                && results(READ).is_subset_of(Kinds::SCALAR)
+        };
         let is_register = || self.has(READ) && self.has(WRITE) && is_plain();
-        self.has_only(known(model))
+        self.has_only(supported_functions(model))
             && match model {
-                "multi-register" => given(&["txn"]).are(Kinds::READS_AND_WRITES),
-                "etcd" => given(known(model)).are(Kinds::MAP),
+                "multi-register" => arguments(&["txn"]).is_subset_of(Kinds::READS_AND_WRITES),
+                "etcd" => arguments(supported_functions(model)).is_subset_of(Kinds::MAP),
                 "owner-lock" => has("renew"),
-                // A client that says who it is, and is told so again, was given no token.
+                // An integer argument suggests a client id that is echoed back, not a token.
                 "fencing-token" => {
-                    let tokens = answered(&["acquire"]);
-                    tokens.are(Kinds::INTEGER)
-                        && tokens.have(Kinds::INTEGER)
-                        && !given(&["acquire"]).have(Kinds::INTEGER)
+                    let tokens = results(&["acquire"]);
+                    tokens.is_subset_of(Kinds::INTEGER)
+                        && tokens.intersects(Kinds::INTEGER)
+                        && !arguments(&["acquire"]).intersects(Kinds::INTEGER)
                 }
                 "set" => has("contains") || has("remove"),
                 "grow-only-set" => {
-                    let sets = answered(&["read"]);
-                    has("add") && sets.have(Kinds::LIST) && sets.are(Kinds::LIST.or(Kinds::NOTHING))
+                    let sets = results(&["read"]);
+                    has("add")
+                        && sets.intersects(Kinds::LIST)
+                        && sets.is_subset_of(Kinds::LIST.or(Kinds::NIL))
                 }
                 "counter" => {
-                    let sums = answered(&["read"]);
+                    let sums = results(&["read"]);
                     let is_named = has("increment") || has("decrement");
-                    // What is given nothing and answers a number may also hand out numbers.
-                    let is_clear =
-                        !given(COUNT).have(Kinds::NOTHING) || !answered(COUNT).have(Kinds::INTEGER);
-                    is_clear
-                        && (is_named || has("add") && sums.have(Kinds::INTEGER))
-                        && sums.are(Kinds::INTEGER.or(Kinds::NOTHING))
-                        && given(COUNT).are(Kinds::INTEGER.or(Kinds::NOTHING))
+                    // An operation without an argument that returns an integer could also be an id
+                    // generator.
+                    let is_unambiguous = !arguments(COUNT).intersects(Kinds::NIL)
+                        || !results(COUNT).intersects(Kinds::INTEGER);
+                    is_unambiguous
+                        && (is_named || has("add") && sums.intersects(Kinds::INTEGER))
+                        && sums.is_subset_of(Kinds::INTEGER.or(Kinds::NIL))
+                        && arguments(COUNT).is_subset_of(Kinds::INTEGER.or(Kinds::NIL))
                 }
                 "kv" => {
-                    let lists = Kinds::PLAIN.or(Kinds::LIST);
+                    let lists = Kinds::SCALAR.or(Kinds::LIST);
                     let is_named = has("get") || has("put") || has("append");
-                    let is_kept = match has("append") {
-                        true => self.has(READ) && answered(READ).are(lists),
+                    let has_valid_reads = match has("append") {
+                        true => self.has(READ) && results(READ).is_subset_of(lists),
                         false => is_register(),
                     };
-                    is_named && is_kept
+                    is_named && has_valid_reads
                 }
                 "cas-register" => {
-                    let is_told = self.has(READ) || self.has(WRITE);
-                    has("cas") && is_told && is_plain() && given(&["cas"]).are(Kinds::LIST)
+                    let has_read_or_write = self.has(READ) || self.has(WRITE);
+                    has("cas")
+                        && has_read_or_write
+                        && is_plain()
+                        && arguments(&["cas"]).is_subset_of(Kinds::LIST)
                 }
                 "register" => is_register(),
-                // Their functions are nobody else's.
+                // The function names are enough to identify the remaining models.
                 _ => true,
             }
     }
 }
 
-/// The functions that a model understands, by all their names.
-pub(super) fn known(model: &str) -> &'static [&'static str] {
+/// Returns the functions that `model` supports, including aliases.
+pub(super) fn supported_functions(model: &str) -> &'static [&'static str] {
     match model {
         "register" => &["read", "r", "write", "w"],
         "cas-register" => &["read", "r", "write", "w", "cas"],
@@ -181,7 +193,8 @@ pub(super) fn known(model: &str) -> &'static [&'static str] {
     }
 }
 
-/// In this order: a history that supports several is judged by the first, which asks for more.
+/// Models in order of preference. If a history fits several, the first, more specific one is
+/// chosen.
 const SUGGESTED: [&str; 14] = [
     "etcd",
     "multi-register",
@@ -200,36 +213,38 @@ const SUGGESTED: [&str; 14] = [
 ];
 
 impl Model {
-    /// The model that the operations give evidence of, with its default options: by what they are
-    /// called, and by the values they were given and answered. `None` if it could be another one, or
-    /// none.
+    /// Infers the model, with default options, from the history's function names, arguments and
+    /// results. Returns `None` if no model clearly fits.
     pub fn suggest(history: &History) -> Option<Model> {
         let uses = Uses::of(history);
-        SUGGESTED.into_iter().find(|model| uses.support(model))?.parse().ok()
+        SUGGESTED.into_iter().find(|model| uses.fits_model(model))?.parse().ok()
     }
 
-    /// The names of the models that have all operations of a history, whatever their values.
+    /// Returns the names of the models that support all functions in `history`, regardless of
+    /// values.
     pub fn candidates(history: &History) -> Vec<&'static str> {
-        let fits = |model: &&str| history.functions().all(|f| known(model).contains(&f));
+        let fits =
+            |model: &&str| history.functions().all(|f| supported_functions(model).contains(&f));
         Model::NAMES.into_iter().filter(fits).collect()
     }
 
-    /// Whether some answer depended on what had been done before. Where none did, every history is
-    /// linearizable, and that says nothing.
+    /// Returns whether some successful operation observed the state. If none did, the history is
+    /// trivially linearizable and tests nothing.
     pub fn is_tested_by(&self, history: &History) -> bool {
-        let happened = |operation: &Operation<'_>| operation.outcome() == Outcome::Ok;
-        history.operations().filter(happened).any(|operation| self.observes(history, operation))
+        let is_ok = |operation: &Operation<'_>| operation.outcome() == Outcome::Ok;
+        history.operations().filter(is_ok).any(|operation| self.observes(history, operation))
     }
 
     fn observes(&self, history: &History, operation: Operation<'_>) -> bool {
-        let is_answer = |answer: ValueId| answer != ValueId::NIL || !self.forgets_nil();
+        let is_observation =
+            |result: ValueId| result != ValueId::NIL || !self.treats_nil_as_unknown();
         match operation.f() {
             "add" | "increment" | "decrement" if matches!(self, Model::Counter) => {
-                tells_sum(operation)
+                returns_sum(operation)
             }
-            "read" | "r" | "get" => is_answer(operation.output_id()),
+            "read" | "r" | "get" => is_observation(operation.output_id()),
             "write" | "w" | "put" | "append" | "enqueue" | "push" | "insert" => false,
-            // Whether that changed anything.
+            // A boolean result reveals whether the element was present.
             "add" | "remove" => {
                 matches!(self, Model::Set)
                     && matches!(history.values().atom(operation.output_id()), Some(Value::Bool(_)))
@@ -242,7 +257,7 @@ impl Model {
                     matches!(f, Some("read" | "r"))
                 };
                 steps.iter().any(|step| match history.values().items(*step) {
-                    Some([f, _, value]) => is_read(f) && is_answer(*value),
+                    Some([f, _, value]) => is_read(f) && is_observation(*value),
                     _ => false,
                 })
             }
@@ -250,8 +265,8 @@ impl Model {
         }
     }
 
-    /// Whether a read of `nil` says nothing.
-    fn forgets_nil(&self) -> bool {
+    /// Returns whether a read of `nil` is treated as an unknown result.
+    fn treats_nil_as_unknown(&self) -> bool {
         matches!(
             self,
             Model::Register { nil: NilRead::Unknown, .. }
@@ -266,10 +281,10 @@ mod tests {
     use super::*;
     use crate::history::read_bytes;
 
-    /// The history of these operations, one after the other: function, argument, answer.
+    /// Builds a sequential history from `[function, argument, result]` triples.
     fn history(operations: &[[&str; 3]]) -> History {
-        let line = |[f, given, answered]: &[&str; 3]| {
-            format!("0 :invoke :{f} {given}\n0 :ok :{f} {answered}\n")
+        let line = |[f, arguments, results]: &[&str; 3]| {
+            format!("0 :invoke :{f} {arguments}\n0 :ok :{f} {results}\n")
         };
         let text: String = operations.iter().map(line).collect();
         let recording = read_bytes(text.as_bytes(), "history", None).expect("a log");
@@ -311,14 +326,14 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_meant_is_named() {
+    fn candidates_are_the_models_with_all_functions() {
         let adds = history(&[["add", "1", "1"]]);
         assert_eq!(Model::candidates(&adds), ["set", "grow-only-set", "counter"]);
         assert!(Model::candidates(&history(&[["frob", "1", "1"]])).is_empty());
     }
 
     #[test]
-    fn a_history_without_an_answer_tests_nothing() {
+    fn history_without_observations_tests_nothing() {
         let tests = |model: &str, operations: &[[&str; 3]]| {
             let model: Model = model.parse().expect("a model");
             model.is_tested_by(&history(operations))
@@ -336,15 +351,15 @@ mod tests {
         assert!(tests("multi-register", &[["txn", "[[:r :x nil]]", "[[:r :x 1]]"]]));
     }
 
-    /// An answer is a claim about the object. What is answered here is true of none, so either the model
-    /// objects, or the operation is one that is only acknowledged, and stands in this list. (The first
-    /// fencing token may be any.)
+    /// Each operation returns a value that no state could explain. The model must reject it, unless
+    /// the operation is in the list of those whose result is only an acknowledgement. The first
+    /// fencing token may have any value.
     #[test]
-    fn no_answer_that_says_something_is_ignored() {
+    fn only_acknowledgements_have_their_result_ignored() {
         let mut ignored = Vec::new();
         for name in Model::NAMES {
             for f in Model::operations(name) {
-                let given = match *f {
+                let arguments = match *f {
                     "cas" => "[1 2]",
                     "txn" => "[[:r :x nil]]",
                     f if Uses::of(&history(&[[f, "1", "1"]]))
@@ -354,7 +369,7 @@ mod tests {
                     }
                     _ => "1",
                 };
-                let history = history(&[[f, given, "-77"]]);
+                let history = history(&[[f, arguments, "-77"]]);
                 let model: Model = name.parse().expect(name);
                 let verdict = crate::check(&history, &model, &crate::Options::default());
                 if matches!(verdict, Ok(crate::Verdict::Valid(_))) {

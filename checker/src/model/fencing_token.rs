@@ -1,22 +1,22 @@
-//! Fencing tokens: every `acquire` returns a greater token than all before it.
+//! Fencing token model: each `acquire` returns a token greater than all earlier ones.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"acquire","value":null}
 //! {"process":0,"type":"ok","f":"acquire","value":17}
 //! ```
 //!
-//! The token is an integer. A lock with fencing tokens makes two promises; this is the one about
-//! the tokens, and a `release` is passed over. The other is the model `owner-lock`.
+//! The token is an integer. This model checks only that tokens increase, and ignores `release`.
+//! Use the `owner-lock` model to check mutual exclusion.
 
 use super::{ModelError, Part, Specification, bad_output, by_key, part, unknown};
 use crate::history::{History, Operation, Outcome, Value};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_fencing_token};
 
-/// The source of the tokens.
+/// Specification of a fencing token generator.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FencingToken;
 
-/// An operation: it returned this token.
+/// A successful `acquire` and the token that it returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Acquired(pub i64);
 
@@ -29,7 +29,7 @@ pub(super) fn parts(history: &History) -> Result<Vec<Part<FencingToken>>, ModelE
 
 fn decode(operation: Operation<'_>) -> Result<Option<Acquired>, ModelError> {
     match (operation.f(), operation.outcome(), operation.output()) {
-        // Whoever does not know his token leaves no trace: gaps are allowed.
+        // Tokens may have gaps, so an `acquire` without a result imposes no constraint.
         ("acquire", Outcome::Info | Outcome::Fail, _) | ("release", ..) => Ok(None),
         ("acquire", Outcome::Ok, Value::Int(token)) => Ok(Some(Acquired(token))),
         ("acquire", Outcome::Ok, _) => Err(bad_output(operation, "an integer, the token")),
@@ -54,7 +54,7 @@ impl Specification for FencingToken {
         true
     }
 
-    /// Without one of them, the tokens still grow.
+    /// Tokens still increase after any `acquire` is removed.
     fn observes(&self, _observer: &Acquired, _mutator: &Acquired) -> bool {
         false
     }

@@ -1,4 +1,4 @@
-//! A set that only grows: `add` of one element, and `read` of all.
+//! Grow-only set model: `add` inserts one element, and `read` returns all elements.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"add","value":7}
@@ -7,7 +7,8 @@
 //! {"process":1,"type":"ok","f":"read","value":[3,7]}
 //! ```
 //!
-//! A `read` lists the elements in any order, each once; `nil` is the empty set. These are the names of Jepsen's set tests.
+//! A `read` lists the elements in any order, each once; `nil` is the empty set. The function names
+//! are those of Jepsen's set tests.
 
 use std::sync::Arc;
 
@@ -16,16 +17,16 @@ use crate::explain::{self, Case, Finding};
 use crate::history::{History, NEVER, Operation, Outcome, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_grow_only_set};
 
-/// The set.
+/// Specification of a grow-only set.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct GrowOnlySet;
 
 /// An operation on the set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum GrowOnlySetOperation {
-    /// Brought this element in, if it was not there.
+    /// Added this element if it was not already present.
     Add(ValueId),
-    /// Returned exactly these, sorted; if one is there twice, that is impossible.
+    /// A read that returned exactly these elements, sorted. A read with duplicates is never legal.
     Read(Arc<[ValueId]>),
 }
 
@@ -50,7 +51,7 @@ fn decode(
         ("read", Outcome::Ok) => {
             let elements = match operation.output_id() {
                 ValueId::NIL => Some(&[][..]),
-                answer => history.values().items(answer),
+                output => history.values().items(output),
             };
             let mut elements: Vec<ValueId> =
                 elements.ok_or_else(|| bad_output(operation, "a list of all elements"))?.to_vec();
@@ -74,8 +75,8 @@ impl Specification for GrowOnlySet {
         match operation {
             Add(element) => match elements.binary_search(element) {
                 Ok(_) => Some(Arc::clone(elements)),
-                Err(place) => {
-                    let (before, after) = elements.split_at(place);
+                Err(index) => {
+                    let (before, after) = elements.split_at(index);
                     Some([before, &[*element], after].concat().into())
                 }
             },
@@ -94,7 +95,7 @@ impl Specification for GrowOnlySet {
         }
     }
 
-    /// Nobody misses an element that no read returned.
+    /// An indeterminate `add` can be dropped if no read returned its element.
     fn unneeded(&self, calls: &[Call<Self::Operation>]) -> Vec<bool> {
         let seen =
             |add: &Self::Operation| calls.iter().any(|call| self.observes(&call.operation, add));

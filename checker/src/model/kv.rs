@@ -1,11 +1,10 @@
-//! A key-value store, one key at a time: `get`, `put`, `append` (the labs of MIT 6.824, and
-//! append-only lists).
+//! Key-value store model with `get`, `put` and `append`, checked one key at a time. It covers the
+//! MIT 6.824 labs and append-only lists.
 //!
-//! Stores differ in what `append` makes of a key that holds nothing. What the gets of a key
-//! returned settles it: if one of them returned a list, the key holds lists and a single value `x`
-//! means `[x]`; otherwise appends join text, and a number means its digits. Where nothing is ever
-//! appended, values stay whole and are compared as they are. A key that holds nothing reads as
-//! `nil`, `""` or `[]`, which all mean the same.
+//! Stores differ in what `append` does to an empty key, so this is inferred per key. If a get
+//! returned a list or a put wrote one, the key holds lists, and a single value `x` means `[x]`.
+//! Otherwise appends concatenate text, and a number stands for its digits. If a key is never
+//! appended to, its values are compared as they are. `nil`, `""` and `[]` all denote an empty key.
 
 use std::sync::Arc;
 
@@ -14,43 +13,44 @@ use crate::explain::{self, Case, Finding};
 use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem};
 
-/// One key.
+/// Specification of one key of a key-value store.
 #[derive(Clone, Debug)]
 pub struct Kv {
-    holds: Holds,
-    /// If focused: what gets returned, sorted, without what another one begins with.
+    content_type: ContentType,
+    /// Set by [`Specification::focus`]: the results of all gets, sorted, without those that are a
+    /// prefix of another.
     seen: Option<Arc<[Content]>>,
 }
 
-/// What appends make of a key.
+/// The type of a key's content, which determines how appends work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Holds {
+enum ContentType {
     Whole,
     Text,
     List,
 }
 
-/// What a key holds; nothing is empty text, the empty list, or `nil`.
+/// The content of a key. An empty key holds empty text, the empty list or `nil`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Content {
-    /// A value that nothing is appended to.
+    /// An opaque value, for keys that are never appended to.
     Whole(ValueId),
-    /// Joined text.
+    /// Concatenated text.
     Text(Arc<str>),
     /// A list of values.
     List(Arc<[ValueId]>),
-    /// Something that no get returned, and that nothing appended makes into what one returned.
+    /// Any content that is not a prefix of a value that some get returned.
     Unseen,
 }
 
 /// An operation on a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KvOperation {
-    /// Returned this.
+    /// A get that returned this content.
     Get(Content),
-    /// Set it.
+    /// A put that replaced the content.
     Put(Content),
-    /// Added this at the end.
+    /// An append of this suffix.
     Append(Content),
 }
 
@@ -60,7 +60,7 @@ pub(super) fn parts(history: &History) -> Result<Vec<Part<Kv>>, ModelError> {
     by_key(history)
         .into_iter()
         .map(|(key, ids)| {
-            let specification = Kv { holds: holds(history, &ids), seen: None };
+            let specification = Kv { content_type: content_type(history, &ids), seen: None };
             part(history, key, &ids, specification, |kv, operation| kv.decode(history, operation))
         })
         .collect()
@@ -70,10 +70,10 @@ fn is_get(operation: Operation<'_>) -> bool {
     matches!(operation.f(), "get" | "read" | "r")
 }
 
-fn holds(history: &History, ids: &[OpId]) -> Holds {
+fn content_type(history: &History, ids: &[OpId]) -> ContentType {
     let operations = || ids.iter().map(|&id| history.operation(id));
     if !operations().any(|operation| operation.f() == "append") {
-        return Holds::Whole;
+        return ContentType::Whole;
     }
     let is_list = |operation: Operation<'_>| {
         let value = match is_get(operation) {
@@ -83,7 +83,7 @@ fn holds(history: &History, ids: &[OpId]) -> Holds {
         };
         history.values().items(value).is_some()
     };
-    if operations().any(is_list) { Holds::List } else { Holds::Text }
+    if operations().any(is_list) { ContentType::List } else { ContentType::Text }
 }
 
 impl Kv {
@@ -101,10 +101,10 @@ impl Kv {
                 }
             }),
             "put" | "write" | "w" => Ok(Some(Put(self.content(history, input())))),
-            "append" => Ok(Some(Append(match self.holds {
-                // What is appended is one item, also if it is a list.
-                Holds::List => Content::List(Arc::from([input()])),
-                Holds::Text | Holds::Whole => self.content(history, input()),
+            "append" => Ok(Some(Append(match self.content_type {
+                // The appended value is one item, even if it is itself a list.
+                ContentType::List => Content::List(Arc::from([input()])),
+                ContentType::Text | ContentType::Whole => self.content(history, input()),
             }))),
             _ => Err(unknown(operation, "kv")),
         }
@@ -118,14 +118,14 @@ impl Kv {
             Some(_) => false,
             None => values.items(value).is_some_and(<[ValueId]>::is_empty),
         };
-        match self.holds {
+        match self.content_type {
             _ if empty => self.init(),
-            Holds::Whole => Content::Whole(value),
-            Holds::Text => Content::Text(match values.get(value) {
+            ContentType::Whole => Content::Whole(value),
+            ContentType::Text => Content::Text(match values.get(value) {
                 Value::Text(text) => text,
                 other => Arc::from(other.to_string()),
             }),
-            Holds::List => Content::List(match values.items(value) {
+            ContentType::List => Content::List(match values.items(value) {
                 Some(items) => Arc::from(items),
                 None => Arc::from([value]),
             }),
@@ -133,7 +133,7 @@ impl Kv {
     }
 }
 
-/// What completed gets returned, sorted, without what another one begins with.
+/// Returns the results of completed gets, sorted, without those that are a prefix of another.
 fn maximal_gets(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
     let got = |call: &Call<KvOperation>| match &call.operation {
         Get(content) if call.ret != NEVER => Some(content.clone()),
@@ -141,7 +141,7 @@ fn maximal_gets(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
     };
     let mut gets: Vec<Content> = calls.iter().filter_map(got).collect();
     gets.sort_unstable();
-    // In this order, whatever begins with a content directly follows it.
+    // In sorted order, a prefix is directly followed by its extensions.
     gets.dedup_by(|later, earlier| {
         let continues = later.starts_with(earlier);
         if continues {
@@ -153,18 +153,18 @@ fn maximal_gets(calls: &[Call<KvOperation>]) -> Arc<[Content]> {
 }
 
 impl Kv {
-    /// Whether some get returned something that begins with `start` and goes on with `more`; always
-    /// if this is not focused.
-    fn may_be_seen(&self, start: &Content, more: &Content) -> bool {
+    /// Returns whether `start` followed by `suffix` is a prefix of some get's result. Always true
+    /// before [`Specification::focus`].
+    fn may_be_seen(&self, start: &Content, suffix: &Content) -> bool {
         let Some(seen) = &self.seen else { return true };
         let first = seen.partition_point(|content| content < start);
-        let mut begun = seen[first..].iter().take_while(|content| content.starts_with(start));
-        begun.any(|content| content.continues(start, more))
+        let mut extensions = seen[first..].iter().take_while(|content| content.starts_with(start));
+        extensions.any(|content| content.continues(start, suffix))
     }
 }
 
 impl KvOperation {
-    /// The same on a register, where values are whole.
+    /// Converts a get or put of an opaque value to the equivalent register operation.
     fn as_register(&self) -> Option<RegisterOperation> {
         match *self {
             Get(Content::Whole(value)) => Some(RegisterOperation::Read(value)),
@@ -175,30 +175,30 @@ impl KvOperation {
 }
 
 impl Content {
-    /// Whether what follows `start`, with which this begins, begins with `more`.
-    fn continues(&self, start: &Content, more: &Content) -> bool {
-        match (self, start, more) {
-            (Content::Text(text), Content::Text(start), Content::Text(more)) => {
-                text[start.len()..].starts_with(&**more)
+    /// Returns whether `suffix` follows `start` in `self`, which must begin with `start`.
+    fn continues(&self, start: &Content, suffix: &Content) -> bool {
+        match (self, start, suffix) {
+            (Content::Text(text), Content::Text(start), Content::Text(suffix)) => {
+                text[start.len()..].starts_with(&**suffix)
             }
-            (Content::List(list), Content::List(start), Content::List(more)) => {
-                list[start.len()..].starts_with(more)
+            (Content::List(list), Content::List(start), Content::List(suffix)) => {
+                list[start.len()..].starts_with(suffix)
             }
             _ => false,
         }
     }
 
-    fn join(&self, more: &Content) -> Content {
-        match (self, more) {
-            (Content::Text(text), Content::Text(more)) => {
-                Content::Text([&**text, more].concat().into())
+    fn join(&self, suffix: &Content) -> Content {
+        match (self, suffix) {
+            (Content::Text(text), Content::Text(suffix)) => {
+                Content::Text([&**text, suffix].concat().into())
             }
-            (Content::List(list), Content::List(more)) => {
-                Content::List([&**list, more].concat().into())
+            (Content::List(list), Content::List(suffix)) => {
+                Content::List([&**list, suffix].concat().into())
             }
             (Content::Unseen, _) => Content::Unseen,
-            // A part holds one kind; whole values are never joined.
-            (_, more) => more.clone(),
+            // All contents of a key have the same type, and opaque values are never concatenated.
+            (_, suffix) => suffix.clone(),
         }
     }
 
@@ -226,28 +226,28 @@ impl Specification for Kv {
     type State = Content;
 
     fn init(&self) -> Content {
-        match self.holds {
-            Holds::Whole => Content::Whole(ValueId::NIL),
-            Holds::Text => Content::Text(Arc::from("")),
-            Holds::List => Content::List(Arc::from([])),
+        match self.content_type {
+            ContentType::Whole => Content::Whole(ValueId::NIL),
+            ContentType::Text => Content::Text(Arc::from("")),
+            ContentType::List => Content::List(Arc::from([])),
         }
     }
 
     fn step(&self, state: &Content, operation: &KvOperation) -> Option<Content> {
-        let nothing = self.init();
+        let empty = self.init();
         match operation {
             Get(content) => (state == content).then(|| state.clone()),
-            Put(content) if !self.may_be_seen(&nothing, content) => Some(Content::Unseen),
+            Put(content) if !self.may_be_seen(&empty, content) => Some(Content::Unseen),
             Put(content) => Some(content.clone()),
             Append(content) if !self.may_be_seen(state, content) => Some(Content::Unseen),
             Append(content) => Some(state.join(content)),
         }
     }
 
-    /// All contents that no get can ever return again are as good as one.
+    /// Merges all contents that can never lead to a get's result into the single state `Unseen`.
     fn focus(&self, calls: &[Call<KvOperation>]) -> Option<Self> {
-        let seen = (self.holds != Holds::Whole).then(|| maximal_gets(calls))?;
-        Some(Kv { holds: self.holds, seen: Some(seen) })
+        let seen = (self.content_type != ContentType::Whole).then(|| maximal_gets(calls))?;
+        Some(Kv { content_type: self.content_type, seen: Some(seen) })
     }
 
     fn lost(&self, state: &Content) -> usize {
@@ -262,7 +262,8 @@ impl Specification for Kv {
         matches!(operation, Put(_))
     }
 
-    /// A get that follows a put begins with what was put; one that follows an append contains it.
+    /// A get after a put starts with the put's value, and a get after an append contains the
+    /// appended value.
     fn observes(&self, observer: &KvOperation, mutator: &KvOperation) -> bool {
         match (observer, mutator) {
             (Get(got), Put(put)) => got.starts_with(put),
@@ -271,13 +272,15 @@ impl Specification for Kv {
         }
     }
 
-    /// A crashed put or append that no get can have seen changes nothing: between it and the next
-    /// put there is no get.
+    /// An indeterminate put or append can be dropped if no get can have observed it, because then
+    /// no get lies between it and the next put.
     fn unneeded(&self, calls: &[Call<KvOperation>]) -> Vec<bool> {
-        let gets: Vec<KvOperation> = match self.holds {
-            Holds::Whole => calls.iter().map(|call| call.operation.clone()).collect(),
-            // What is in a content is also in what begins with it.
-            Holds::Text | Holds::List => maximal_gets(calls).iter().cloned().map(Get).collect(),
+        let gets: Vec<KvOperation> = match self.content_type {
+            ContentType::Whole => calls.iter().map(|call| call.operation.clone()).collect(),
+            // Maximal results suffice: whatever a prefix contains, its extension contains too.
+            ContentType::Text | ContentType::List => {
+                maximal_gets(calls).iter().cloned().map(Get).collect()
+            }
         };
         let seen = |operation| gets.iter().any(|get| self.observes(get, operation));
         calls.iter().map(|call| call.ret == NEVER && !seen(&call.operation)).collect()

@@ -1,12 +1,12 @@
-//! A model of one's own as the engines see it: states and operations are numbers.
+//! Adapts a user's [`SequentialModel`] to the engines by numbering its states and operations.
 //!
-//! The engines know specifications with one state after each operation, and a [`SequentialModel`] may
-//! have several. So a state here is the *set* of all states in which the object can be, as when a
-//! nondeterministic automaton is made deterministic (Rabin & Scott, 1959): an order is legal if and only
-//! if that set is never empty.
+//! The engines expect one successor state per operation, but a [`SequentialModel`] may have
+//! several. A state here is therefore the *set* of possible states, as in the subset construction
+//! for nondeterministic automata (Rabin & Scott, 1959). An order is legal if and only if that set
+//! never becomes empty.
 //!
-//! Numbers also let all models share one compiled search: it is compiled in this crate, with the
-//! optimisation that its user chose for it.
+//! Numbering also lets all models share one instance of the search code, which is compiled in this
+//! crate at the optimisation level chosen for it.
 
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,30 +20,32 @@ use crate::explain::OperationRecord;
 use crate::history::History;
 use crate::recorder::debug_text;
 
-/// No set of states.
-const NONE: u32 = u32::MAX;
-/// A set of several states has a number with this bit. Mostly there is one, whose own number stands for it.
-const SEVERAL: u32 = 1 << 31;
+/// Id of the empty set of states.
+const EMPTY_SET: u32 = u32::MAX;
+/// Flag bit in the id of a set with several states. A singleton, the common case, uses the id of
+/// its state.
+const MULTI_STATE_BIT: u32 = 1 << 31;
 
 /// An operation with its result, if it is known.
 pub(crate) type OpWithResult<M> = (<M as SequentialModel>::Op, Option<<M as SequentialModel>::Ret>);
 
-/// A model of one's own as a specification.
+/// A user's model wrapped as a [`Specification`].
 #[derive(Debug)]
 pub(crate) struct Machine<'a> {
-    /// Which operations leave every state as it is, if the search may answer such ones at once.
+    /// Whether each operation is a read. `None` if the search must not linearize reads eagerly.
     reads: Option<Vec<bool>>,
     states: Mutex<Box<dyn States + 'a>>,
-    /// Whether explanations show operations as the history has them, and not as the model's types print them.
+    /// Whether explanations show operations as recorded in the history instead of by their `Debug`
+    /// text.
     shows_recorded_operations: bool,
 }
 
 impl<'a> Machine<'a> {
-    /// The machine for these operations, numbered in their order.
+    /// Creates a machine whose operation ids are indices into `operations`.
     ///
-    /// A read may be answered as soon as it agrees with the state, but not with a set of states, which
-    /// it can make smaller. With `one_state`, the model is taken for one that never has several;
-    /// `several` tells if it has, and then nothing that was found counts.
+    /// A read can be linearized as soon as it matches a single state, but not a set of states,
+    /// which it might narrow. `one_state` assumes that the model is deterministic. If that turns
+    /// out to be false, `several` is set and the caller must discard the result.
     pub(crate) fn new<M: SequentialModel + 'a>(
         start: &M,
         operations: Vec<OpWithResult<M>>,
@@ -64,21 +66,21 @@ impl<'a> Machine<'a> {
         Machine { reads: one_state.then_some(reads), states, shows_recorded_operations: false }
     }
 
-    /// Makes explanations show operations as the history has them.
+    /// Makes explanations show operations as recorded in the history.
     #[cfg(feature = "program")]
     pub(crate) fn with_recorded_operations(self) -> Self {
         Machine { shows_recorded_operations: true, ..self }
     }
 
     fn states(&self) -> MutexGuard<'_, Box<dyn States + 'a>> {
-        // A model that panics is told of by that panic.
+        // Ignore poisoning: the model's own panic already reports the problem.
         self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Specification for Machine<'_> {
     type Operation = u32;
-    /// The number of a set of states.
+    /// Id of a set of states.
     type State = u32;
 
     fn init(&self) -> u32 {
@@ -135,50 +137,51 @@ impl Specification for Machine<'_> {
         if self.shows_recorded_operations {
             return;
         }
-        let (op, ret) = self.states().tell(operation);
+        let (op, ret) = self.states().format_operation(operation);
         (record.f, record.input, record.output) = (op, String::new(), ret.unwrap_or_default());
     }
 }
 
-/// How many states a model may have to be explored, and how many steps that may take.
+/// Limits on the number of states and steps when exploring a model's state space.
 const MAX_EXPLORED: usize = 256;
 const MAX_STEPS: usize = 200_000;
 
-/// What an operation does in all states that any order of any operations leads to. Explanations rest on
-/// it: what can be left out of a violation without making one.
+/// Summary of an operation's behaviour in all reachable states. Explanations use it to decide which
+/// operations can be dropped from a counterexample without creating a false violation.
 #[derive(Clone, Copy, Debug)]
 struct Effect {
-    /// Whether it changes a state.
+    /// Whether the operation changes some state.
     changes: bool,
-    /// Whether its result is impossible in a state.
+    /// Whether the operation's result is illegal in some state.
     depends: bool,
-    /// Whether it leads to the same states from all in which it is possible.
+    /// Whether the operation has the same successors in every state in which it is legal.
     overwrites: bool,
 }
 
-/// The states of a model, whatever its types are.
+/// Type-erased interface to a model's states.
 trait States: Debug + Send {
     fn step(&mut self, set: u32, operation: u32) -> Option<u32>;
     fn effect(&mut self, operation: u32) -> Effect;
     fn is_past(&self, set: u32, operation: u32) -> bool;
     fn values(&self, operation: u32, arguments: &mut Vec<u64>, results: &mut Vec<u64>);
     fn size(&self, set: u32) -> usize;
-    /// All states of these sets, in words.
+    /// Formats all states in `sets`.
     fn describe(&self, sets: &[u32]) -> Vec<String>;
-    /// The results, of those that any operation had, which this operation can have in these sets.
+    /// Returns the results that `operation` could have in `sets`, chosen from those that occur in
+    /// the history.
     fn legal(&self, sets: &[u32], operation: u32) -> Vec<String>;
-    /// An operation and its result.
-    fn tell(&self, operation: u32) -> (String, Option<String>);
+    /// Formats an operation and its result.
+    fn format_operation(&self, operation: u32) -> (String, Option<String>);
 }
 
-/// States, sets of them and operations, by number.
+/// Interning tables for a model's states, sets of states and operations.
 struct Table<M: SequentialModel> {
     operations: Vec<OpWithResult<M>>,
     reads: Vec<bool>,
-    /// By operation; empty until somebody asks.
+    /// Effect of each operation, computed on first use.
     effects: Vec<Effect>,
     states: IndexSet<M, FxBuildHasher>,
-    /// Sets of several states, their numbers ascending.
+    /// Sets of several states, each as ascending state ids.
     sets: IndexSet<Box<[u32]>, FxBuildHasher>,
     one_state: bool,
     several: Arc<AtomicBool>,
@@ -191,7 +194,7 @@ impl<M: SequentialModel> Debug for Table<M> {
 }
 
 impl<M: SequentialModel> Table<M> {
-    /// The states after an operation in one state, by number.
+    /// Applies `operation` to `state` and returns the ids of the successor states.
     fn successors(&mut self, state: u32, operation: u32) -> impl Iterator<Item = u32> {
         let (op, ret) = &self.operations[operation as usize];
         let before = &self.states[state as usize];
@@ -212,32 +215,32 @@ impl<M: SequentialModel> Table<M> {
         after.into_iter().map(|state| self.states.insert_full(state).0 as u32)
     }
 
-    /// The number of a set of states.
+    /// Interns a set of states and returns its id.
     fn set(&mut self, mut states: Vec<u32>) -> u32 {
         states.sort_unstable();
         states.dedup();
         match states[..] {
-            [] => NONE,
+            [] => EMPTY_SET,
             [state] => state,
-            _ => SEVERAL | self.sets.insert_full(states.into()).0 as u32,
+            _ => MULTI_STATE_BIT | self.sets.insert_full(states.into()).0 as u32,
         }
     }
 
-    /// The states of a set.
+    /// Returns the ids of the states in `set`.
     fn members<'a>(&'a self, set: &'a u32) -> &'a [u32] {
-        if set & SEVERAL == 0 {
+        if set & MULTI_STATE_BIT == 0 {
             std::slice::from_ref(set)
         } else {
-            &self.sets[(set ^ SEVERAL) as usize]
+            &self.sets[(set ^ MULTI_STATE_BIT) as usize]
         }
     }
 
-    /// The set after an operation in all states of a set.
+    /// Applies `operation` to every state in `set` and returns the id of the resulting set.
     fn after(&mut self, set: u32, operation: u32) -> u32 {
-        if set & SEVERAL == 0 {
+        if set & MULTI_STATE_BIT == 0 {
             let mut after = self.successors(set, operation);
             match (after.next(), after.next()) {
-                (None, _) => NONE,
+                (None, _) => EMPTY_SET,
                 (Some(state), None) => state,
                 (Some(one), Some(other)) => {
                     let all = [one, other].into_iter().chain(after).collect();
@@ -253,10 +256,10 @@ impl<M: SequentialModel> Table<M> {
         }
     }
 
-    /// Finds the effects of all operations by exploring all states; where these are too many, the most is
-    /// assumed.
+    /// Computes the effect of each operation by exploring all reachable states. If there are too
+    /// many, falls back to conservative assumptions.
     fn explore(&mut self) -> Vec<Effect> {
-        let unknown = |(op, _): &OpWithResult<M>| {
+        let conservative = |(op, _): &OpWithResult<M>| {
             let overwrites = M::overwrites(op);
             Effect { changes: !M::is_read(op), depends: !overwrites, overwrites }
         };
@@ -269,12 +272,12 @@ impl<M: SequentialModel> Table<M> {
         let mut state = 0;
         while state < self.states.len() {
             if self.states.len() > MAX_EXPLORED || state * self.operations.len() > MAX_STEPS {
-                return self.operations.iter().map(unknown).collect();
+                return self.operations.iter().map(conservative).collect();
             }
             for operation in 0..self.operations.len() {
                 let next = self.after(state as u32, operation as u32);
                 let effect = &mut effects[operation];
-                if next == NONE {
+                if next == EMPTY_SET {
                     effect.depends = true;
                     continue;
                 }
@@ -297,11 +300,11 @@ impl<M: SequentialModel> Table<M> {
 impl<M: SequentialModel> States for Table<M> {
     fn step(&mut self, set: u32, operation: u32) -> Option<u32> {
         let mut next = self.after(set, operation);
-        if next != NONE && next & SEVERAL != 0 {
+        if next != EMPTY_SET && next & MULTI_STATE_BIT != 0 {
             self.several.store(true, Ordering::Relaxed);
-            next = if self.one_state { NONE } else { next };
+            next = if self.one_state { EMPTY_SET } else { next };
         }
-        (next != NONE).then_some(next)
+        (next != EMPTY_SET).then_some(next)
     }
 
     fn effect(&mut self, operation: u32) -> Effect {
@@ -328,7 +331,7 @@ impl<M: SequentialModel> States for Table<M> {
     }
 
     fn size(&self, set: u32) -> usize {
-        // A set, its states if they are its own, and what is known of the way to it.
+        // Estimate: the set's states, as if they were not shared, plus the search's bookkeeping.
         let states = self.members(&set).len();
         states * (size_of::<M>() + size_of::<u64>()) + 2 * size_of::<[u64; 4]>()
     }
@@ -339,20 +342,20 @@ impl<M: SequentialModel> States for Table<M> {
 
     fn legal(&self, sets: &[u32], operation: u32) -> Vec<String> {
         let op = &self.operations[operation as usize].0;
-        let mut told = FxHashMap::default();
+        let mut seen = FxHashMap::default();
         let mut legal = Vec::new();
         for ret in self.operations.iter().filter_map(|(_, ret)| ret.as_ref()) {
-            let words = format!("{ret:?}");
-            if told.insert(words.clone(), ()).is_none()
+            let text = format!("{ret:?}");
+            if seen.insert(text.clone(), ()).is_none()
                 && self.all(sets).any(|state| !state.step(op, Some(ret)).is_empty())
             {
-                legal.push(words);
+                legal.push(text);
             }
         }
         legal
     }
 
-    fn tell(&self, operation: u32) -> (String, Option<String>) {
+    fn format_operation(&self, operation: u32) -> (String, Option<String>) {
         let (op, ret) = &self.operations[operation as usize];
         (format!("{op:?}"), ret.as_ref().map(|ret| format!("{ret:?}")))
     }

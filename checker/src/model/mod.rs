@@ -1,14 +1,13 @@
-//! Models: what the objects of a history promise when one operation happens at a time.
+//! Models: sequential specifications of the objects in a history.
 //!
-//! A [`Specification`] is the sequential semantics: an initial state and a step. It decodes the
-//! operations of a history once into small typed operations, which is all that the engines see;
-//! an operation that it does not know, or whose value makes no sense, is an error that names the
-//! line. [`Model`] is the list of specifications that have a name; a [`SequentialModel`] is one of the
-//! user's own, in types of theirs.
+//! A [`Specification`] consists of an initial state and a step function. The operations of a
+//! history are decoded once into small typed operations, which are all that the engines see. An
+//! unknown operation or a malformed value is an error that names the line. [`Model`] lists the
+//! built-in specifications, and [`SequentialModel`] lets users define their own with Rust types.
 //!
-//! Linearizability is local (Herlihy & Wing, TOPLAS 1990, theorem 1): a history is linearizable
-//! if and only if it is so for each object alone. Operations that carry a key are therefore split
-//! by key into [`Part`]s, each judged by itself.
+//! Linearizability is local (Herlihy & Wing, TOPLAS 1990, theorem 1): a history is linearizable if
+//! and only if the sub-history of each object is. Operations are therefore split by key into
+//! [`Part`]s, which are checked independently.
 
 mod cas_register;
 mod container;
@@ -66,66 +65,66 @@ pub use sequential::SequentialModel;
 pub use set::{Set, SetOperation};
 pub use stack::Lifo;
 
-/// A sequential specification: small, total, obviously right.
+/// A sequential specification of an object.
 ///
-/// Only [`init`](Self::init), [`step`](Self::step) and the decoding are needed for a right
-/// verdict. The other methods state facts that engines and explanations may use to be faster; each
-/// default claims nothing.
+/// The verdict depends only on [`init`](Self::init), [`step`](Self::step) and the decoding of
+/// operations. The other methods are hints that speed up engines and explanations, and their
+/// defaults are always safe.
 pub trait Specification: Debug + Send + Sync + Sized {
-    /// An operation with its result, as the model understands it. Equal operations are
-    /// interchangeable.
+    /// A decoded operation, including its result. Equal operations must be interchangeable.
     type Operation: Clone + Eq + Hash + Debug + Send + Sync;
     /// The state of the object between two operations.
     type State: Clone + Eq + Hash + Debug + Send + Sync;
 
-    /// The state before the first operation.
+    /// Returns the initial state.
     fn init(&self) -> Self::State;
 
-    /// The state after the operation, or `None` if its result is impossible in this state.
+    /// Returns the state after `operation`, or `None` if its result is illegal in `state`.
     fn step(&self, state: &Self::State, operation: &Self::Operation) -> Option<Self::State>;
 
-    /// Whether the operation leaves every state in which it is possible as it is.
+    /// Returns whether the operation never changes the state.
     fn is_read(&self, _operation: &Self::Operation) -> bool {
         false
     }
 
-    /// Whether the state after the operation is the same whatever the state before.
+    /// Returns whether the state after the operation is independent of the state before it.
     fn overwrites(&self, _operation: &Self::Operation) -> bool {
         false
     }
 
-    /// Whether removing `mutator` from a legal sequence could make `observer` illegal when
-    /// nothing that overwrites stands between them.
+    /// Returns whether removing `mutator` from a legal sequence could make `observer` illegal,
+    /// assuming that no overwrite lies between them.
     fn observes(&self, _observer: &Self::Operation, _mutator: &Self::Operation) -> bool {
         true
     }
 
-    /// Whether the operation is impossible from this state on, whatever else is done.
+    /// Returns whether the operation is illegal in this state and in every state reachable from it.
     fn is_past(&self, _state: &Self::State, _operation: &Self::Operation) -> bool {
         false
     }
 
-    /// The places of the state that an operation touches. Operations without a common place are
-    /// independent: what the one does, and whether it is possible, does not depend on whether the
-    /// other has happened, and both orders lead to the same state. `None` stands for all places.
+    /// Returns the locations in the state that the operation accesses, or `None` for all of them.
+    ///
+    /// Operations on disjoint locations must commute: neither affects the other's legality or
+    /// effect, and both orders lead to the same state.
     fn places(&self, _operation: &Self::Operation) -> Option<Vec<u64>> {
         None
     }
 
-    /// Whether neither of the two must be left in a history when the other is removed, whichever
-    /// came first: putting something in, and taking it out.
+    /// Returns whether the two operations must be kept or dropped together when a history is
+    /// shrunk, as with the insertion and removal of one item. The relation is symmetric.
     fn inseparable(&self, _one: &Self::Operation, _other: &Self::Operation) -> bool {
         false
     }
 
-    /// The same specification for these operations alone, if it needs fewer states then: states may
-    /// be equal that no order of some of these operations can tell apart.
+    /// Returns a specification specialised to `calls`, if that reduces the state space. It may
+    /// merge states that no sequence of these operations can distinguish.
     fn focus(&self, _calls: &[Call<Self::Operation>]) -> Option<Self> {
         None
     }
 
-    /// How much of a state no operation can ever agree with, whatever is done to it short of setting
-    /// it anew. A search tries such states last.
+    /// Measures how much of the state can never match any operation unless it is overwritten. The
+    /// search tries states with higher values last.
     fn lost(&self, _state: &Self::State) -> usize {
         0
     }
@@ -140,18 +139,18 @@ pub trait Specification: Debug + Send + Sync + Sized {
     ) {
     }
 
-    /// Marks the crashed operations that no completed operation can depend on: if any order
-    /// explains the part, then so does one without them.
+    /// Returns, for each call, whether it is indeterminate and can be dropped because no completed
+    /// operation depends on it. If the part is linearizable, it must remain so without those calls.
     fn unneeded(&self, calls: &[Call<Self::Operation>]) -> Vec<bool> {
         vec![false; calls.len()]
     }
 
-    /// Engines that may decide its parts, fastest first. The general one always can, and needs no
-    /// mention.
+    /// Specialised engines for this specification, fastest first. The general engine is always the
+    /// fallback and need not be listed.
     const ENGINES: &'static [Engine] = &[];
 
-    /// Decides with one of them, or `None` where the operations lack the structure that it needs,
-    /// which it verifies and never assumes.
+    /// Decides `problem` with one of [`Self::ENGINES`]. Returns `None` if the operations lack the
+    /// structure that the engine needs, which the engine must verify rather than assume.
     fn decide_with(
         _engine: Engine,
         _problem: &Problem<'_, Self>,
@@ -160,12 +159,13 @@ pub trait Specification: Debug + Send + Sync + Sized {
         None
     }
 
-    /// The kind of a violation, if the operations prove one.
+    /// Classifies a violation, if the operations prove a specific anomaly.
     fn diagnose(&self, _case: &Case<'_, Self::Operation>) -> Option<Finding> {
         None
     }
 
-    /// The states before an operation in words, and results that it could have had in them.
+    /// Formats the possible `states` before `operation`, and the results that would have been legal
+    /// in them.
     fn alternatives(
         &self,
         history: &History,
@@ -178,46 +178,48 @@ pub trait Specification: Debug + Send + Sync + Sized {
         (states, legal)
     }
 
-    /// Puts an operation into words, where those of the history will not do.
+    /// Overrides how an operation is shown in explanations, for models whose recorded form is hard
+    /// to read.
     fn tell(&self, _operation: &Self::Operation, _record: &mut OperationRecord) {}
 
-    /// How many bytes a state takes, with what it owns.
+    /// Returns the memory use of `state` in bytes, including heap data.
     fn size(&self, state: &Self::State) -> usize {
         size_of_val(state)
     }
 
-    /// The state in words.
+    /// Formats `state` for explanations.
     fn describe(&self, history: &History, state: &Self::State) -> String;
 }
 
-/// An operation of a part: decoded, with its interval.
+/// A decoded operation with its invocation and completion ranks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Call<O> {
-    /// The operation of the history.
+    /// Id of the operation in the history.
     pub id: OpId,
-    /// What it did, as the model understands it.
+    /// The decoded operation.
     pub operation: O,
     /// Rank of the invocation.
     pub call: u32,
-    /// Rank of the completion; [`NEVER`](crate::history::NEVER) if it may never have happened.
+    /// Rank of the completion, or [`NEVER`](crate::history::NEVER) if the operation is
+    /// indeterminate.
     pub ret: u32,
 }
 
-/// The operations of one object, by invocation, with the specification that judges them.
+/// The sub-history of one object, with its specification.
 #[derive(Clone, Debug)]
 pub struct Part<S: Specification> {
-    /// The object; `None` if the history has only one.
+    /// Key of the object, or `None` if the history has only one.
     pub key: Option<Value>,
-    /// What the object promises.
+    /// The object's sequential specification.
     pub specification: S,
-    /// Operations that happened or may have happened. Those of unknown outcome that could change
-    /// nothing (a read without an answer) are left out: they constrain nothing.
+    /// Successful and indeterminate operations, in invocation order. Indeterminate reads are
+    /// omitted because they impose no constraints.
     pub calls: Vec<Call<S::Operation>>,
-    /// Operations that certainly did not happen; they only serve explanations.
+    /// Failed operations, which are used only in explanations.
     pub failed: Vec<Call<S::Operation>>,
 }
 
-/// Why a model cannot judge a history.
+/// Error for a history that a model cannot check.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ModelError {
@@ -225,48 +227,48 @@ pub enum ModelError {
     #[error(
         "{place}: the model {model} has no operation `{f}`, only {known}; {others}",
         known = Model::operations(model).join(", "),
-        others = others(f)
+        others = supporting_models(f)
     )]
     UnknownFunction {
-        /// The invocation.
+        /// Location of the invocation.
         place: Place,
-        /// The model.
+        /// Name of the model.
         model: &'static str,
-        /// The function.
+        /// The unsupported function.
         f: String,
     },
-    /// An argument or a result that the model cannot read.
+    /// An argument or result has the wrong form for the model.
     #[error("{place}: `{f}` needs {expected}, but the value is {found}")]
     MalformedValue {
-        /// The invocation or the completion.
+        /// Location of the invocation or completion.
         place: Place,
-        /// The function.
+        /// The function name.
         f: String,
-        /// What the model can read.
+        /// Description of a valid value.
         expected: &'static str,
-        /// What it found.
+        /// The recorded value.
         found: Value,
     },
-    /// The model is a program, and has failed.
+    /// An external model program failed.
     #[cfg(feature = "program")]
     #[error(transparent)]
     Program(#[from] crate::program::ProgramError),
 }
 
-/// Something to do with the parts of a history, whatever specification they are for.
+/// Callback for the parts of a history that is generic over their specification.
 pub trait Visitor {
-    /// What comes out.
+    /// The result of the visit.
     type Output;
-    /// Does it.
+    /// Processes the decoded parts.
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Self::Output;
 }
 
 impl Model {
-    /// Splits the history by key, decodes it, and hands over the parts.
+    /// Splits `history` by key, decodes its operations, and passes the parts to `visitor`.
     ///
     /// # Errors
     ///
-    /// [`ModelError`] naming the first line that the model cannot read.
+    /// [`ModelError`] with the first line that the model cannot decode.
     pub fn decode<V: Visitor>(
         &self,
         history: &History,
@@ -299,7 +301,7 @@ impl Model {
     }
 }
 
-/// The operations of a history by key, keys in the order of their first operation.
+/// Groups operation ids by key, with keys in order of first occurrence.
 fn by_key(history: &History) -> Vec<(Option<Value>, Vec<OpId>)> {
     let mut keys: IndexMap<Option<ValueId>, Vec<OpId>, FxBuildHasher> = IndexMap::default();
     for operation in history.operations() {
@@ -309,10 +311,10 @@ fn by_key(history: &History) -> Vec<(Option<Value>, Vec<OpId>)> {
     keys.into_iter().map(|(key, ids)| (name(key), ids)).collect()
 }
 
-/// The parts of a history whose objects are all alike, keys in the order of their first operation.
-/// `decode` gives `None` for an operation of unknown outcome that could change nothing.
+/// Splits `history` into parts that share one specification, with keys in order of first
+/// occurrence. `decode` returns `None` for an operation that imposes no constraint.
 ///
-/// The history is read in its own order, which is that of its columns, since there are long ones.
+/// Operations are visited in storage order, which keeps memory access sequential in long histories.
 fn split<S: Specification + Clone>(
     history: &History,
     specification: &S,
@@ -320,7 +322,7 @@ fn split<S: Specification + Clone>(
 ) -> Result<Vec<Part<S>>, ModelError> {
     let mut numbers: FxHashMap<Option<ValueId>, usize> = FxHashMap::default();
     let mut parts: Vec<Part<S>> = Vec::new();
-    // Nearly always there is one key, or another one each time.
+    // Cache the last key, which avoids all hash lookups in single-key histories.
     let mut last: Option<(Option<ValueId>, usize)> = None;
     for operation in history.operations() {
         let key = operation.key_id();
@@ -342,8 +344,8 @@ fn split<S: Specification + Clone>(
     Ok(parts)
 }
 
-/// Builds a part from the operations of one key. `decode` gives `None` for an operation of
-/// unknown outcome that could change nothing.
+/// Builds a part from the operations of one key. `decode` returns `None` for an operation that
+/// imposes no constraint.
 fn part<S: Specification>(
     history: &History,
     key: Option<Value>,
@@ -373,13 +375,13 @@ impl<S: Specification> Part<S> {
         }
     }
 
-    /// Puts the operations in the order of their invocations.
+    /// Sorts the calls by invocation rank.
     fn sort(&mut self) {
         crate::sort::by_key(&mut self.calls, |call| call.call);
     }
 }
 
-/// An error about the argument of an operation.
+/// Returns the error for a malformed argument.
 fn bad_input(operation: Operation<'_>, expected: &'static str) -> ModelError {
     ModelError::MalformedValue {
         place: operation.call_place(),
@@ -389,7 +391,7 @@ fn bad_input(operation: Operation<'_>, expected: &'static str) -> ModelError {
     }
 }
 
-/// An error about the result of an operation.
+/// Returns the error for a malformed result.
 fn bad_output(operation: Operation<'_>, expected: &'static str) -> ModelError {
     ModelError::MalformedValue {
         place: operation.return_place().unwrap_or(operation.call_place()),
@@ -399,27 +401,28 @@ fn bad_output(operation: Operation<'_>, expected: &'static str) -> ModelError {
     }
 }
 
-/// An error about an operation that the model does not have.
+/// Returns the error for a function that `model` does not support.
 fn unknown(operation: Operation<'_>, model: &'static str) -> ModelError {
     let (place, f) = (operation.call_place(), operation.f().to_owned());
     ModelError::UnknownFunction { place, model, f }
 }
 
-/// All functions that some model or collection has.
+/// Returns all function names that some model or collection supports.
 pub fn known_functions() -> BTreeSet<&'static str> {
-    let models = Model::NAMES.into_iter().flat_map(evidence::known);
+    let models = Model::NAMES.into_iter().flat_map(evidence::supported_functions);
     let collections = COLLECTIONS.into_iter().flat_map(collection_operations);
     models.chain(collections).copied().collect()
 }
 
-/// Which models and collections have an operation, for an error about a model that has not.
-fn others(f: &str) -> String {
-    let models = Model::NAMES.into_iter().filter(|model| evidence::known(model).contains(&f));
+/// Returns a hint that lists the models and collections that support the function `f`.
+fn supporting_models(f: &str) -> String {
+    let models =
+        Model::NAMES.into_iter().filter(|model| evidence::supported_functions(model).contains(&f));
     let collections = COLLECTIONS.into_iter();
     let collections = collections.filter(|name| collection_operations(name).contains(&f));
     let models: Vec<&str> = models.chain(collections).collect();
     match models.as_slice() {
-        [] => "no model has it".to_owned(),
-        models => format!("it is known to {}", models.join(", ")),
+        [] => "no model supports it".to_owned(),
+        models => format!("it is supported by {}", models.join(", ")),
     }
 }

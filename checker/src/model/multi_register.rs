@@ -1,7 +1,8 @@
-//! Several registers that one transaction touches at once: `txn` of `[[read x 1] [write y 2]]`.
+//! Model of several registers accessed by transactions, such as `txn` of `[[read x 1] [write y
+//! 2]]`.
 //!
-//! As in Knossos, the micro-operations of a transaction run in order at one instant, and later
-//! ones see earlier ones.
+//! As in Knossos, the micro-operations of a transaction execute atomically and in order, so later
+//! ones see the effects of earlier ones.
 
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
@@ -13,7 +14,7 @@ use super::{
 use crate::explain::{self, Case, Finding};
 use crate::history::{History, Operation, Outcome, Value, ValueId};
 
-/// The registers of one part.
+/// Specification of a set of registers with atomic transactions.
 #[derive(Clone, Debug)]
 pub struct MultiRegister {
     registers: Vec<ValueId>,
@@ -24,9 +25,9 @@ pub struct MultiRegister {
 /// One step of a transaction; registers are numbered within the part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MicroOperation {
-    /// The register had this value.
+    /// A read of this register that returned this value.
     Read(u32, ValueId),
-    /// The register was set.
+    /// A write of this value to this register.
     Write(u32, ValueId),
 }
 
@@ -55,8 +56,8 @@ pub(super) fn parts(
         .collect()
 }
 
-/// The micro-operations; reads whose answer is not known are left out, and a transaction without
-/// any effect or answer constrains nothing.
+/// Decodes the micro-operations of a transaction, omitting reads with unknown results. Returns
+/// `None` if nothing remains.
 fn decode(
     history: &History,
     operation: Operation<'_>,
@@ -66,13 +67,13 @@ fn decode(
     if operation.f() != "txn" {
         return Err(unknown(operation, "multi-register"));
     }
-    let answered = operation.outcome() == Outcome::Ok;
+    let is_ok = operation.outcome() == Outcome::Ok;
     let expected = "a list of [read register value] and [write register value]";
-    let malformed = |operation| match answered {
+    let malformed = |operation| match is_ok {
         true => bad_output(operation, expected),
         false => bad_input(operation, expected),
     };
-    let transaction = if answered { operation.output_id() } else { operation.input_id() };
+    let transaction = if is_ok { operation.output_id() } else { operation.input_id() };
     let steps = history.values().items(transaction).ok_or_else(|| malformed(operation))?;
     let mut micro = Vec::with_capacity(steps.len());
     for &step in steps {
@@ -84,7 +85,7 @@ fn decode(
             Some("write" | "w") => micro.push(Write(number, value)),
             Some("read" | "r") => {
                 let unknown = value == ValueId::NIL && nil == NilRead::Unknown;
-                if answered && !unknown {
+                if is_ok && !unknown {
                     micro.push(Read(number, value));
                 }
             }
@@ -96,14 +97,14 @@ fn decode(
 
 impl MultiRegister {
     fn new(history: &History, registers: Vec<ValueId>, initial: &[(Value, Value)]) -> Self {
-        let given = |register: &ValueId| {
+        let initial_value = |register: &ValueId| {
             let name = history.values().get(*register);
             initial
                 .iter()
                 .find(|(key, _)| *key == name)
                 .map_or(Value::Nil, |(_, value)| value.clone())
         };
-        let initial_values: Vec<Value> = registers.iter().map(given).collect();
+        let initial_values: Vec<Value> = registers.iter().map(initial_value).collect();
         let id = |value: &Value| history.values().find(value).unwrap_or(ValueId::FOREIGN);
         MultiRegister {
             initial: initial_values.iter().map(id).collect(),
@@ -113,24 +114,24 @@ impl MultiRegister {
     }
 }
 
-/// What a transaction does to one register: what it found, if it looked before it wrote, and what
-/// it left.
+/// Projects a transaction onto one register: the value that it read before any write, and the value
+/// that it wrote last.
 fn project(call: &Call<Vec<MicroOperation>>, register: u32) -> Option<Call<RegisterOperation>> {
-    let here =
+    let is_on_register =
         |micro: &&MicroOperation| matches!(**micro, Read(r, _) | Write(r, _) if r == register);
-    let found = match call.operation.iter().find(here)? {
+    let found = match call.operation.iter().find(is_on_register)? {
         Read(_, value) => Some(*value),
         Write(..) => None,
     };
     let operation = match (found, last_write(&call.operation, register)) {
-        (Some(found), Some(left)) => RegisterOperation::Cas(found, left),
+        (Some(found), Some(written)) => RegisterOperation::Cas(found, written),
         (Some(found), None) => RegisterOperation::Read(found),
-        (None, left) => RegisterOperation::Write(left?),
+        (None, written) => RegisterOperation::Write(written?),
     };
     Some(Call { id: call.id, operation, call: call.call, ret: call.ret })
 }
 
-/// What a transaction leaves in a register, if it writes it.
+/// Returns the last value that `transaction` writes to `register`, if any.
 fn last_write(transaction: &[MicroOperation], register: u32) -> Option<ValueId> {
     transaction.iter().rev().find_map(|micro| match *micro {
         Write(r, value) if r == register => Some(value),
@@ -140,7 +141,7 @@ fn last_write(transaction: &[MicroOperation], register: u32) -> Option<ValueId> 
 
 impl Specification for MultiRegister {
     type Operation = Vec<MicroOperation>;
-    /// The values, by number of the register.
+    /// The value of each register, by register number.
     type State = Box<[ValueId]>;
 
     fn init(&self) -> Box<[ValueId]> {
@@ -175,15 +176,15 @@ impl Specification for MultiRegister {
     }
 
     fn observes(&self, observer: &Vec<MicroOperation>, mutator: &Vec<MicroOperation>) -> bool {
-        let left = |register| last_write(mutator, register);
+        let written = |register| last_write(mutator, register);
         let sees = |micro: &MicroOperation| match *micro {
-            Read(register, value) => left(register) == Some(value),
+            Read(register, value) => written(register) == Some(value),
             Write(..) => false,
         };
         observer.iter().any(sees)
     }
 
-    /// Each register alone must make sense too.
+    /// Looks for a register anomaly in the projection onto each register.
     fn diagnose(&self, case: &Case<'_, Vec<MicroOperation>>) -> Option<Finding> {
         (0..self.registers.len()).find_map(|register| {
             let project = |call: &Call<Vec<MicroOperation>>| project(call, register as u32);

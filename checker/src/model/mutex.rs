@@ -1,21 +1,21 @@
-//! A mutex: `acquire`, `release`. Who holds it is not part of the model, as in Knossos; a release
-//! is legal whoever does it, as long as the mutex is held.
+//! Mutex model with `acquire` and `release`. As in Knossos, the holder is not tracked: any process
+//! may release a held mutex.
 
 use super::{ModelError, Part, Specification, by_key, part, unknown};
 use crate::explain::{self, Case, Finding};
 use crate::history::History;
 use crate::linearizability::{self, Budget, Engine, Problem, decide_mutex};
 
-/// The mutex.
+/// Specification of a mutex without an owner.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mutex;
 
 /// An operation on a mutex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MutexOperation {
-    /// Took it while it was free.
+    /// Acquired the mutex, which must have been free.
     Acquire,
-    /// Freed it while it was held.
+    /// Released the mutex, which must have been held.
     Release,
 }
 
@@ -34,7 +34,7 @@ pub(super) fn parts(history: &History) -> Result<Vec<Part<Mutex>>, ModelError> {
 
 impl Specification for Mutex {
     type Operation = MutexOperation;
-    /// Whether it is held.
+    /// Whether the mutex is held.
     type State = bool;
 
     fn init(&self) -> bool {
@@ -53,7 +53,7 @@ impl Specification for Mutex {
     }
 
     fn observes(&self, observer: &MutexOperation, mutator: &MutexOperation) -> bool {
-        // Each needs the state that the other leaves, and cannot follow its like.
+        // Acquires and releases must alternate, so each depends only on the other kind.
         observer != mutator
     }
 

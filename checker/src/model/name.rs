@@ -1,4 +1,4 @@
-//! The models that have a name, as users type them: `register`, `cas-register(0)`, `kv`, …
+//! The built-in models and their textual names, such as `register`, `cas-register(0)` and `kv`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,22 +6,21 @@ use std::str::FromStr;
 use super::Priority;
 use crate::history::Value;
 
-/// What a read that returned `nil` says.
+/// Interpretation of a read that returned `nil`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NilRead {
-    /// There was no value: nothing was written yet. Our own recordings and etcd's mean this.
+    /// The object had no value. This is the meaning in Rashomon's and etcd's recordings.
     Absent,
-    /// Nothing: the answer is not known, and any state would do. Knossos means this.
+    /// The result is unknown and matches any state. This is the meaning in Knossos.
     Unknown,
 }
 
-/// A model with its options.
+/// A built-in model with its options.
 ///
-/// Written and parsed as `name` or `name(options)`: `register`, `cas-register(0)`,
-/// `cas-register(0, nil=absent)`, `multi-register(x=0, y=0)`, `kv`, `mutex`. The initial value is
-/// `nil` unless given. A read that returned `nil` means *absent* where the initial value is `nil`
-/// and *unknown* where it is not (nothing then ever makes the object absent), unless `nil=` says
-/// otherwise.
+/// The text form is `name` or `name(options)`: `register`, `cas-register(0)`, `cas-register(0,
+/// nil=absent)`, `multi-register(x=0, y=0)`, `kv`, `mutex`. The initial value defaults to `nil`.
+/// Unless `nil=` is given, a read of `nil` means *absent* if the initial value is `nil`, and
+/// *unknown* otherwise, since the object is then never absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Model {
@@ -29,65 +28,65 @@ pub enum Model {
     Register {
         /// The value before the first write.
         initial: Value,
-        /// What a `nil` read says.
+        /// Interpretation of a `nil` read.
         nil: NilRead,
     },
     /// A register that also has `cas`, compare and set.
     CasRegister {
         /// The value before the first write.
         initial: Value,
-        /// What a `nil` read says.
+        /// Interpretation of a `nil` read.
         nil: NilRead,
     },
-    /// Several registers that a `txn` of reads and writes touches at one instant.
+    /// Several registers that a `txn` reads and writes atomically.
     MultiRegister {
-        /// The registers that have a value before the first write; the others are `nil`.
+        /// Initial values by register. Registers that are not listed start as `nil`.
         initial: Vec<(Value, Value)>,
-        /// What a `nil` read says.
+        /// Interpretation of a `nil` read.
         nil: NilRead,
     },
     /// A key-value store: `get`, `put`, `append`.
     Kv,
-    /// A lock that does not care who holds it: `acquire`, `release`.
+    /// A lock that does not track its holder: `acquire`, `release`.
     Mutex,
-    /// A set, element by element: `add`, `remove`, `contains`.
+    /// A set with per-element operations: `add`, `remove`, `contains`.
     Set,
     /// A set read as a whole: `add`, `read`.
     GrowOnlySet,
-    /// A number: `add`, `increment`, `decrement`, `read`.
+    /// A counter: `add`, `increment`, `decrement`, `read`.
     Counter,
-    /// First in, first out: `enqueue`, `dequeue`.
+    /// A FIFO queue: `enqueue`, `dequeue`.
     Queue,
-    /// Last in, first out: `push`, `pop`.
+    /// A LIFO stack: `push`, `pop`.
     Stack,
-    /// The most urgent integer comes out first: `insert`, `poll`.
+    /// A priority queue of integers: `insert`, `poll`.
     PriorityQueue {
-        /// Which one that is.
+        /// Whether the smallest or the greatest integer is removed first.
         first: Priority,
     },
-    /// A lock that only its holder can release, and a lease: `acquire`, `renew`, `release`.
+    /// A lock or lease that only its holder can renew or release: `acquire`, `renew`, `release`.
     OwnerLock,
-    /// Tokens that grow: `acquire`.
+    /// Strictly increasing fencing tokens: `acquire`.
     FencingToken,
-    /// A server of etcd, as its robustness tests record it.
+    /// An etcd server, as recorded by etcd's robustness tests.
     Etcd,
 }
 
-/// A model name that cannot be understood.
+/// Error from parsing a [`Model`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ParseModelError {
-    /// No model of this name.
-    #[error("there is no model `{0}`; there are {list}", list = Model::NAMES.join(", "))]
+    /// The model name is unknown.
+    #[error("unknown model `{0}`; the models are {list}", list = Model::NAMES.join(", "))]
     UnknownModel(String),
     /// An option that the model does not have.
     #[error("the model {model} has no option `{option}`; write {usage}")]
     UnknownOption {
-        /// The model.
+        /// Name of the model.
         model: String,
-        /// The option.
+        /// The unknown option.
         option: String,
-        /// An example of what would be right.
+        /// An example of correct usage.
         usage: &'static str,
     },
     /// Options without a closing parenthesis.
@@ -114,7 +113,7 @@ impl Model {
         "etcd",
     ];
 
-    /// The operations of the model of this name; none if there is no such model.
+    /// Returns the operations of the model called `name`, or an empty slice if the name is unknown.
     pub fn operations(name: &str) -> &'static [&'static str] {
         match name {
             "register" => &["read", "write"],
@@ -134,7 +133,7 @@ impl Model {
         }
     }
 
-    /// The name without options.
+    /// Returns the model's name without options.
     pub fn name(&self) -> &'static str {
         match self {
             Model::Register { .. } => "register",
@@ -200,19 +199,19 @@ impl FromStr for Model {
                 option => Err(unexpected(option, "priority-queue or priority-queue(max)")),
             },
             _ => {
-                let model =
-                    plain(name).ok_or_else(|| ParseModelError::UnknownModel(name.to_owned()))?;
+                let model = model_without_options(name)
+                    .ok_or_else(|| ParseModelError::UnknownModel(name.to_owned()))?;
                 match options.trim().is_empty() {
                     true => Ok(model),
-                    false => Err(unexpected(options, "it alone")),
+                    false => Err(unexpected(options, "the name without options")),
                 }
             }
         }
     }
 }
 
-/// The model of this name, if it is one without options.
-fn plain(name: &str) -> Option<Model> {
+/// Returns the model called `name`, if it is one that takes no options.
+fn model_without_options(name: &str) -> Option<Model> {
     Some(match name {
         "kv" => Model::Kv,
         "mutex" => Model::Mutex,
@@ -240,7 +239,7 @@ fn nil_option(option: &str) -> Option<NilRead> {
     }
 }
 
-/// `0`, `nil`, `true`, `"text"`, or text without quotes.
+/// Parses a scalar: an integer, `nil`, a boolean, or text with or without quotes.
 fn scalar(word: &str) -> Value {
     match word {
         "nil" | "null" => Value::Nil,
@@ -255,7 +254,7 @@ fn scalar(word: &str) -> Value {
 
 type Assignments = (Vec<(Value, Value)>, Option<NilRead>);
 
-/// `x=0, y=0`, or the same as a map: `{:x 0 :y 0}`, `{"x": 0, "y": 0}`.
+/// Parses initial values written as `x=0, y=0` or as a map: `{:x 0 :y 0}`, `{"x": 0, "y": 0}`.
 fn assignments(options: &str) -> Result<Assignments, String> {
     let (mut initial, mut nil) = (Vec::new(), None);
     let mut rest = Vec::new();
@@ -310,7 +309,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_with_options_come_back_as_they_were() {
+    fn names_with_options_round_trip() {
         for text in [
             "register",
             "register(nil=unknown)",
@@ -344,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_name_says_what_would_be_right() {
+    fn parse_errors_show_correct_usage() {
         let error = |text: &str| text.parse::<Model>().expect_err(text).to_string();
         assert!(error("regster").contains("cas-register"));
         assert!(error("cas-register(0").contains("parenthesis"));

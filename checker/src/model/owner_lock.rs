@@ -1,5 +1,5 @@
-//! A lock that knows who holds it: `acquire`, `release` and `renew`, each by the process that does
-//! it; not reentrant.
+//! Model of a non-reentrant lock with `acquire`, `release` and `renew`. The process that acquires
+//! the lock becomes its holder.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"acquire","value":null}
@@ -8,37 +8,36 @@
 //! {"process":0,"type":"ok","f":"release","value":null}
 //! ```
 //!
-//! Only its holder can release the lock or renew it. `renew` changes nothing: that it was `ok`
-//! shows that the process held the lock all the time.
+//! Only its holder can release the lock or renew it. `renew` does not change the state; its
+//! success shows that the process still held the lock.
 //!
-//! A *lease* is the same lock with a term. From the moment at which its holder no longer relies on
-//! it, by his own clock, it may be free at any later time, or never: that is a `release` of unknown
-//! outcome. Record the end of a term so, as a `release` that ends as `info`, and the lock model
-//! judges leases.
+//! A *lease* is a lock that expires. Once the holder's own clock says that it has expired, it may
+//! become free at any later time, or never. To check leases with this model, record each expiry
+//! as an indeterminate (`info`) `release`.
 
 use super::{ModelError, Part, Specification, by_key, part, unknown};
 use crate::history::{History, Operation, Outcome};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_owner_lock};
 
-/// The lock.
+/// Specification of a lock that tracks its holder.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnerLock;
 
-/// An operation on the lock, with the process that did it.
+/// An operation on the lock, with the process that performed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum OwnerLockOperation {
-    /// Took it while it was free.
+    /// Acquired the lock, which must have been free.
     Acquire(u64),
-    /// Held it and kept it.
+    /// Renewed the lock, which the process must have held.
     Renew(u64),
-    /// Held it and freed it.
+    /// Released the lock, which the process must have held.
     Release(u64),
 }
 
 use OwnerLockOperation::{Acquire, Release, Renew};
 
 impl OwnerLockOperation {
-    /// The process.
+    /// Returns the process that performed the operation.
     pub(crate) fn owner(self) -> u64 {
         match self {
             Acquire(owner) | Renew(owner) | Release(owner) => owner,
@@ -65,7 +64,7 @@ fn decode(operation: Operation<'_>) -> Result<Option<OwnerLockOperation>, ModelE
 
 impl Specification for OwnerLock {
     type Operation = OwnerLockOperation;
-    /// The process that holds it.
+    /// The process that holds the lock, if any.
     type State = Option<u64>;
 
     fn init(&self) -> Option<u64> {

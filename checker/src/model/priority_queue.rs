@@ -8,7 +8,7 @@
 //! {"process":1,"type":"ok","f":"poll","value":7}
 //! ```
 //!
-//! What is put in is an integer, and is its own priority. A `poll` that is `ok` with `nil` found
+//! Each item is an integer and is its own priority. A `poll` that is `ok` with `nil` found
 //! the queue empty.
 
 use std::cmp::Ordering;
@@ -18,18 +18,18 @@ use super::Discipline;
 use crate::history::{History, ValueId};
 use crate::linearizability::{Items, order_priority_queue};
 
-/// Which integer comes out first.
+/// The removal order of a priority queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Priority {
-    /// The smallest.
+    /// The smallest integer is removed first.
     #[default]
     Min,
-    /// The greatest.
+    /// The greatest integer is removed first.
     Max,
 }
 
 impl Priority {
-    /// Less is what comes out before.
+    /// Compares two items. `Less` means that `one` is removed before `other`.
     pub(crate) fn compare(self, one: i64, other: i64) -> Ordering {
         match self {
             Priority::Min => one.cmp(&other),
@@ -54,11 +54,11 @@ impl Discipline for Priority {
     }
 
     fn put(&self, items: &mut VecDeque<i64>, item: i64) {
-        let place = items.partition_point(|&other| self.compare(other, item) != Ordering::Greater);
-        items.insert(place, item);
+        let index = items.partition_point(|&other| self.compare(other, item) != Ordering::Greater);
+        items.insert(index, item);
     }
 
-    fn order(&self, items: &Items<i64>, tell: impl FnMut(u32)) -> bool {
-        order_priority_queue(*self, items, tell)
+    fn order(&self, items: &Items<i64>, emit: impl FnMut(u32)) -> bool {
+        order_priority_queue(*self, items, emit)
     }
 }

@@ -1,7 +1,9 @@
-//! A model that is a program in any language. `docs/own-workloads.md` describes the protocol.
+//! Models implemented as external programs in any language. `docs/own-workloads.md` describes the
+//! protocol.
 //!
-//! States and operations are interned, and each transition is asked for once, whatever its key. A search that
-//! needs one transition soon needs the same state with the concurrent operations, so those are asked for with it.
+//! States and operations are interned, and each transition is requested only once across all keys.
+//! A search that needs one transition usually soon needs the concurrent operations in the same
+//! state, so those are requested in the same batch.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -21,16 +23,18 @@ use crate::history::{History, OpId, Operation, Outcome};
 use crate::linearizability::{CertificateError, Examined, Options, Witness, examine_parts, verify};
 use crate::program::{Program, ProgramError};
 
-/// How many operations before and after the needed one, by invocation, are asked for in the same batch.
-const BATCH: (usize, usize) = (3, 6);
-/// How many states and answered operations are combined, at most, to find an answer that could have been wrong.
-const EVIDENCE: (usize, usize) = (32, 500);
+/// Number of operations before and after the needed one, in invocation order, that are requested
+/// with it.
+const BATCH_WINDOW: (usize, usize) = (3, 6);
+/// Maximum numbers of states and of successful operations tried when looking for a result that the
+/// model could reject.
+const PROBE_LIMITS: (usize, usize) = (32, 500);
 /// The memory that a cached transition takes, in bytes.
 const TRANSITION_SIZE: usize = 64;
 
-const INIT_ANSWER: &str =
+const EXPECTED_INIT_RESPONSE: &str =
     r#"the initial state, as in {"state":null}, and optionally "reads" and "needs_process""#;
-const STEP_ANSWER: &str = r#"the possible next states, as in {"states":[5]}, or {"states":[]} if the result is impossible"#;
+const EXPECTED_STEP_RESPONSE: &str = r#"the possible next states, as in {"states":[5]}, or {"states":[]} if the result is impossible"#;
 
 /// A command that runs a model, with `init` and `step` over JSON lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,44 +49,45 @@ impl ModelProgram {
         ModelProgram { command: command.into(), directory: directory.as_ref().to_owned() }
     }
 
-    /// Returns its command.
+    /// Returns the shell command.
     pub fn command(&self) -> &str {
         &self.command
     }
 
-    /// Starts the program and asks for its initial state, to find a mistake before a long test.
+    /// Starts the program and requests its initial state, to catch mistakes before a long test.
     ///
     /// # Errors
-    /// When it does not give one.
+    /// If the program does not return a valid initial state.
     pub fn try_out(&self) -> Result<(), ProgramError> {
         self.start().map(drop)
     }
 
-    fn start(&self) -> Result<(Program, Init), ProgramError> {
+    fn start(&self) -> Result<(Program, InitResponse), ProgramError> {
         let mut program = Program::start("model", &self.command, &self.directory, None)?;
         program.send(r#"{"type":"init"}"#);
         let line = program.receive()?;
-        let init =
-            serde_json::from_str(&line).map_err(|_| program.wrong_answer(&line, INIT_ANSWER))?;
+        let init = serde_json::from_str(&line)
+            .map_err(|_| program.wrong_answer(&line, EXPECTED_INIT_RESPONSE))?;
         Ok((program, init))
     }
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Init {
+struct InitResponse {
     state: Box<RawValue>,
-    /// The functions that never change the state.
+    /// Functions that never change the state.
     #[serde(default)]
     reads: Vec<String>,
-    /// Whether steps name their process. Operations of different processes then share no cached transitions.
+    /// Whether step requests include the process. If so, different processes share no cached
+    /// transitions.
     #[serde(default)]
     needs_process: bool,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Stepped<'a> {
+struct StepResponse<'a> {
     #[serde(borrow)]
     states: Vec<&'a RawValue>,
 }
@@ -90,37 +95,39 @@ struct Stepped<'a> {
 /// An operation with its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Step {
-    /// Its place in [`Transitions::steps`].
+    /// Index into [`Transitions::steps`].
     number: u32,
     is_read: bool,
 }
 
-/// The program, and all that it has answered.
+/// The running program and a cache of its responses.
 struct Transitions {
     program: Program,
     /// States as JSON texts. The first is the initial one.
     states: IndexSet<Box<str>, FxBuildHasher>,
     /// Each distinct step as the fields of its request, and whether it is a read.
     steps: IndexSet<(Box<str>, bool), FxBuildHasher>,
-    known: FxHashMap<(u32, u32), Box<[u32]>>,
-    /// The memory that is left for states and transitions, in bytes.
-    room: usize,
-    /// After a failure every step is impossible, which ends the search. Its result is then discarded.
+    cache: FxHashMap<(u32, u32), Box<[u32]>>,
+    /// Remaining memory budget for states and transitions, in bytes.
+    memory_left: usize,
+    /// The program's failure, if any. Every later step is treated as illegal, which ends the
+    /// search, and the search result is discarded.
     failure: Option<ProgramError>,
 }
 
 impl Transitions {
-    /// Returns the states after `step`. If they are not known, also asks for the steps in `batch`.
+    /// Returns the successors of `state` under `step`. On a cache miss, also requests the steps in
+    /// `batch`.
     fn after(&mut self, state: u32, step: u32, batch: &[u32]) -> &[u32] {
-        if self.failure.is_none() && !self.known.contains_key(&(state, step)) {
-            let is_new = |it: &u32| *it != step && !self.known.contains_key(&(state, *it));
+        if self.failure.is_none() && !self.cache.contains_key(&(state, step)) {
+            let is_new = |it: &u32| *it != step && !self.cache.contains_key(&(state, *it));
             let mut steps: Vec<u32> = batch.iter().copied().filter(is_new).collect();
             steps.sort_unstable();
             steps.dedup();
             steps.push(step);
-            self.failure = self.ask(state, &steps).err();
+            self.failure = self.fetch(state, &steps).err();
         }
-        self.known.get(&(state, step)).filter(|_| self.failure.is_none()).map_or(&[], |it| it)
+        self.cache.get(&(state, step)).filter(|_| self.failure.is_none()).map_or(&[], |it| it)
     }
 
     fn request(&self, state: u32, step: u32) -> String {
@@ -128,7 +135,7 @@ impl Transitions {
         format!(r#"{{"type":"step","state":{state},{fields}"#)
     }
 
-    fn ask(&mut self, state: u32, steps: &[u32]) -> Result<(), ProgramError> {
+    fn fetch(&mut self, state: u32, steps: &[u32]) -> Result<(), ProgramError> {
         for &step in steps {
             let request = self.request(state, step);
             self.program.send(&request);
@@ -136,9 +143,9 @@ impl Transitions {
         for &step in steps {
             let after = self.receive(state, step);
             let after = after.map_err(|error| error.while_answering(&self.request(state, step)))?;
-            self.known.insert((state, step), after);
+            self.cache.insert((state, step), after);
         }
-        if self.room == 0 {
+        if self.memory_left == 0 {
             return Err(self.program.error(
                 "returned more states than fit the memory limit; keep states small, or use more keys",
             ));
@@ -148,15 +155,15 @@ impl Transitions {
 
     fn receive(&mut self, state: u32, step: u32) -> Result<Box<[u32]>, ProgramError> {
         let line = self.program.receive()?;
-        let Ok(Stepped { states }) = serde_json::from_str(&line) else {
-            return Err(self.program.wrong_answer(&line, STEP_ANSWER));
+        let Ok(StepResponse { states }) = serde_json::from_str(&line) else {
+            return Err(self.program.wrong_answer(&line, EXPECTED_STEP_RESPONSE));
         };
-        self.room = self.room.saturating_sub(TRANSITION_SIZE);
+        self.memory_left = self.memory_left.saturating_sub(TRANSITION_SIZE);
         let mut after = Vec::with_capacity(states.len());
         for text in states.into_iter().map(canonical) {
             let size = text.len() + TRANSITION_SIZE;
             let (number, is_new) = self.states.insert_full(text.into());
-            self.room = self.room.saturating_sub(if is_new { size } else { 0 });
+            self.memory_left = self.memory_left.saturating_sub(if is_new { size } else { 0 });
             after.push(number as u32);
         }
         if self.steps[step as usize].1 && after.iter().any(|it| *it != state) {
@@ -189,11 +196,11 @@ fn canonical(value: &RawValue) -> String {
     }
 }
 
-/// A step of one key, with the steps that are asked for together with it.
+/// A step, with the other steps of its key that are requested in the same batch.
 #[derive(Clone, Debug, PartialEq)]
 struct Batched(Step, Vec<u32>);
 
-/// A state of the program, as the search sees it.
+/// Handle to an interned state of the external model.
 #[derive(Clone)]
 struct State<'a> {
     number: u32,
@@ -206,7 +213,8 @@ fn lock(transitions: &Mutex<Transitions>) -> MutexGuard<'_, Transitions> {
 
 impl SequentialModel for State<'_> {
     type Op = Batched;
-    /// The result is part of the step. Otherwise explanations would try it with other functions.
+    /// The result is stored in the step instead, so that explanations do not combine it with other
+    /// functions.
     type Ret = ();
 
     fn step(&self, Batched(step, batch): &Batched, _: Option<&()>) -> Vec<Self> {
@@ -247,7 +255,7 @@ impl fmt::Debug for State<'_> {
 pub(crate) struct ProgramCheck<'a> {
     name: &'a str,
     history: &'a History,
-    /// The step of each operation. One that failed has none, and nor has a read without an answer.
+    /// The step of each operation; `None` for failed operations and indeterminate reads.
     steps: Vec<Option<Step>>,
     transitions: Mutex<Transitions>,
 }
@@ -284,21 +292,22 @@ impl<'a> ProgramCheck<'a> {
             program,
             states: IndexSet::from_iter([canonical(&init.state).into()]),
             steps: distinct,
-            known: FxHashMap::default(),
-            room: memory,
+            cache: FxHashMap::default(),
+            memory_left: memory,
             failure: None,
         });
         Ok(ProgramCheck { name: &model.command, history, steps, transitions })
     }
 
-    /// Returns the program's failure, if it had one. All results of the check are void then.
+    /// Returns the program's failure, if any, in which case all results of the check are invalid.
     pub(crate) fn finish(self) -> Result<(), ProgramError> {
         lock(&self.transitions).failure.take().map_or(Ok(()), Err)
     }
 
     /// Searches for a linearization of each key.
     pub(crate) fn examine(&self, options: &Options) -> Examined {
-        // Reads can be answered sooner if there is one state at a time. Mostly there is.
+        // Assume a deterministic model first, which lets the search linearize reads eagerly. Retry
+        // if that is wrong.
         let has_reads = self.steps.iter().flatten().any(|step| step.is_read);
         let several = Arc::new(AtomicBool::new(false));
         let examine = |one_state| {
@@ -328,8 +337,9 @@ impl<'a> ProgramCheck<'a> {
             calls.push(Call { id, operation: steps.insert_full(step).0 as u32, call, ret });
         }
         crate::sort::by_key(&mut calls, |call| call.call);
-        let batched = |(place, step): (usize, &Step)| {
-            let near = place.saturating_sub(BATCH.0)..steps.len().min(place + BATCH.1 + 1);
+        let batched = |(index, step): (usize, &Step)| {
+            let near =
+                index.saturating_sub(BATCH_WINDOW.0)..steps.len().min(index + BATCH_WINDOW.1 + 1);
             (Batched(*step, near.map(|it| steps[it].number).collect()), None)
         };
         let operations = steps.iter().enumerate().map(batched).collect();
@@ -337,11 +347,11 @@ impl<'a> ProgramCheck<'a> {
         (Machine::new(&start, operations, one_state, several).with_recorded_operations(), calls)
     }
 
-    /// Replays `witness` without the search that found it.
+    /// Verifies `witness` by replaying it, independently of the search that found it.
     pub(crate) fn certify(&self, witness: &Witness) -> Result<(), CertificateError> {
         let (mut transitions, mut keys) = (lock(&self.transitions), FxHashMap::default());
-        let happened = self.history.operations().filter(|it| it.outcome() != Outcome::Fail);
-        verify(&witness.order, happened.map(|it| (it.id(), it.call(), it.ret())), |id| {
+        let not_failed = self.history.operations().filter(|it| it.outcome() != Outcome::Fail);
+        verify(&witness.order, not_failed.map(|it| (it.id(), it.call(), it.ret())), |id| {
             let Some(step) = self.steps[id.0 as usize] else { return Ok(()) };
             let states = keys.entry(self.history.operation(id).key_id()).or_insert_with(|| vec![0]);
             let mut after = Vec::new();
@@ -358,23 +368,24 @@ impl<'a> ProgramCheck<'a> {
         })
     }
 
-    /// Whether the model rejects some answer in some state. If not, every order is legal, and nothing was tested.
+    /// Returns whether the model rejects some recorded result in some state. If not, every order is
+    /// legal and nothing was tested.
     pub(crate) fn is_tested(&self) -> bool {
         let operations = self.history.operations().zip(&self.steps);
-        let answered = operations.filter(|(operation, _)| operation.outcome() == Outcome::Ok);
-        let answered: IndexSet<u32, FxBuildHasher> =
-            answered.filter_map(|(_, step)| step.map(|it| it.number)).collect();
+        let succeeded = operations.filter(|(operation, _)| operation.outcome() == Outcome::Ok);
+        let succeeded: IndexSet<u32, FxBuildHasher> =
+            succeeded.filter_map(|(_, step)| step.map(|it| it.number)).collect();
         let mut transitions = lock(&self.transitions);
         if transitions
-            .known
+            .cache
             .iter()
-            .any(|((_, step), after)| after.is_empty() && answered.contains(step))
+            .any(|((_, step), after)| after.is_empty() && succeeded.contains(step))
         {
             return true;
         }
-        let stride = answered.len().div_ceil(EVIDENCE.1).max(1);
-        let sample: Vec<u32> = answered.iter().copied().step_by(stride).collect();
-        let states = 0..transitions.states.len().min(EVIDENCE.0) as u32;
+        let stride = succeeded.len().div_ceil(PROBE_LIMITS.1).max(1);
+        let sample: Vec<u32> = succeeded.iter().copied().step_by(stride).collect();
+        let states = 0..transitions.states.len().min(PROBE_LIMITS.0) as u32;
         states.into_iter().any(|state| {
             sample.iter().any(|step| transitions.after(state, *step, &sample).is_empty())
         })
@@ -386,7 +397,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_states_have_one_text_and_different_ones_stay_different() {
+    fn canonical_text_identifies_equal_states() {
         let text = |json: &str| canonical(serde_json::from_str(json).unwrap());
         for (json, expected) in [
             (

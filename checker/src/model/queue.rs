@@ -15,7 +15,7 @@ use super::Discipline;
 use crate::history::{History, ValueId};
 use crate::linearizability::{Items, order_queue};
 
-/// First in, first out.
+/// First-in, first-out [`Discipline`] of a queue.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Fifo;
 
@@ -24,7 +24,7 @@ impl Discipline for Fifo {
     const MODEL: &'static str = "queue";
     const NAMES: [&'static str; 2] = ["enqueue", "dequeue"];
     const EXPECTED: &'static str = "a value to enqueue, not nil";
-    /// What comes out next was put in first and is the most urgent to be gone.
+    /// The oldest item blocks all later ones, so removing it first is always best.
     const TAKES_IN_ORDER: bool = true;
 
     fn item(_history: &History, value: ValueId) -> Option<ValueId> {
@@ -39,7 +39,7 @@ impl Discipline for Fifo {
         items.push_back(item);
     }
 
-    fn order(&self, items: &Items<ValueId>, tell: impl FnMut(u32)) -> bool {
-        order_queue(items, tell)
+    fn order(&self, items: &Items<ValueId>, emit: impl FnMut(u32)) -> bool {
+        order_queue(items, emit)
     }
 }

@@ -1,13 +1,13 @@
-//! Models of one's own: any Rust type is the state of an object, and says what follows it.
+//! User-defined models, in which a Rust type represents the state of an object.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// What an object promises when one operation happens at a time, in Rust types of one's own. A value
-/// of the type is a state of the object.
+/// A user-defined sequential specification. A value of the implementing type is one state of the
+/// object.
 ///
-/// Only [`step`](Self::step) is needed. The other functions state facts that make a check faster;
-/// their defaults claim nothing.
+/// Only [`step`](Self::step) is required. The other functions are hints that speed up a check, and
+/// their defaults are always safe.
 ///
 /// ```
 /// use rashomon_checker::SequentialModel;
@@ -40,45 +40,48 @@ use std::hash::Hash;
 /// }
 /// ```
 pub trait SequentialModel: Clone + Eq + Hash + Debug + Send {
-    /// What clients ask for. Equal operations must mean the same.
+    /// The operation type. Equal operations must be interchangeable.
     type Op: Clone + PartialEq + Debug + Send;
-    /// What they are answered. Equal results must mean the same.
+    /// The result type. Equal results must be interchangeable.
     type Ret: Clone + PartialEq + Debug + Send;
 
-    /// All states in which the object can be after `op` returned `ret`; none if it cannot return that
-    /// in this state.
+    /// Returns all possible states after `op` returned `ret`, or an empty vector if that result is
+    /// illegal in this state.
     ///
-    /// `ret` is `None` where the outcome is unknown: the states after the operation, whatever it
-    /// returned. That it may never have happened is taken care of.
+    /// `ret` is `None` for an indeterminate operation. In that case, return the states after `op`
+    /// with any result. The checker itself handles the case in which it never took effect.
     ///
-    /// Any operation may be asked about in any state that others lead to, in whatever order.
+    /// This may be called with any operation in any reachable state, in any order.
     fn step(&self, op: &Self::Op, ret: Option<&Self::Ret>) -> Vec<Self>;
 
-    /// The object that an operation is on, where there are several that have nothing to do with each
-    /// other, such as the keys of a store. Each begins in the same state and is judged by itself, which
-    /// is much faster than all together.
+    /// Returns the key of the object that `op` acts on, if there are several independent objects,
+    /// such as the keys of a store. Each object starts in the same state and is checked separately,
+    /// which is much faster.
     fn key(_op: &Self::Op) -> Option<String> {
         None
     }
 
-    /// Whether `op` can never return `ret` again from this state on, whatever is done to the object. In a
-    /// log, which only grows, that is so of all results that show fewer entries than there are.
+    /// Returns whether `op` can never return `ret` in this state or any later one. In an
+    /// append-only log, for example, that holds for every result with fewer entries than the
+    /// current state.
     ///
-    /// Operations of unknown outcome may take effect at any time, and in any order. This is what keeps
-    /// a check from trying them all.
+    /// Indeterminate operations may take effect at any time and in any order. This hint lets the
+    /// search prune most of those orders.
     fn is_past(&self, _op: &Self::Op, _ret: &Self::Ret) -> bool {
         false
     }
 
-    /// Whether the operation leaves every state as it is.
+    /// Returns whether `op` never changes the state.
     fn is_read(_op: &Self::Op) -> bool {
         false
     }
 
-    /// Whether the operation replaces the whole state, as a put does: [`step`](Self::step) gives the same answer
-    /// for it in every state. A check panics if it meets a state in which that is not so.
+    /// Returns whether `op` replaces the whole state, as a put does, so that [`step`](Self::step)
+    /// gives the same result in every state. A check panics if it finds a state in which that is
+    /// false.
     ///
-    /// A violation can then be proved from the operations since a recent overwrite, however long the history is.
+    /// A violation can then be proved from the operations since a recent overwrite, however long
+    /// the history is.
     fn overwrites(_op: &Self::Op) -> bool {
         false
     }

@@ -7,10 +7,10 @@
 //! {"process":1,"type":"ok","f":"contains","value":true}
 //! ```
 //!
-//! `add` and `remove` may say `true` or `false`: whether that changed anything. If they repeat the
-//! element or say nothing, that is not known. Nothing touches two elements, so each element is an
-//! object of its own (Horn & Kroening, "Faster linearizability checking via P-compositionality",
-//! FORTE 2015); what reads the whole set is the model `grow-only-set`.
+//! `add` and `remove` may return whether they changed the set. If they return the element or `nil`,
+//! that is unknown. No operation involves two elements, so each element is checked as a
+//! separate object (Horn & Kroening, "Faster linearizability checking via P-compositionality",
+//! FORTE 2015). For reads of the whole set, use the `grow-only-set` model.
 
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
@@ -19,37 +19,37 @@ use super::{Call, ModelError, Part, Specification, bad_output, part, unknown};
 use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
 use crate::linearizability::{self, Budget, Engine, Problem, decide_set};
 
-/// One element: in the set or not.
+/// Specification of one element's membership in a set.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Set;
 
 /// An operation on one element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SetOperation {
-    /// Found it there, or not there: `contains`, and what changed nothing.
+    /// Observed this membership: a `contains`, or an `add` or `remove` that changed nothing.
     Found(bool),
-    /// Brought it in or out, and it had not been so before.
+    /// Changed the membership from the opposite value to this one.
     Changed(bool),
-    /// Brought it in or out, however it had been.
+    /// Set the membership to this value, regardless of the previous one.
     Made(bool),
 }
 
 use SetOperation::{Changed, Found, Made};
 
 impl SetOperation {
-    /// What it leaves behind, if it may change anything.
+    /// Returns the membership after the operation, or `None` if it is read-only.
     pub(crate) fn produces(self) -> Option<bool> {
         match self {
-            Changed(there) | Made(there) => Some(there),
+            Changed(is_present) | Made(is_present) => Some(is_present),
             Found(_) => None,
         }
     }
 
-    /// What it must find.
+    /// Returns the membership that the operation requires, if any.
     pub(crate) fn needs(self) -> Option<bool> {
         match self {
-            Found(there) => Some(there),
-            Changed(there) => Some(!there),
+            Found(is_present) => Some(is_present),
+            Changed(is_present) => Some(!is_present),
             Made(_) => None,
         }
     }
@@ -74,7 +74,7 @@ pub(super) fn parts(history: &History) -> Result<Vec<Part<Set>>, ModelError> {
 }
 
 fn decode(_: &Set, operation: Operation<'_>) -> Result<Option<SetOperation>, ModelError> {
-    let there = match operation.f() {
+    let is_present = match operation.f() {
         "add" => true,
         "remove" => false,
         "contains" => return contains(operation),
@@ -82,18 +82,18 @@ fn decode(_: &Set, operation: Operation<'_>) -> Result<Option<SetOperation>, Mod
     };
     let repeats = operation.output_id() == operation.input_id();
     Ok(Some(match (operation.outcome(), operation.output()) {
-        (Outcome::Ok, Value::Bool(true)) if !repeats => Changed(there),
-        (Outcome::Ok, Value::Bool(false)) if !repeats => Found(there),
-        (Outcome::Ok, Value::Nil) | (Outcome::Info | Outcome::Fail, _) => Made(there),
-        (Outcome::Ok, _) if repeats => Made(there),
-        _ => return Err(bad_output(operation, "true or false, the element again, or nothing")),
+        (Outcome::Ok, Value::Bool(true)) if !repeats => Changed(is_present),
+        (Outcome::Ok, Value::Bool(false)) if !repeats => Found(is_present),
+        (Outcome::Ok, Value::Nil) | (Outcome::Info | Outcome::Fail, _) => Made(is_present),
+        (Outcome::Ok, _) if repeats => Made(is_present),
+        _ => return Err(bad_output(operation, "true, false, the same element, or nil")),
     }))
 }
 
 fn contains(operation: Operation<'_>) -> Result<Option<SetOperation>, ModelError> {
     match (operation.outcome(), operation.output()) {
         (Outcome::Info | Outcome::Fail, _) => Ok(None),
-        (Outcome::Ok, Value::Bool(there)) => Ok(Some(Found(there))),
+        (Outcome::Ok, Value::Bool(is_present)) => Ok(Some(Found(is_present))),
         (Outcome::Ok, _) => Err(bad_output(operation, "true or false")),
     }
 }
@@ -107,9 +107,9 @@ impl Specification for Set {
         false
     }
 
-    fn step(&self, there: &bool, operation: &SetOperation) -> Option<bool> {
-        let possible = operation.needs().is_none_or(|needed| needed == *there);
-        possible.then(|| operation.produces().unwrap_or(*there))
+    fn step(&self, is_present: &bool, operation: &SetOperation) -> Option<bool> {
+        let possible = operation.needs().is_none_or(|needed| needed == *is_present);
+        possible.then(|| operation.produces().unwrap_or(*is_present))
     }
 
     fn is_read(&self, operation: &SetOperation) -> bool {
@@ -124,13 +124,14 @@ impl Specification for Set {
         mutator.produces().is_some() && mutator.produces() == observer.needs()
     }
 
-    /// A crashed mutator changes nothing if nobody needs what it leaves behind: right after it
-    /// there can only be an operation that does not care.
+    /// An indeterminate `add` or `remove` can be dropped if no operation requires the membership
+    /// that it produces.
     fn unneeded(&self, calls: &[Call<SetOperation>]) -> Vec<bool> {
-        let needed = |there: bool| calls.iter().any(|call| call.operation.needs() == Some(there));
+        let needed =
+            |is_present: bool| calls.iter().any(|call| call.operation.needs() == Some(is_present));
         let needed = [needed(false), needed(true)];
         let unneeded = |call: &Call<SetOperation>| match call.operation.produces() {
-            Some(there) => call.ret == NEVER && !needed[usize::from(there)],
+            Some(is_present) => call.ret == NEVER && !needed[usize::from(is_present)],
             None => false,
         };
         calls.iter().map(unneeded).collect()
@@ -146,7 +147,7 @@ impl Specification for Set {
         decide_set(problem, budget)
     }
 
-    fn describe(&self, _history: &History, there: &bool) -> String {
-        if *there { "in the set" } else { "not in the set" }.to_owned()
+    fn describe(&self, _history: &History, is_present: &bool) -> String {
+        if *is_present { "in the set" } else { "not in the set" }.to_owned()
     }
 }

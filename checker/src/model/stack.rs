@@ -15,7 +15,7 @@ use super::Discipline;
 use crate::history::{History, ValueId};
 use crate::linearizability::{Items, order_stack};
 
-/// Last in, first out.
+/// Last-in, first-out [`Discipline`] of a stack.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lifo;
 
@@ -38,7 +38,7 @@ impl Discipline for Lifo {
         items.push_front(item);
     }
 
-    fn order(&self, items: &Items<ValueId>, tell: impl FnMut(u32)) -> bool {
-        order_stack(items, tell)
+    fn order(&self, items: &Items<ValueId>, emit: impl FnMut(u32)) -> bool {
+        order_stack(items, emit)
     }
 }
