@@ -1,15 +1,16 @@
-//! What the future of a register depends on, at a moment when nothing is under way but operations of
-//! unknown outcome.
+//! Summarises a register's history at a *cut*: a point at which only indeterminate operations are
+//! pending.
 //!
-//! Such an operation may happen later, or never. If its value is unique and somebody has seen it, it
-//! has happened, and cannot happen again. If nobody has, every order of the others is legal without it,
-//! since a write that nobody reads can be left out; so it is still to be expected, whatever else the
-//! order was. Then the future depends on nothing but the values that the register can have, and on
-//! those operations. Where values are not unique this does not hold, and there is no cut.
+//! An indeterminate operation may take effect later, or never. If its value is unique and has been
+//! observed, it has taken effect and cannot do so again. If its value has not been observed, every
+//! order of the other operations is legal without it, because an unread write can be omitted, so it
+//! remains pending in every order. The future then depends only on the register's possible values
+//! and on those pending operations. If values are not unique, this argument fails and there is no
+//! cut.
 //!
-//! A compare-and-set that found another value may have found that of such an operation. Then there is a
-//! cut only if every value can be reached without them, too: whoever still has them to come can do all
-//! that the others can.
+//! A mismatched compare-and-set may have seen the value of a pending operation. In that case there
+//! is a cut only if every possible value is also reachable without the pending operations, since a
+//! state in which they are still pending allows everything that the other states do.
 
 use std::sync::Arc;
 
@@ -17,66 +18,77 @@ use super::OnlineError;
 use crate::history::{Event, EventType, Process, Value};
 use crate::model::{Model, NilRead};
 
-/// An operation that may have happened.
+/// A successful or indeterminate register operation.
 #[derive(Debug)]
-struct Deed<'a> {
+struct RegisterOp<'a> {
     invocation: &'a Event,
-    /// Where the invocation stands, and the completion if there is one.
+    /// Index of the invocation event. `end` is that of the completion event, if any.
     call: usize,
     end: Option<usize>,
-    /// Where the completion stands, if it is known to have happened.
+    /// Index of the completion event if the operation succeeded.
     ret: Option<usize>,
-    /// The value that it found, and the one that it left, if it was another.
-    needs: Option<&'a Value>,
-    makes: Option<&'a Value>,
-    /// Whether it found another value than one.
-    differs: bool,
+    /// The value that the operation read or expected. `writes` is the value that it wrote, if
+    /// different.
+    reads: Option<&'a Value>,
+    writes: Option<&'a Value>,
+    /// Whether the operation is a compare-and-set that found a different value than expected.
+    is_mismatch: bool,
 }
 
-/// All that the future of a register depends on.
+/// Summary of a register's history that determines which later operations are legal.
 #[derive(Debug)]
 pub(super) struct Cut {
-    /// The values that it can have.
+    /// Possible values of the register.
     pub(super) values: Vec<Value>,
-    /// The events of operations that may yet happen.
+    /// Events of the indeterminate operations that may still take effect.
     pub(super) pending: Vec<Event>,
 }
 
-/// Cuts a register after these events; `None` where more matters than a cut can say. `can_be` says whether a
-/// read after some events could return a value.
+/// Computes the cut after `events`, or returns `None` if a cut would lose information. `can_read`
+/// returns whether a read after the given events could return the given value.
 pub(super) fn cut(
     events: &[Event],
     model: &Model,
-    can_be: impl Fn(&[Event], &Value) -> Result<bool, OnlineError>,
+    can_read: impl Fn(&[Event], &Value) -> Result<bool, OnlineError>,
 ) -> Result<Option<Cut>, OnlineError> {
     let (initial, nil) = initial(model);
-    let deeds = deeds(events);
-    let (crashed, done): (Vec<&Deed<'_>>, Vec<&Deed<'_>>) =
-        deeds.iter().partition(|deed| deed.ret.is_none());
-    // What has happened was seen by what is known to have, or by another that has.
-    let mut happened = done.clone();
-    while let Some(deed) = crashed.iter().find(|deed| {
-        let is_known = happened.iter().any(|other| other.call == deed.call);
-        !is_known && deed.makes.is_some() && happened.iter().any(|other| other.needs == deed.makes)
+    let operations = pair_events(events);
+    let (indeterminate, succeeded): (Vec<&RegisterOp<'_>>, Vec<&RegisterOp<'_>>) =
+        operations.iter().partition(|operation| operation.ret.is_none());
+    // An indeterminate write took effect if its value was observed by an operation that is known to
+    // have taken effect.
+    let mut applied = succeeded.clone();
+    while let Some(operation) = indeterminate.iter().find(|operation| {
+        let is_known = applied.iter().any(|other| other.call == operation.call);
+        !is_known
+            && operation.writes.is_some()
+            && applied.iter().any(|other| other.reads == operation.writes)
     }) {
-        happened.push(deed);
+        applied.push(operation);
     }
     let (mut seen, mut pending) = (Vec::new(), Vec::new());
-    for deed in crashed.iter().filter(|deed| deed.makes.is_some()) {
-        let Some(value) = deed.makes else { continue };
-        let is_unique = deeds.iter().filter(|other| other.makes == Some(value)).count() == 1;
+    for operation in indeterminate.iter().filter(|operation| operation.writes.is_some()) {
+        let Some(value) = operation.writes else { continue };
+        let is_unique = operations.iter().filter(|other| other.writes == Some(value)).count() == 1;
         if !is_unique || value == initial || value.is_nil() {
             return Ok(None);
         }
-        if happened.iter().any(|other| other.call == deed.call) {
+        if applied.iter().any(|other| other.call == operation.call) {
             seen.push(value);
         } else {
-            pending.extend([Some(deed.call), deed.end].into_iter().flatten());
+            pending.extend([Some(operation.call), operation.end].into_iter().flatten());
         }
     }
-    // What was overwritten by an operation that began later cannot be the last value.
-    let last = done.iter().filter(|deed| deed.makes.is_some()).map(|deed| deed.call).max();
-    let latest = done.iter().filter(|deed| deed.ret >= last).filter_map(|deed| deed.makes);
+    // A write cannot be the last one if another write was invoked after it completed.
+    let last = succeeded
+        .iter()
+        .filter(|operation| operation.writes.is_some())
+        .map(|operation| operation.call)
+        .max();
+    let latest = succeeded
+        .iter()
+        .filter(|operation| operation.ret >= last)
+        .filter_map(|operation| operation.writes);
     let untouched = last.is_none().then_some(initial);
     let mut candidates: Vec<&Value> = latest.chain(seen).chain(untouched).collect();
     candidates.sort_unstable_by_key(|value| value.to_string());
@@ -85,22 +97,23 @@ pub(super) fn cut(
         return Ok(None);
     }
     pending.sort_unstable();
-    let is_certain = pending.is_empty() || done.iter().all(|deed| !deed.differs);
-    let others = events.iter().enumerate().filter(|(place, _)| !pending.contains(place));
-    let others: Vec<Event> = match is_certain {
+    let is_independent_of_pending =
+        pending.is_empty() || succeeded.iter().all(|operation| !operation.is_mismatch);
+    let others = events.iter().enumerate().filter(|(index, _)| !pending.contains(index));
+    let others: Vec<Event> = match is_independent_of_pending {
         true => Vec::new(),
         false => others.map(|(_, event)| event.clone()).collect(),
     };
     let mut values = Vec::new();
     for value in &candidates {
-        if (candidates.len() == 1 && is_certain) || can_be(events, value)? {
-            if !is_certain && !can_be(&others, value)? {
+        if (candidates.len() == 1 && is_independent_of_pending) || can_read(events, value)? {
+            if !is_independent_of_pending && !can_read(&others, value)? {
                 return Ok(None);
             }
             values.push((*value).clone());
         }
     }
-    let pending = pending.into_iter().map(|place| events[place].clone()).collect();
+    let pending = pending.into_iter().map(|index| events[index].clone()).collect();
     Ok((!values.is_empty()).then_some(Cut { values, pending }))
 }
 
@@ -111,48 +124,49 @@ fn initial(model: &Model) -> (&Value, NilRead) {
     }
 }
 
-/// The operations of some events, in the order of their invocations.
-fn deeds(events: &[Event]) -> Vec<Deed<'_>> {
-    let mut deeds: Vec<Deed<'_>> = Vec::new();
-    for (place, event) in events.iter().enumerate() {
+/// Pairs `events` into operations, in invocation order.
+fn pair_events(events: &[Event]) -> Vec<RegisterOp<'_>> {
+    let mut operations: Vec<RegisterOp<'_>> = Vec::new();
+    for (index, event) in events.iter().enumerate() {
         let value = &event.value;
         if event.kind == EventType::Invoke {
-            let (needs, makes) = match (&*event.f, value.as_list()) {
+            let (reads, writes) = match (&*event.f, value.as_list()) {
                 ("cas", Some([expected, new])) => (Some(expected), Some(new)),
                 ("write" | "w", _) => (None, Some(value)),
                 _ => (None, None),
             };
-            let makes = makes.filter(|_| needs != makes);
-            deeds.push(Deed {
+            let writes = writes.filter(|_| reads != writes);
+            operations.push(RegisterOp {
                 invocation: event,
-                call: place,
+                call: index,
                 end: None,
                 ret: None,
-                needs,
-                makes,
-                differs: false,
+                reads,
+                writes,
+                is_mismatch: false,
             });
             continue;
         }
-        let of_process = |deed: &&mut Deed<'_>| deed.invocation.process == event.process;
-        let Some(deed) = deeds.iter_mut().rev().find(of_process) else { continue };
-        deed.end = Some(place);
+        let of_process =
+            |operation: &&mut RegisterOp<'_>| operation.invocation.process == event.process;
+        let Some(operation) = operations.iter_mut().rev().find(of_process) else { continue };
+        operation.end = Some(index);
         if event.kind == EventType::Ok {
-            deed.ret = Some(place);
+            operation.ret = Some(index);
             match &*event.f {
-                "read" | "r" => deed.needs = Some(value),
+                "read" | "r" => operation.reads = Some(value),
                 "cas" if *value == Value::Bool(false) => {
-                    (deed.needs, deed.makes, deed.differs) = (None, None, true);
+                    (operation.reads, operation.writes, operation.is_mismatch) = (None, None, true);
                 }
                 _ => {}
             }
         }
     }
-    deeds
+    operations
 }
 
-/// Events after which a register has any one of these values: writes that nobody tells apart.
-pub(super) fn beginning(key: Option<&Value>, values: &[Value], model: &Model) -> Vec<Event> {
+/// Returns concurrent synthetic writes after which the register can hold any of `values`.
+pub(super) fn initial_writes(key: Option<&Value>, values: &[Value], model: &Model) -> Vec<Event> {
     if values.iter().all(|value| value == initial(model).0) {
         return Vec::new();
     }
@@ -163,14 +177,14 @@ pub(super) fn beginning(key: Option<&Value>, values: &[Value], model: &Model) ->
     write(EventType::Invoke).chain(write(EventType::Ok)).collect()
 }
 
-/// A read of a value by nobody else.
+/// Returns a synthetic read of `value` by a process that no client uses.
 pub(super) fn read(key: Option<&Value>, value: &Value) -> [Event; 2] {
     let reader = u64::from(u32::MAX);
     [(EventType::Invoke, Value::Nil), (EventType::Ok, value.clone())]
         .map(|(kind, value)| event(reader, key, kind, ("read", value)))
 }
 
-/// An event that no client has made, by a process that no client has.
+/// Creates a synthetic event. Process numbers count down from `u64::MAX` to avoid those of clients.
 fn event(number: u64, key: Option<&Value>, kind: EventType, (f, value): (&str, Value)) -> Event {
     Event {
         index: 0,

@@ -1,15 +1,14 @@
-//! Online judgement: a history is judged while it grows, and what is settled of it is forgotten.
+//! Online checking: a history is checked while it grows, and its settled prefix is discarded.
 //!
-//! Linearizability is local, so every key is judged by itself, and closed under prefixes, so what no
-//! order explains now no later operation can mend (Herlihy & Wing, TOPLAS 1990). What is new is judged
-//! by the engines that judge whole histories.
+//! Linearizability is local, so each key is checked separately. It is also prefix-closed, so later
+//! operations cannot repair a violation (Herlihy & Wing, TOPLAS 1990). New events are checked by
+//! the same engines as whole histories.
 //!
-//! A key can be *cut* at a moment when none of its operations is under way, but those of unknown
-//! outcome, which may happen at any later time. All that the future depends on is then the set of
-//! values that the register can have, and those operations: see `cut`. They take the place of
-//! everything before, so memory grows with the number of keys, not with that of operations. A key
-//! that is never free for a moment is not cut, and neither is one whose values are not unique while an
-//! operation of unknown outcome is pending.
+//! A key can be *cut* at a point where only indeterminate operations are pending on it. The future
+//! then depends only on the register's possible values and on those operations (see `cut`). They
+//! replace all earlier events, so memory grows with the number of keys, not the number of
+//! operations. A key is not cut if it is never idle, or if its values are not unique while an
+//! indeterminate operation is pending.
 
 mod cut;
 #[cfg(test)]
@@ -26,90 +25,90 @@ use crate::linearizability::{Bound, Options, Verdict, check};
 use crate::model::{Model, ModelError};
 use cut::Cut;
 
-/// Judges a history while it grows.
+/// Incremental linearizability checker for register histories.
 #[derive(Debug)]
 pub struct Online {
     model: Model,
     options: Options,
     objects: IndexMap<Option<Value>, Object, FxBuildHasher>,
-    /// The object that each process is busy with, by its place.
-    busy: FxHashMap<u64, usize>,
-    /// The objects that have changed since they were judged.
+    /// For each process with a pending operation, the index of its object.
+    pending_objects: FxHashMap<u64, usize>,
+    /// Indices of the objects that changed since they were last checked.
     changed: Vec<usize>,
-    /// Events since all of those were looked at.
-    since: usize,
+    /// Number of events added since the last check.
+    unchecked_events: usize,
     operations: u64,
     undecided: Option<Bound>,
     is_tested: bool,
 }
 
-/// A key, from its last cut on.
+/// The history of one key since its last cut.
 #[derive(Debug, Default)]
 struct Object {
-    /// The values that it can have had at the cut; none if there was no cut.
+    /// Possible values at the last cut. Empty if there has been no cut.
     values: Vec<Value>,
-    /// Operations from before the cut that may yet happen, and all events since.
+    /// Events of the operations that were still pending at the cut, followed by all later events.
     events: Vec<Event>,
-    /// How many events there were when it was last judged, and when it was last looked at.
-    judged: usize,
-    seen: usize,
-    /// Whether it is among those that have changed.
+    /// Length of `events` at the last check. `seen_len` is its length at the last call of
+    /// `can_wait`.
+    checked_len: usize,
+    seen_len: usize,
+    /// Whether the object is in [`Online::changed`].
     is_listed: bool,
 }
 
-/// A violation, as far as it can be told without what was forgotten.
+/// A violation found by [`Online`], described with the events that were still retained.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The key that shows it; `None` if the history has only one object.
+    /// Key of the violation, or `None` if the history has only one object.
     pub key: Option<Value>,
-    /// What happened to it since its last cut, after writes of the values that it could have then.
+    /// The key's events since its last cut, preceded by synthetic writes of its possible values at
+    /// the cut.
     pub events: Vec<Event>,
-    /// Why no order explains that.
+    /// Explanation of why these events are not linearizable.
     pub explanation: Box<Explanation>,
 }
 
-/// Why a history cannot be judged online.
+/// Error for a history that cannot be checked online.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OnlineError {
-    /// Only registers can.
-    #[error(
-        "a history of the model {0} cannot be judged while it grows; those of register and \
-         cas-register can"
-    )]
+    /// The named model is not a register, and only registers are supported.
+    #[error("the model {0} cannot be checked online; only register and cas-register can")]
     Model(String),
-    /// A process completes what it has not invoked, or invokes while it is busy.
+    /// A process completed an operation that it had not invoked, or invoked one while another was
+    /// pending.
     #[error("line {line}: process {process} {what}")]
     Process {
         /// The line of the event.
         line: u32,
-        /// The process.
+        /// The process number.
         process: u64,
-        /// What it does.
+        /// Description of the violated rule.
         what: &'static str,
     },
-    /// The model cannot read an operation.
+    /// The model cannot decode an operation.
     #[error(transparent)]
     Operation(#[from] ModelError),
-    /// The events are no history.
+    /// The events do not form a well-formed history.
     #[error(transparent)]
     History(#[from] HistoryError),
 }
 
-/// After so many events the history is judged also if nobody asks.
-const BATCH: usize = 8_192;
+/// Number of events after which a check runs automatically.
+const CHECK_INTERVAL: usize = 8_192;
 
 impl Online {
-    /// Whether histories of this model can be judged while they grow.
+    /// Returns whether histories of `model` can be checked online.
     pub fn can_judge(model: &Model) -> bool {
         matches!(model, Model::Register { .. } | Model::CasRegister { .. })
     }
 
-    /// An empty history of registers.
+    /// Creates a checker with an empty history.
     ///
     /// # Errors
     ///
-    /// [`OnlineError::Model`] if the model is of something else.
+    /// [`OnlineError::Model`] if `model` is not a register model.
     pub fn new(model: Model, options: Options) -> Result<Self, OnlineError> {
         if !Self::can_judge(&model) {
             return Err(OnlineError::Model(model.to_string()));
@@ -118,103 +117,104 @@ impl Online {
             model,
             options,
             objects: IndexMap::default(),
-            busy: FxHashMap::default(),
+            pending_objects: FxHashMap::default(),
             changed: Vec::new(),
-            since: 0,
+            unchecked_events: 0,
             operations: 0,
             undecided: None,
             is_tested: false,
         })
     }
 
-    /// Adds the next event, and judges what is new when it has become much.
+    /// Adds the next event, and runs a check once enough new events have accumulated.
     ///
     /// # Errors
     ///
-    /// When the events are no history, or none that the model can read.
+    /// If the history is not well-formed, or the model cannot decode an operation.
     pub fn add(&mut self, event: &Event) -> Result<Option<Violation>, OnlineError> {
         let Process::Client(process) = event.process else { return Ok(None) };
-        let wrong = |what| OnlineError::Process { line: event.line, process, what };
-        let place = if event.kind == EventType::Invoke {
+        let process_error = |what| OnlineError::Process { line: event.line, process, what };
+        let index = if event.kind == EventType::Invoke {
             let entry = self.objects.entry(event.key.clone());
-            let place = entry.index();
+            let index = entry.index();
             entry.or_default().begin(event);
-            if self.busy.insert(process, place).is_some() {
-                return Err(wrong("invokes while its previous operation is pending"));
+            if self.pending_objects.insert(process, index).is_some() {
+                return Err(process_error("invokes while its previous operation is pending"));
             }
             self.operations += 1;
-            place
+            index
         } else {
-            let place = self.busy.remove(&process);
-            let place = place.ok_or_else(|| wrong("completes what it has not invoked"))?;
-            self.objects[place].end(event);
-            place
+            let index = self.pending_objects.remove(&process);
+            let index = index
+                .ok_or_else(|| process_error("completes an operation that it has not invoked"))?;
+            self.objects[index].end(event);
+            index
         };
-        if !mem::replace(&mut self.objects[place].is_listed, true) {
-            self.changed.push(place);
+        if !mem::replace(&mut self.objects[index].is_listed, true) {
+            self.changed.push(index);
         }
-        self.since += 1;
-        if self.since < BATCH { Ok(None) } else { self.look() }
+        self.unchecked_events += 1;
+        if self.unchecked_events < CHECK_INTERVAL { Ok(None) } else { self.look() }
     }
 
-    /// Judges what is new; an operation that is under way may or may not have happened.
+    /// Checks the new events. Pending operations are treated as indeterminate.
     ///
     /// # Errors
     ///
-    /// As [`Self::add`].
+    /// See [`Self::add`].
     pub fn look(&mut self) -> Result<Option<Violation>, OnlineError> {
-        self.judge(false)
+        self.check_changed(false)
     }
 
-    /// Judges all that is left, when no more events come.
+    /// Checks all remaining events. Call it after the last event.
     ///
     /// # Errors
     ///
-    /// As [`Self::add`].
+    /// See [`Self::add`].
     pub fn finish(&mut self) -> Result<Option<Violation>, OnlineError> {
-        self.judge(true)
+        self.check_changed(true)
     }
 
-    /// The number of operations so far.
+    /// Returns the number of operations so far.
     pub fn operations(&self) -> u64 {
         self.operations
     }
 
-    /// Whether some answer that was judged depended on what had been done before; see [`Model::is_tested_by`].
+    /// Returns whether some checked operation observed the state; see [`Model::is_tested_by`].
     pub fn is_tested(&self) -> bool {
         self.is_tested
     }
 
-    /// The number of keys so far.
+    /// Returns the number of keys so far.
     pub fn keys(&self) -> usize {
         self.objects.len()
     }
 
-    /// How many events are kept.
+    /// Returns the number of events retained in memory.
     pub fn kept(&self) -> usize {
         self.objects.values().map(|object| object.events.len()).sum()
     }
 
-    /// The first bound that was hit, if a key could not be decided.
+    /// Returns the first limit that was hit, if some key is undecided.
     pub fn undecided(&self) -> Option<&Bound> {
         self.undecided.as_ref()
     }
 
-    fn judge(&mut self, all: bool) -> Result<Option<Violation>, OnlineError> {
-        self.since = 0;
-        for place in mem::take(&mut self.changed) {
-            let Some((key, object)) = self.objects.get_index_mut(place) else { continue };
-            if !all && object.can_wait() {
-                self.changed.push(place);
+    fn check_changed(&mut self, is_final: bool) -> Result<Option<Violation>, OnlineError> {
+        self.unchecked_events = 0;
+        for index in mem::take(&mut self.changed) {
+            let Some((key, object)) = self.objects.get_index_mut(index) else { continue };
+            if !is_final && object.can_wait() {
+                self.changed.push(index);
                 continue;
             }
             object.is_listed = false;
             self.is_tested =
                 self.is_tested || self.model.is_tested_by(&History::from_events(&object.events)?);
-            match object.judge(key.as_ref(), &self.model, &self.options)? {
+            match object.check_and_cut(key.as_ref(), &self.model, &self.options)? {
                 Verdict::Valid(_) => {}
                 Verdict::Invalid(explanation) => {
-                    let events = object.all(key.as_ref(), &self.model);
+                    let events = object.events_with_prefix(key.as_ref(), &self.model);
                     return Ok(Some(Violation { key: key.clone(), events, explanation }));
                 }
                 Verdict::Unknown(bound) => {
@@ -231,65 +231,69 @@ impl Object {
         self.events.push(event.clone());
     }
 
-    /// Adds a completion. What did not happen, and a read without an answer, constrain nothing.
+    /// Adds a completion. Failed operations and indeterminate reads impose no constraints, so they
+    /// are removed instead.
     fn end(&mut self, event: &Event) {
         let is_read = matches!(&*event.f, "read" | "r");
         if event.kind == EventType::Ok || event.kind == EventType::Info && !is_read {
             return self.events.push(event.clone());
         }
-        if let Some(place) = self.events.iter().rposition(|it| it.process == event.process) {
-            self.events.remove(place);
+        if let Some(index) = self.events.iter().rposition(|it| it.process == event.process) {
+            self.events.remove(index);
         }
     }
 
-    /// Whether it is better judged later: an object that is always busy would be judged again and
-    /// again. One that nothing happens to is judged at once.
+    /// Returns whether to postpone the check. An active object waits until it has grown by a
+    /// quarter, so that it is not rechecked constantly. An idle one is checked at once.
     fn can_wait(&mut self) -> bool {
-        let (now, before) = (self.events.len(), mem::replace(&mut self.seen, self.events.len()));
-        now != before && now < self.judged + self.judged / 4
+        let (now, before) =
+            (self.events.len(), mem::replace(&mut self.seen_len, self.events.len()));
+        now != before && now < self.checked_len + self.checked_len / 4
     }
 
-    /// The last place in its events where nothing was under way.
-    fn last_free(&self) -> usize {
+    /// Returns the length of the longest prefix of `events` in which every invocation has a
+    /// completion.
+    fn quiescent_len(&self) -> usize {
         let (mut open, mut last) = (0_i64, 0);
-        for (place, event) in self.events.iter().enumerate() {
+        for (index, event) in self.events.iter().enumerate() {
             open += if event.kind == EventType::Invoke { 1 } else { -1 };
             if open == 0 {
-                last = place + 1;
+                last = index + 1;
             }
         }
         last
     }
 
-    /// What is kept of it, with what stands for everything before.
-    fn all(&self, key: Option<&Value>, model: &Model) -> Vec<Event> {
-        [cut::beginning(key, &self.values, model), self.events.clone()].concat()
+    /// Returns the retained events, preceded by synthetic writes that represent everything before
+    /// the cut.
+    fn events_with_prefix(&self, key: Option<&Value>, model: &Model) -> Vec<Event> {
+        [cut::initial_writes(key, &self.values, model), self.events.clone()].concat()
     }
 
-    /// Judges what is kept of it, and cuts it if that is possible.
-    fn judge(
+    /// Checks the retained events and, if they are linearizable, tries to cut the object.
+    fn check_and_cut(
         &mut self,
         key: Option<&Value>,
         model: &Model,
         options: &Options,
     ) -> Result<Verdict, OnlineError> {
-        self.judged = self.events.len();
-        let judge = |events: &[Event]| -> Result<Verdict, OnlineError> {
+        self.checked_len = self.events.len();
+        let check_events = |events: &[Event]| -> Result<Verdict, OnlineError> {
             Ok(check(&History::from_events(events)?, model, options)?)
         };
-        let events = self.all(key, model);
-        let verdict = judge(&events)?;
-        let free = self.last_free() + events.len() - self.events.len();
-        if matches!(verdict, Verdict::Valid(_)) && free > 0 {
-            let (settled, rest) = events.split_at(free);
-            let can_be = |events: &[Event], value: &Value| {
+        let events = self.events_with_prefix(key, model);
+        let verdict = check_events(&events)?;
+        let quiescent = self.quiescent_len() + events.len() - self.events.len();
+        if matches!(verdict, Verdict::Valid(_)) && quiescent > 0 {
+            let (settled, rest) = events.split_at(quiescent);
+            let can_read = |events: &[Event], value: &Value| {
                 let events = [events, &cut::read(key, value)].concat();
-                Ok(matches!(judge(&events)?, Verdict::Valid(_)))
+                Ok(matches!(check_events(&events)?, Verdict::Valid(_)))
             };
-            if let Some(Cut { values, pending }) = cut::cut(settled, model, can_be)? {
+            if let Some(Cut { values, pending }) = cut::cut(settled, model, can_read)? {
                 let events = [&pending[..], rest].concat();
-                self.judged = events.len();
-                (self.values, self.events, self.seen) = (values, events, self.judged);
+                self.checked_len = events.len();
+                (self.values, self.events, self.seen_len) = (values, events, self.checked_len);
             }
         }
         Ok(verdict)

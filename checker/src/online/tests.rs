@@ -1,4 +1,4 @@
-//! The verdict on a history that grows is that on the whole.
+//! Tests that online checking gives the same verdict as checking the whole history.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -6,36 +6,46 @@ use rand_chacha::ChaCha8Rng;
 use super::*;
 use crate::thorough::cases;
 
-/// What a client is doing.
-struct Doing {
+/// A client's pending operation.
+struct InFlight {
     invocation: Event,
-    /// The answer, once it has happened.
-    done: Option<(EventType, Value)>,
+    /// The result, once the operation has taken effect.
+    result: Option<(EventType, Value)>,
 }
 
-/// Clients of some registers, which now and then answer wrongly.
+/// Simulated clients and registers. Reads can be made to return wrong values.
 struct World {
     rng: ChaCha8Rng,
     registers: Vec<Value>,
-    clients: Vec<(u64, Option<Doing>)>,
-    /// Operations that nobody waits for any more, and that may yet happen.
+    clients: Vec<(u64, Option<InFlight>)>,
+    /// Indeterminate operations that may still take effect.
     lost: Vec<Event>,
     events: Vec<Event>,
     values: i64,
     repeats: bool,
-    wrong: f64,
-    /// How often clients do not learn what came of their operation.
-    crashes: f64,
+    wrong_read_rate: f64,
+    /// Probability that a client gives up on its operation in a step.
+    crash_rate: f64,
 }
 
 impl World {
-    fn new(seed: u64, wrong: f64) -> Self {
+    fn new(seed: u64, wrong_read_rate: f64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let registers = vec![Value::Nil; rng.random_range(1..3)];
         let clients = (0..rng.random_range(1..5)).map(|client| (client, None)).collect();
         let repeats = rng.random_bool(0.3);
         let (lost, events) = (Vec::new(), Vec::new());
-        World { rng, registers, clients, lost, events, values: 0, repeats, wrong, crashes: 0.08 }
+        World {
+            rng,
+            registers,
+            clients,
+            lost,
+            events,
+            values: 0,
+            repeats,
+            wrong_read_rate,
+            crash_rate: 0.08,
+        }
     }
 
     fn value(&mut self) -> Value {
@@ -62,8 +72,8 @@ impl World {
         event
     }
 
-    /// Lets an operation happen; a wrong register may answer with what was never or long ago there.
-    fn happen(&mut self, invocation: &Event) -> (EventType, Value) {
+    /// Applies an operation. With probability `wrong_read_rate`, a read returns a random value.
+    fn apply(&mut self, invocation: &Event) -> (EventType, Value) {
         let key = invocation.key.as_ref().and_then(Value::as_int).expect("a number") as usize;
         let register = &mut self.registers[key];
         match (&*invocation.f, invocation.value.as_list()) {
@@ -71,7 +81,7 @@ impl World {
             ("cas", _) if self.rng.random_bool(0.5) => return (EventType::Ok, Value::Bool(false)),
             ("cas", _) => return (EventType::Fail, invocation.value.clone()),
             ("write", _) => *register = invocation.value.clone(),
-            _ if self.rng.random_bool(self.wrong) => {
+            _ if self.rng.random_bool(self.wrong_read_rate) => {
                 return (EventType::Ok, Value::Int(self.rng.random_range(0..=self.values)));
             }
             _ => return (EventType::Ok, register.clone()),
@@ -83,31 +93,31 @@ impl World {
         if !self.lost.is_empty() && self.rng.random_bool(0.05) {
             let late = self.rng.random_range(0..self.lost.len());
             let late = self.lost.swap_remove(late);
-            self.happen(&late);
+            self.apply(&late);
         }
         let client = self.rng.random_range(0..self.clients.len());
-        let (process, doing) = (self.clients[client].0, self.clients[client].1.take());
-        let Some(doing) = doing else {
+        let (process, in_flight) = (self.clients[client].0, self.clients[client].1.take());
+        let Some(in_flight) = in_flight else {
             let invocation = self.invocation(process);
             self.events.push(invocation.clone());
-            self.clients[client].1 = Some(Doing { invocation, done: None });
+            self.clients[client].1 = Some(InFlight { invocation, result: None });
             return;
         };
-        let Doing { invocation, done } = doing;
-        if done.is_none() && !self.rng.random_bool(self.crashes) {
-            let done = Some(self.happen(&invocation));
-            self.clients[client].1 = Some(Doing { invocation, done });
+        let InFlight { invocation, result } = in_flight;
+        if result.is_none() && !self.rng.random_bool(self.crash_rate) {
+            let result = Some(self.apply(&invocation));
+            self.clients[client].1 = Some(InFlight { invocation, result });
             return;
         }
         let mut completion = invocation.clone();
-        match done {
-            Some((kind, value)) if !self.rng.random_bool(self.crashes) => {
+        match result {
+            Some((kind, value)) if !self.rng.random_bool(self.crash_rate) => {
                 (completion.kind, completion.value) = (kind, value);
             }
-            done => {
+            result => {
                 completion.kind = EventType::Info;
                 self.clients[client].0 += 100;
-                if done.is_none() {
+                if result.is_none() {
                     self.lost.push(invocation);
                 }
             }
@@ -121,18 +131,18 @@ fn model() -> Model {
 }
 
 #[test]
-fn the_verdict_is_that_on_the_whole() {
+fn online_verdict_matches_offline_verdict() {
     let mut verdicts = [0u64; 2];
     for seed in 0..cases(10_000) {
         let mut world = World::new(seed, if seed % 2 == 0 { 0.0 } else { 0.02 });
         (0..world.rng.random_range(10..250)).for_each(|_| world.step());
         let history = History::from_events(&world.events).expect("a history");
-        let whole = check(&history, &model(), &Options::default()).expect("a register's");
+        let whole = check(&history, &model(), &Options::default()).expect("a register history");
         let mut online = Online::new(model(), Options::default()).expect("a register");
-        let (mut found, often) = (None, world.rng.random_range(1..30));
+        let (mut found, check_period) = (None, world.rng.random_range(1..30));
         for event in &world.events {
             found = found.or(online.add(event).expect("a history"));
-            if world.rng.random_range(0..often) == 0 {
+            if world.rng.random_range(0..check_period) == 0 {
                 found = found.or(online.look().expect("a history"));
             }
         }
@@ -147,26 +157,26 @@ fn the_verdict_is_that_on_the_whole() {
 #[test]
 fn memory_does_not_grow_with_the_number_of_operations() {
     let mut world = World::new(1, 0.0);
-    world.crashes = 0.001;
+    world.crash_rate = 0.001;
     (world.repeats, world.clients) = (false, vec![(0, None), (1, None), (2, None)]);
     let mut online = Online::new(model(), Options::default()).expect("a register");
-    let mut most = 0;
+    let mut max_kept = 0;
     for _ in 0..40 {
         (0..1_000).for_each(|_| world.step());
-        // What nobody has heard of for long never happens, or they would be ever more.
+        // Drop old indeterminate operations so that they do not accumulate.
         world.lost.clear();
         for event in world.events.drain(..) {
             assert_eq!(online.add(&event), Ok(None));
         }
         assert_eq!(online.look(), Ok(None));
-        most = most.max(online.kept());
+        max_kept = max_kept.max(online.kept());
     }
     assert!(online.operations() > 10_000, "{} operations", online.operations());
-    assert!(most < 3_000, "{most} events were kept");
+    assert!(max_kept < 3_000, "{max_kept} events were kept");
 }
 
 #[test]
-fn what_is_no_history_of_registers_is_an_error() {
+fn unsupported_models_and_malformed_histories_are_errors() {
     let queue = "queue".parse().expect("a model");
     assert!(matches!(Online::new(queue, Options::default()), Err(OnlineError::Model(_))));
     let mut online = Online::new(model(), Options::default()).expect("a register");

@@ -9,29 +9,34 @@ fn mix(hash: u64, byte: u8) -> u64 {
     (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
 }
 
-const EMPTY: u64 = 0xcbf2_9ce4_8422_2325;
+const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 
 /// Returns a hash of the text of `item`.
 pub(crate) fn hash(item: &dyn Debug) -> u64 {
-    struct Whole(u64);
+    struct TextHasher(u64);
 
-    impl Write for Whole {
+    impl Write for TextHasher {
         fn write_str(&mut self, text: &str) -> fmt::Result {
             self.0 = text.bytes().fold(self.0, mix);
             Ok(())
         }
     }
 
-    let mut whole = Whole(EMPTY);
-    // If `Debug` fails, the text up to there will do.
-    let _ = write!(whole, "{item:?}");
-    whole.0
+    let mut hasher = TextHasher(FNV_OFFSET_BASIS);
+    // If `Debug` fails, hashing the text written so far is good enough.
+    let _ = write!(hasher, "{item:?}");
+    hasher.0
 }
 
 /// Appends a hash of each value in the text of `item`: each word that contains a digit, and each quoted string.
 pub(crate) fn values(item: &dyn Debug, hashes: &mut Vec<u64>) {
-    let mut scanner =
-        Scanner { hashes, word: EMPTY, has_digit: false, string: None, is_escaped: false };
+    let mut scanner = Scanner {
+        hashes,
+        word: FNV_OFFSET_BASIS,
+        has_digit: false,
+        string: None,
+        is_escaped: false,
+    };
     let _ = write!(scanner, "{item:?} ");
 }
 
@@ -57,11 +62,11 @@ impl Write for Scanner<'_> {
                 if has_digit {
                     self.hashes.push(word);
                 }
-                (word, has_digit) = (EMPTY, false);
+                (word, has_digit) = (FNV_OFFSET_BASIS, false);
             }
             if byte == b'"' && !is_escaped {
                 self.hashes.extend(string);
-                string = string.xor(Some(mix(EMPTY, byte)));
+                string = string.xor(Some(mix(FNV_OFFSET_BASIS, byte)));
             } else if let Some(hash) = string {
                 string = Some(mix(hash, byte));
                 is_escaped = byte == b'\\' && !is_escaped;
@@ -84,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_strings_are_values_wherever_they_stand() {
+    fn numbers_and_strings_hash_alike_in_any_position() {
         let (number, text) = (values_of(&17)[0], values_of(&"a \"b\"")[0]);
         assert_ne!(number, text);
         assert_eq!(values_of(&(Some(17), None::<u8>, ["a \"b\""], 17)), [number, text, number]);

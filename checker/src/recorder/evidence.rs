@@ -1,29 +1,29 @@
-//! What a history tested. An order that explains it says little if no other answer would have been a
-//! violation: without reads, everything is linearizable.
+//! Measures what a history actually tested. A valid order means little if no result could have been
+//! a violation: a history without reads is always linearizable.
 
 use rustc_hash::FxHashMap;
 
 use super::TypedHistory;
-use super::typed::{index, is_endless};
+use super::typed::{index, is_indeterminate};
 use crate::history::{OpId, Outcome};
 use crate::model::SequentialModel;
 
-/// How many states of an object are remembered to try other answers in.
+/// Maximum number of past states kept per object for testing whether a result could be illegal.
 const MAX_SEEN: usize = 32;
 
-/// What a history tested.
+/// Statistics on what a history tested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tested {
-    /// Operations that were answered.
+    /// Number of operations that succeeded.
     pub answered: usize,
-    /// Operations of unknown outcome.
+    /// Number of indeterminate operations.
     pub unknown: usize,
-    /// Answered operations that another one overlapped which changed the object. If there are none,
-    /// clients took turns, and nothing was tested that needs concurrency.
+    /// Number of successful operations that overlapped another operation that changed the object.
+    /// If it is zero, concurrency was not tested.
     pub concurrent: usize,
 }
 
-/// A history replayed in some order by its model alone, with nothing of what found the order.
+/// Replays a history in a given order using only the model, independently of the search.
 pub(super) struct Replay<'a, M: SequentialModel> {
     start: &'a M,
     history: &'a TypedHistory<M::Op, M::Ret>,
@@ -31,9 +31,9 @@ pub(super) struct Replay<'a, M: SequentialModel> {
 }
 
 struct Object<M> {
-    /// All states in which it can be.
+    /// The currently possible states.
     states: Vec<M>,
-    /// Some of those in which it was.
+    /// A sample of earlier states.
     seen: Vec<M>,
     answered: Vec<OpId>,
     changes: Vec<OpId>,
@@ -44,7 +44,7 @@ impl<'a, M: SequentialModel> Replay<'a, M> {
         Replay { start, history, objects: FxHashMap::default() }
     }
 
-    /// Takes the next operation; an error has the states in which it is impossible.
+    /// Applies the next operation. If it is illegal, the error lists the current states.
     pub(super) fn step(&mut self, id: OpId) -> Result<(), String> {
         let (op, ret) = &self.history.operations[index(id)];
         let object = self.objects.entry(M::key(op)).or_insert_with(|| Object {
@@ -83,23 +83,23 @@ impl<'a, M: SequentialModel> Replay<'a, M> {
         Ok(())
     }
 
-    /// What was tested, and whether some answer could have been wrong.
+    /// Returns the statistics, and whether some result would have been illegal in another state.
     pub(super) fn evidence(&self) -> (Tested, bool) {
         let outcomes = self.history.history.operations().map(|operation| operation.outcome());
         let unknown = outcomes.filter(|outcome| *outcome == Outcome::Info).count();
-        let (mut tested, mut is_observed) = (Tested { unknown, ..Tested::default() }, false);
+        let (mut tested, mut is_tested) = (Tested { unknown, ..Tested::default() }, false);
         for object in self.objects.values() {
             tested.answered += object.answered.len();
             tested.concurrent += self.concurrent(object);
-            is_observed |= object.answered.iter().any(|&id| {
+            is_tested |= object.answered.iter().any(|&id| {
                 let (op, ret) = &self.history.operations[index(id)];
                 object.seen.iter().any(|state| state.step(op, ret.as_ref()).is_empty())
             });
         }
-        (tested, is_observed)
+        (tested, is_tested)
     }
 
-    /// How many answered operations another one overlapped that changed the object.
+    /// Counts the successful operations that overlap another operation that changed the object.
     fn concurrent(&self, object: &Object<M>) -> usize {
         let interval = |id: &OpId| {
             let operation = self.history.history.operation(*id);
@@ -107,21 +107,22 @@ impl<'a, M: SequentialModel> Replay<'a, M> {
         };
         let mut changes: Vec<(u32, u32, OpId)> = object.changes.iter().map(interval).collect();
         changes.sort_unstable();
-        // Of the changes that began so early, the two that ended last: one may be the operation itself.
+        // For each prefix of `changes`, keep the two latest completions, since one may be the
+        // operation itself.
         let mut last: Vec<[(u32, Option<OpId>); 2]> = vec![[(0, None); 2]];
         for &(_, ret, id) in &changes {
             let [first, second] = last[last.len() - 1];
             let new = (ret, Some(id));
             last.push(match () {
-                () if ret > first.0 || is_endless(ret) => [new, first],
+                () if ret > first.0 || is_indeterminate(ret) => [new, first],
                 () if ret > second.0 => [first, new],
                 () => [first, second],
             });
         }
         let overlapped = |id: &&OpId| {
             let (call, ret, id) = interval(id);
-            let begun = changes.partition_point(|&(begun, ..)| begun < ret);
-            last[begun]
+            let invoked = changes.partition_point(|&(invoked, ..)| invoked < ret);
+            last[invoked]
                 .iter()
                 .any(|&(end, other)| other.is_some_and(|other| other != id) && end > call)
         };

@@ -1,70 +1,81 @@
-//! Long tests: a key that is finished is judged and forgotten.
+//! Bounds the memory of long tests by checking and discarding finished keys.
 //!
-//! Linearizability is local (Herlihy & Wing, TOPLAS 1990), so the verdict is that of the whole history.
+//! Linearizability is local (Herlihy & Wing, TOPLAS 1990), so the verdict equals that for the whole
+//! history.
 
 use rustc_hash::FxHashSet;
 
 use super::{Failure, Log, Recorded, Recorder, Tested, TypedHistory, lock};
 use crate::model::SequentialModel;
 
-/// What is kept of finished keys.
+/// Summary of the keys that were already checked and discarded.
 #[derive(Default)]
 pub(super) struct Finished {
     keys: FxHashSet<String>,
     tested: Tested,
-    /// Whether some answer could have been wrong.
-    is_observed: bool,
-    /// Every later assertion repeats it: a panic in a task of its own may go unseen.
+    /// Whether some result could have been illegal.
+    is_tested: bool,
+    /// Message of an earlier failure. Every later assertion repeats it, because a panic in a
+    /// spawned task may go unnoticed.
     failure: Option<String>,
 }
 
 impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
-    /// Judges the [keys](SequentialModel::key) on which no operation will begin any more, and forgets all but their
-    /// names. A key with an operation under way is left for the next call.
+    /// Checks the [keys](SequentialModel::key) for which `is_finished` returns true, and discards
+    /// their operations. No operation may be invoked on them afterwards. A key with a pending
+    /// operation is left for the next call.
     ///
-    /// End the test with [`assert_linearizable`](Self::assert_linearizable), which judges the rest.
+    /// End the test with [`assert_linearizable`](Self::assert_linearizable), which checks the
+    /// remaining keys.
     ///
     /// # Panics
     ///
-    /// As that does, except that these keys need not have tested anything; and if a finished key was used again.
+    /// Like `assert_linearizable`, except that these keys need not have tested anything. Also
+    /// panics if a finished key was used again.
     #[track_caller]
     pub fn finish_keys<M>(&self, start: &M, is_finished: impl Fn(&str) -> bool)
     where
         M: SequentialModel<Op = Op, Ret = Ret>,
     {
-        // Clients wait meanwhile. Otherwise the test could end while a violation is neither recorded nor reported.
+        // Hold the lock during the check. Otherwise the test could end before a violation is
+        // recorded or reported.
         let mut log = lock(&self.log);
         let history = TypedHistory::of(&log.take(M::key, is_finished));
         let finished = &mut log.finished;
         finished.assert_sound::<M>(&history);
         finished.keys.extend(history.operations.iter().filter_map(|(op, _)| M::key(op)));
-        // This stays if the model panics.
-        finished.failure = Some("the judgement of finished keys has panicked".to_owned());
-        (finished.tested, finished.is_observed) =
-            match finished.and(history.judge(start, &Default::default())) {
+        // This message remains set if the model panics.
+        finished.failure = Some("the check of finished keys panicked".to_owned());
+        (finished.tested, finished.is_tested) =
+            match finished.combine(history.judge(start, &Default::default())) {
                 Ok(tested) => (tested, true),
                 Err(Failure::Untested(tested)) => (tested, false),
-                Err(failure) => finished.fail(format!("{failure}{}", self.traces(&history))),
+                Err(failure) => {
+                    finished.fail(format!("{failure}{}", self.reproduction_hints(&history)))
+                }
             };
         finished.failure = None;
     }
 }
 
 impl<Op, Ret> Log<Op, Ret> {
-    /// Takes out the operations of finished keys that have none under way.
+    /// Removes and returns the operations of finished keys that have no pending operation.
     fn take(
         &mut self,
         key: fn(&Op) -> Option<String>,
         is_finished: impl Fn(&str) -> bool,
     ) -> Vec<Recorded<Op, Ret>> {
-        let under_way = self.operations.iter().filter(|it| it.end.is_none());
-        let busy: FxHashSet<String> = under_way.filter_map(|it| key(&it.op)).collect();
-        // Each key is asked about once: the answer may change, and a key must go as a whole.
-        let mut going: FxHashSet<String> =
+        let pending = self.operations.iter().filter(|it| it.end.is_none());
+        let busy: FxHashSet<String> = pending.filter_map(|it| key(&it.op)).collect();
+        // Call `is_finished` once per key: its result may change, and a key must be removed as a
+        // whole.
+        let mut finished_keys: FxHashSet<String> =
             self.operations.iter().filter_map(|it| key(&it.op)).collect();
-        going.retain(|key| !busy.contains(key) && is_finished(key));
-        let goes = |it: &mut Recorded<Op, Ret>| key(&it.op).is_some_and(|key| going.contains(&key));
-        let taken = self.operations.extract_if(.., goes).collect();
+        finished_keys.retain(|key| !busy.contains(key) && is_finished(key));
+        let is_removed = |it: &mut Recorded<Op, Ret>| {
+            key(&it.op).is_some_and(|key| finished_keys.contains(&key))
+        };
+        let taken = self.operations.extract_if(.., is_removed).collect();
         let idle = self.idle.values().flatten().copied();
         self.processes = self.operations.iter().map(|it| it.process).chain(idle).collect();
         taken
@@ -72,8 +83,8 @@ impl<Op, Ret> Log<Op, Ret> {
 }
 
 impl Finished {
-    /// Panics if a finished key has failed, or is in this history again. Its state is forgotten, so any verdict on it
-    /// could be wrong.
+    /// Panics if the check of a finished key failed, or if `history` uses a finished key. That
+    /// key's state is discarded, so any verdict on it could be wrong.
     #[track_caller]
     pub(super) fn assert_sound<M: SequentialModel>(
         &mut self,
@@ -91,19 +102,19 @@ impl Finished {
     }
 
     #[track_caller]
-    fn fail(&mut self, why: String) -> ! {
-        panic!("{}", self.failure.insert(why))
+    fn fail(&mut self, message: String) -> ! {
+        panic!("{}", self.failure.insert(message))
     }
 
-    /// The judgement of the finished keys together with that of others.
-    pub(super) fn and(&self, judged: Result<Tested, Failure>) -> Result<Tested, Failure> {
+    /// Combines the result for the finished keys with `result`, the result for other keys.
+    pub(super) fn combine(&self, result: Result<Tested, Failure>) -> Result<Tested, Failure> {
         let sum = |more: Tested| Tested {
             answered: self.tested.answered + more.answered,
             unknown: self.tested.unknown + more.unknown,
             concurrent: self.tested.concurrent + more.concurrent,
         };
-        match judged {
-            Err(Failure::Untested(more)) if !self.is_observed => Err(Failure::Untested(sum(more))),
+        match result {
+            Err(Failure::Untested(more)) if !self.is_tested => Err(Failure::Untested(sum(more))),
             Ok(more) | Err(Failure::Untested(more)) => Ok(sum(more)),
             failure => failure,
         }
@@ -119,7 +130,8 @@ mod tests {
 
     use super::*;
 
-    /// An operation is a key, and what is written unless it reads. It returns the value.
+    /// Test model. An operation is a key and an optional value to write, and it returns the
+    /// register's value.
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
     struct Register(u8);
 
@@ -137,10 +149,10 @@ mod tests {
         }
     }
 
-    /// The result, or the first words of the panic.
+    /// Runs `f` and returns its result, or its panic message up to the first colon.
     fn caught<T>(f: impl FnOnce() -> T) -> Result<T, String> {
         catch_unwind(AssertUnwindSafe(f)).map_err(|panic| {
-            let text = panic.downcast::<String>().expect("it has words");
+            let text = panic.downcast::<String>().expect("the panic has a message");
             text.split(':').next().unwrap_or_default().to_owned()
         })
     }
@@ -149,13 +161,14 @@ mod tests {
         move |key| key.parse().is_ok_and(|key: usize| key < limit)
     }
 
-    /// In each step a client begins an operation or ends it: rightly, wrongly, or without an answer.
+    /// Runs a scripted test. In each step a client invokes an operation, or completes it with a
+    /// correct, wrong, failed or indeterminate result.
     fn verdict(steps: &[(usize, Option<u8>, u8)], finishes: bool) -> Result<Tested, String> {
         let recorder = Recorder::new();
         let (mut values, mut calls) = (vec![0; steps.len()], [None, None, None]);
-        for (step, &(client, written, luck)) in steps.iter().enumerate() {
+        for (step, &(client, written, outcome)) in steps.iter().enumerate() {
             let key = step / 10;
-            match (calls[client].take(), luck) {
+            match (calls[client].take(), outcome) {
                 (None, _) => {
                     values[key] = written.unwrap_or(values[key]);
                     let call = recorder.client(client as u64).invoke((key, written));
@@ -167,7 +180,7 @@ mod tests {
                 (Some((call, value)), _) => call.ok(value),
             }
             if finishes {
-                // A panic that nobody sees.
+                // Simulate a panic that goes unnoticed.
                 let _ = caught(|| recorder.finish_keys(&Register(0), below(key)));
             }
         }
@@ -176,7 +189,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_verdict_is_that_of_the_whole_history(
+        fn finishing_keys_does_not_change_the_verdict(
             steps in vec((0..3_usize, proptest::option::of(1..4_u8), 0..40_u8), 0..60),
         ) {
             prop_assert_eq!(verdict(&steps, true), verdict(&steps, false));
@@ -184,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_but_names_is_kept() {
+    fn operations_of_finished_keys_are_discarded() {
         let recorder = Recorder::new();
         for key in 0..100 {
             recorder.client(0).invoke((key, Some(1))).unknown();
@@ -197,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_used_again_is_no_violation_but_a_mistake() {
+    fn reusing_a_finished_key_is_a_usage_error() {
         let recorder = Recorder::new();
         recorder.client(0).invoke((7, Some(1))).ok(1);
         recorder.finish_keys(&Register(0), |_| true);

@@ -1,7 +1,8 @@
-//! The other guarantees for typed histories.
+//! Checks guarantees other than linearizability on typed histories.
 //!
-//! Sessions, staleness and convergence are about who read what was written, which a model's steps do
-//! not tell. So the test says what its operations are as reads and writes.
+//! Session guarantees, staleness and convergence depend on which write each read observed, which a
+//! model's step function does not reveal. The test therefore describes its operations as reads and
+//! writes.
 
 use std::sync::Arc;
 
@@ -10,14 +11,16 @@ use super::{Recorder, TypedHistory};
 use crate::consistency::{self, Finding, Guarantee};
 use crate::history::{Event, EventType, History, Outcome, Process, Value};
 
-/// An operation in the words of the history format: the function, such as `read` or `write`, the key,
-/// and the value: the argument as long as there is no result, and the result then.
+/// An operation in terms of the history format: the function (such as `read` or `write`), the key
+/// and the value. The value is the result if there is one, and otherwise the argument.
 pub type Words = (&'static str, Option<Value>, Value);
 
 impl<Op, Ret> TypedHistory<Op, Ret> {
-    /// The history in the words of the [models that have a name](crate::Model) and of the other
-    /// [guarantees](consistency). `words` is asked for each operation without its result, and again with
-    /// it if there is one; it leaves out an operation with `None`.
+    /// Converts to an untyped [`History`] for the [built-in models](crate::Model) and the other
+    /// [guarantees](consistency).
+    ///
+    /// `words` is called for each operation without its result, and again with the result if there
+    /// is one. If the first call returns `None`, the operation is omitted.
     pub fn in_words(&self, words: impl Fn(&Op, Option<&Ret>) -> Option<Words>) -> History {
         let mut events: Vec<Event> = Vec::with_capacity(2 * self.len());
         for (operation, (op, ret)) in self.history.operations().zip(&self.operations) {
@@ -26,39 +29,39 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
                 let event = event(index, process.clone(), kind, &Arc::from(f), value);
                 events.push(Event { key, ..event });
             };
-            let Some(asked) = words(op, None) else { continue };
-            let told = ret.as_ref().and_then(|ret| words(op, Some(ret))).unwrap_or(asked.clone());
-            push(operation.call_place().event, EventType::Invoke, asked);
-            if let Some(over) = operation.return_place() {
+            let Some(invocation) = words(op, None) else { continue };
+            let completion =
+                ret.as_ref().and_then(|ret| words(op, Some(ret))).unwrap_or(invocation.clone());
+            push(operation.call_place().event, EventType::Invoke, invocation);
+            if let Some(completed_at) = operation.return_place() {
                 let kind = match operation.outcome() {
                     Outcome::Ok => EventType::Ok,
                     Outcome::Fail => EventType::Fail,
                     Outcome::Info => EventType::Info,
                 };
-                push(over.event, kind, told);
+                push(completed_at.event, kind, completion);
             }
         }
         crate::sort::by_key(&mut events, |event| event.index);
-        History::from_events(&events).expect("processes do one thing at a time")
+        History::from_events(&events).expect("the recorder produces well-formed histories")
     }
 
-    /// What speaks against the first of these guarantees that is not kept, or that nothing put to the
-    /// test.
-    fn broken(&self, guarantees: &[Guarantee], history: &History) -> Option<String> {
+    /// Returns a message for the first guarantee that is violated, undecided or untested.
+    fn first_failure(&self, guarantees: &[Guarantee], history: &History) -> Option<String> {
         let rows = consistency::judge(history, guarantees, &consistency::Options::default());
         rows.into_iter().find_map(|row| match row.finding {
-            Finding::Held { tested: 0 } => Some(format!("nothing put {} to the test", row.promise)),
+            Finding::Held { tested: 0 } => Some(format!("no operation tested {}", row.promise)),
             Finding::Held { .. } => None,
             Finding::Violated(violation) => {
-                Some(format!("{} is broken: {}", row.promise, violation.sentence))
+                Some(format!("{} is violated: {}", row.promise, violation.sentence))
             }
-            Finding::Unknown { why } => Some(format!("{} cannot be judged: {why}", row.promise)),
+            Finding::Unknown { why } => Some(format!("{} cannot be checked: {why}", row.promise)),
         })
     }
 }
 
 impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
-    /// Panics unless the history keeps these guarantees; `words` says what its operations are, as in
+    /// Asserts that the history satisfies `guarantees`. `words` describes the operations, as in
     /// [`TypedHistory::in_words`].
     ///
     /// ```
@@ -81,7 +84,7 @@ impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
     ///
     /// # Panics
     ///
-    /// With the operations that break a guarantee, or the reason why it is not known to be kept.
+    /// If a guarantee is violated, undecided or untested. The message gives the details.
     #[track_caller]
     pub fn assert_guarantees(
         &self,
@@ -89,8 +92,8 @@ impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
         words: impl Fn(&Op, Option<&Ret>) -> Option<Words>,
     ) {
         let history = self.history();
-        if let Some(why) = history.broken(guarantees, &history.in_words(words)) {
-            panic!("{why}{}", self.traces(&history));
+        if let Some(why) = history.first_failure(guarantees, &history.in_words(words)) {
+            panic!("{why}{}", self.reproduction_hints(&history));
         }
     }
 }

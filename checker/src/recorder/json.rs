@@ -1,9 +1,10 @@
-//! Typed histories in the format of all histories, for types that serde knows.
+//! Converts typed histories to and from the common history format, using serde.
 //!
-//! What serde makes of an operation is split into a function and a value: `Op::Append(5)` is written as
-//! `"f":"Append","value":5`, and `Op::Read` as `"f":"Read","value":null`. With
-//! `#[serde(rename_all = "lowercase")]` these are the words of the models that have a name, and
-//! `rashomon check` can judge the file as well. What is neither an enum nor text has the function `op`.
+//! A serialised operation is split into a function and a value: `Op::Append(5)` is written as
+//! `"f":"Append","value":5`, and `Op::Read` as `"f":"Read","value":null`. With `#[serde(rename_all
+//! = "lowercase")]`, these can match the functions of the built-in models, so that `rashomon check`
+//! can check the file too. An operation that is neither an enum nor a string gets the function
+//! `op`.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -20,44 +21,44 @@ use crate::history::{
     jsonl, load_file,
 };
 
-/// The function of an operation that does not name one.
-const NAMELESS: &str = "op";
+/// Function name for an operation that is neither an enum nor a string.
+const DEFAULT_FUNCTION: &str = "op";
 
-/// Why a file is no history of these types.
+/// Error from reading a [`TypedHistory`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TypedError {
-    /// It is no history at all.
+    /// The file is not a valid history.
     #[error(transparent)]
     Load(#[from] LoadError),
-    /// An operation or a result is none of the type that was asked for.
-    #[error("{place}: {found} is no {expected}: {error}")]
+    /// An operation or result cannot be deserialised as the requested type.
+    #[error("{place}: {found} is not a valid {expected}: {error}")]
     Type {
-        /// The invocation or the completion.
+        /// Location of the invocation or completion.
         place: Place,
-        /// What stands there.
+        /// The recorded value, as JSON.
         found: String,
-        /// The type.
+        /// Name of the requested type.
         expected: &'static str,
-        /// What serde says.
+        /// The error from serde.
         error: serde_json::Error,
     },
 }
 
 impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
-    /// The events of the history, for the models and guarantees that judge a [`History`].
+    /// Returns the history's events, from which an untyped [`History`] can be built.
     ///
     /// # Errors
     ///
-    /// If serde cannot turn an operation or a result into JSON.
+    /// If an operation or result cannot be serialised to JSON.
     pub fn events(&self) -> Result<Vec<Event>, serde_json::Error> {
         let mut events: Vec<Event> = Vec::with_capacity(2 * self.len());
         for (operation, (op, ret)) in self.history.operations().zip(&self.operations) {
             let (f, input) = split(serde_json::to_value(op)?)?;
             let process = || Process::Client(operation.process());
-            let begun = operation.call_place().event;
-            events.push(event(begun, process(), EventType::Invoke, &f, input.clone()));
-            if let Some(over) = operation.return_place() {
+            let invoked_at = operation.call_place().event;
+            events.push(event(invoked_at, process(), EventType::Invoke, &f, input.clone()));
+            if let Some(completed_at) = operation.return_place() {
                 let kind = match operation.outcome() {
                     Outcome::Ok => EventType::Ok,
                     Outcome::Fail => EventType::Fail,
@@ -65,7 +66,7 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
                 };
                 let output = ret.as_ref().map(|ret| value(serde_json::to_value(ret)?));
                 let output = output.transpose()?.unwrap_or(input);
-                events.push(event(over.event, process(), kind, &f, output));
+                events.push(event(completed_at.event, process(), kind, &f, output));
             }
         }
         crate::sort::by_key(&mut events, |event| event.index);
@@ -75,11 +76,11 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
         Ok(events)
     }
 
-    /// Writes the history, an event on each line; `docs/history.md` describes the format.
+    /// Writes the history with one event per line. `docs/history.md` describes the format.
     ///
     /// # Errors
     ///
-    /// What the writer fails with, and what serde cannot turn into JSON.
+    /// Any error from `out`, or from serialising to JSON.
     pub fn write(&self, mut out: impl Write) -> io::Result<()> {
         for event in self.events()? {
             jsonl::write_event(&mut out, &event)?;
@@ -89,22 +90,22 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
 }
 
 impl<Op: DeserializeOwned, Ret: DeserializeOwned> TypedHistory<Op, Ret> {
-    /// Reads a history that was [written](Self::write), or recorded by anybody else in one of the
-    /// formats that `rashomon check` reads.
+    /// Reads a history that was written by [`write`](Self::write), or one in any other format that
+    /// `rashomon check` reads.
     ///
     /// # Errors
     ///
-    /// [`TypedError`] naming the file or the line that is wrong.
+    /// [`TypedError`] with the file or line that is invalid.
     pub fn read(path: impl AsRef<Path>) -> Result<Self, TypedError> {
         TypedHistory::from_history(load_file(path.as_ref(), ReadOptions::default())?.history)
     }
 
-    /// Gives the operations of a history these types. One on a key has a pair for a value, as in
-    /// `Op::Write(key, value)`.
+    /// Deserialises the operations of `history` as `Op` and `Ret`. The value of a keyed operation
+    /// is a pair, as in `Op::Write(key, value)`.
     ///
     /// # Errors
     ///
-    /// [`TypedError::Type`] naming the first line that does not fit.
+    /// [`TypedError::Type`] with the first line that cannot be deserialised.
     pub fn from_history(history: History) -> Result<Self, TypedError> {
         let typed = |operation: Operation<'_>| {
             let op = op(operation)?;
@@ -122,15 +123,15 @@ impl<Op: DeserializeOwned, Ret: DeserializeOwned> TypedHistory<Op, Ret> {
     }
 }
 
-/// The function and the value of an operation.
+/// Splits a serialised operation into its function and value.
 fn split(json: Json) -> Result<(Arc<str>, Value), serde_json::Error> {
     match json {
         Json::String(f) => Ok((f.into(), Value::Nil)),
         Json::Object(map) if map.len() == 1 => {
-            let (f, json) = map.into_iter().next().expect("there is one");
+            let (f, json) = map.into_iter().next().expect("the map has one entry");
             Ok((f.into(), value(json)?))
         }
-        json => Ok((NAMELESS.into(), value(json)?)),
+        json => Ok((DEFAULT_FUNCTION.into(), value(json)?)),
     }
 }
 
@@ -138,7 +139,7 @@ fn value(json: Json) -> Result<Value, serde_json::Error> {
     serde_json::from_value(json)
 }
 
-/// The operation that was split into a function and a value.
+/// Deserialises an operation from its function and value, reversing [`split`].
 fn op<Op: DeserializeOwned>(operation: Operation<'_>) -> Result<Op, TypedError> {
     let f = operation.f();
     let input = match operation.key() {
@@ -148,27 +149,27 @@ fn op<Op: DeserializeOwned>(operation: Operation<'_>) -> Result<Op, TypedError> 
     let bare = input.is_nil().then(|| Ok(Json::from(f)));
     let input = serde_json::to_value(input);
     let nameless =
-        (f == NAMELESS).then(|| input.as_ref().map_or(Ok(Json::Null), |it| Ok(it.clone())));
+        (f == DEFAULT_FUNCTION).then(|| input.as_ref().map_or(Ok(Json::Null), |it| Ok(it.clone())));
     let named = input.map(|input| Json::Object([(f.to_owned(), input)].into_iter().collect()));
     parse(operation.call_place(), bare.into_iter().chain([named]).chain(nameless))
 }
 
-/// The first of several spellings that is of the type; if none is, what is wrong with the last.
+/// Returns the first of `candidates` that deserialises as `T`, or the error for the last one.
 fn parse<T: DeserializeOwned>(
     place: Place,
-    spellings: impl IntoIterator<Item = Result<Json, serde_json::Error>>,
+    candidates: impl IntoIterator<Item = Result<Json, serde_json::Error>>,
 ) -> Result<T, TypedError> {
-    let (mut found, mut wrong) = (String::new(), None);
-    for spelling in spellings {
-        let parsed = spelling.and_then(|json| {
+    let (mut found, mut last_error) = (String::new(), None);
+    for candidate in candidates {
+        let parsed = candidate.and_then(|json| {
             found = json.to_string();
             serde_json::from_value(json)
         });
         match parsed {
             Ok(typed) => return Ok(typed),
-            Err(error) => wrong = Some(error),
+            Err(error) => last_error = Some(error),
         }
     }
-    let error = wrong.expect("there is a spelling");
+    let error = last_error.expect("there is at least one candidate");
     Err(TypedError::Type { place, found, expected: std::any::type_name::<T>(), error })
 }

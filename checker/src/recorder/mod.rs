@@ -1,11 +1,11 @@
-//! A recorder for tests: what clients asked, what they were answered, and in which order.
+//! Records the operations and results of clients in a test.
 //!
-//! The order in which calls are recorded is the order of events, so no clock is needed: an operation
-//! was over before another began if and only if its end was recorded before the other's beginning.
-//! Record the beginning before the request is sent, and the end after the answer has come.
+//! No clock is needed: one operation precedes another if and only if its completion was recorded
+//! before the other's invocation. Record the invocation before sending the request, and the
+//! completion after receiving the response.
 //!
-//! The classic mistake is to take a timeout for a failure: the write may still happen. Here an
-//! operation that nobody ended is *unknown*, and so is one whose future was dropped.
+//! A common mistake is to treat a timeout as a failure, although the write may still take effect.
+//! Here an operation that is never completed is *indeterminate*, as is one whose future is dropped.
 
 pub(crate) mod debug_text;
 mod evidence;
@@ -31,8 +31,8 @@ pub use guarantees::Words;
 pub use json::TypedError;
 pub use typed::{Failure, TypedHistory};
 
-/// Records what clients do, in any Rust types. Clones record into the same history; they can be sent
-/// to other threads and tasks.
+/// Records client operations and results of any Rust types. Clones share one history and can be
+/// sent to other threads and tasks.
 ///
 /// ```
 /// # use rashomon_checker::Recorder;
@@ -40,13 +40,13 @@ pub use typed::{Failure, TypedHistory};
 /// let client = recorder.client(0);
 ///
 /// let write = client.invoke("write 1");   // before the request is sent
-/// write.ok("done");                       // after the answer has come
+/// write.ok("done");                       // after the response arrives
 ///
 /// let write = client.invoke("write 2");
-/// write.fail();                           // it certainly did not happen, and never will
+/// write.fail();                           // it definitely did not take effect
 ///
 /// let write = client.invoke("write 3");
-/// drop(write);                            // unknown: it may happen at any later time, or never
+/// drop(write);                            // indeterminate: it may take effect later, or never
 ///
 /// assert_eq!(recorder.history().len(), 3);
 /// ```
@@ -56,7 +56,7 @@ pub struct Recorder<Op, Ret> {
     file: Option<SaveTo<Op, Ret>>,
 }
 
-/// Where to write a history that is a violation, and how.
+/// Path and serialiser for saving the history of a failed check.
 struct SaveTo<Op, Ret> {
     path: PathBuf,
     write: fn(&TypedHistory<Op, Ret>, &Path) -> io::Result<()>,
@@ -88,20 +88,20 @@ impl<Op, Ret> Debug for Recorder<Op, Ret> {
 }
 
 impl<Op, Ret> Recorder<Op, Ret> {
-    /// An empty history.
+    /// Creates a recorder with an empty history.
     pub fn new() -> Self {
         Recorder { log: Arc::default(), seed: None, file: None }
     }
 
-    /// Names the seed of the test, which [`assert_linearizable`](Self::assert_linearizable) tells when
-    /// it panics.
+    /// Sets the test's seed, which [`assert_linearizable`](Self::assert_linearizable) includes in
+    /// its panic message.
     #[must_use]
     pub fn with_seed(self, seed: impl Display) -> Self {
         Recorder { seed: Some(seed.to_string().into()), ..self }
     }
 
-    /// Writes the history to this file if [`assert_linearizable`](Self::assert_linearizable) panics.
-    /// Integration tests have a folder for such files in `env!("CARGO_TARGET_TMPDIR")`.
+    /// Saves the history to `path` if [`assert_linearizable`](Self::assert_linearizable) panics.
+    /// Integration tests can use the directory `env!("CARGO_TARGET_TMPDIR")`.
     #[must_use]
     pub fn save_failure_to(self, path: impl Into<PathBuf>) -> Self
     where
@@ -109,22 +109,22 @@ impl<Op, Ret> Recorder<Op, Ret> {
         Ret: Serialize,
     {
         let write = |history: &TypedHistory<Op, Ret>, path: &Path| {
-            if let Some(folder) = path.parent() {
-                std::fs::create_dir_all(folder)?;
+            if let Some(directory) = path.parent() {
+                std::fs::create_dir_all(directory)?;
             }
             history.write(BufWriter::new(File::create(path)?))
         };
         Recorder { file: Some(SaveTo { path: path.into(), write }), ..self }
     }
 
-    /// The client with this number. It may do several things at once; they are different processes of
-    /// the history then.
+    /// Returns a handle for client `id`. Its operations may overlap, in which case they are
+    /// recorded as different processes.
     pub fn client(&self, id: u64) -> Client<Op, Ret> {
         Client { log: Arc::clone(&self.log), id }
     }
 
-    /// What was recorded so far, without [finished keys](Self::finish_keys). Operations that are under way are
-    /// unknown in it.
+    /// Returns a snapshot of the history, without [finished keys](Self::finish_keys). Pending
+    /// operations appear as indeterminate.
     pub fn history(&self) -> TypedHistory<Op, Ret>
     where
         Op: Clone,
@@ -133,13 +133,14 @@ impl<Op, Ret> Recorder<Op, Ret> {
         TypedHistory::of(&lock(&self.log).operations)
     }
 
-    /// Panics unless one order of the operations explains what all clients saw, beginning with this
-    /// state; says what was tested.
+    /// Asserts that the history is linearizable from the initial state `start`, and returns
+    /// statistics on what was tested.
     ///
     /// # Panics
     ///
-    /// With the violation in words and as a drawing, the seed and the path of the history; or with the
-    /// reason why there is no answer: the search hit its limits, or no result could have been wrong.
+    /// If there is a violation, the search hits its limits, or no result could have been illegal.
+    /// The message explains the problem, draws any counterexample, and includes the seed and the
+    /// path of the saved history.
     #[track_caller]
     pub fn assert_linearizable<M>(&self, start: &M) -> Tested
     where
@@ -150,14 +151,15 @@ impl<Op, Ret> Recorder<Op, Ret> {
         let mut log = lock(&self.log);
         let history = TypedHistory::of(&log.operations);
         log.finished.assert_sound::<M>(&history);
-        match log.finished.and(history.judge(start, &Default::default())) {
+        match log.finished.combine(history.judge(start, &Default::default())) {
             Ok(tested) => tested,
-            Err(failure) => panic!("{failure}{}", self.traces(&history)),
+            Err(failure) => panic!("{failure}{}", self.reproduction_hints(&history)),
         }
     }
 
-    /// How to get at a failure again: the seed, and the file of the history, which is written now.
-    fn traces(&self, history: &TypedHistory<Op, Ret>) -> String {
+    /// Saves the history if a path is set, and returns the lines of a panic message that give the
+    /// seed and that path.
+    fn reproduction_hints(&self, history: &TypedHistory<Op, Ret>) -> String {
         let mut text = String::new();
         if let Some(seed) = &self.seed {
             let _ = write!(text, "\nseed: {seed}");
@@ -167,7 +169,7 @@ impl<Op, Ret> Recorder<Op, Ret> {
             let _ = match written {
                 Ok(()) => write!(
                     text,
-                    "\nhistory: {path}\nas a page: rashomon report {}",
+                    "\nhistory: {path}\nHTML report: rashomon report {}",
                     crate::text::quote(&path)
                 ),
                 Err(error) => write!(text, "\nthe history cannot be written to {path}: {error}"),
@@ -196,20 +198,20 @@ impl<Op, Ret> Debug for Client<Op, Ret> {
 }
 
 impl<Op, Ret> Client<Op, Ret> {
-    /// Records that an operation begins. Call it before the request is sent.
+    /// Records the invocation of `op`. Call it before the request is sent.
     pub fn invoke(&self, op: Op) -> Invocation<Op, Ret> {
         let call = lock(&self.log).invoke(self.id, op);
-        Invocation { log: Arc::clone(&self.log), client: self.id, call, is_over: false }
+        Invocation { log: Arc::clone(&self.log), client: self.id, call, is_completed: false }
     }
 }
 
-/// An operation that is under way. Dropped, its outcome is [unknown](Self::unknown).
-#[must_use = "an operation whose end is not recorded is unknown: it may have happened or not"]
+/// A pending operation. Dropping it records an [indeterminate](Self::unknown) outcome.
+#[must_use = "dropping an invocation records its outcome as indeterminate"]
 pub struct Invocation<Op, Ret> {
     log: Arc<Mutex<Log<Op, Ret>>>,
     client: u64,
     call: u64,
-    is_over: bool,
+    is_completed: bool,
 }
 
 impl<Op, Ret> Debug for Invocation<Op, Ret> {
@@ -223,42 +225,43 @@ impl<Op, Ret> Debug for Invocation<Op, Ret> {
 }
 
 impl<Op, Ret> Invocation<Op, Ret> {
-    /// It happened, and returned this.
+    /// Records that the operation succeeded and returned `ret`.
     pub fn ok(self, ret: Ret) {
         self.end(End::Ok(ret));
     }
 
-    /// It certainly did not happen, and never will: it was refused, or never sent. A timeout or a lost
-    /// connection is [unknown](Self::unknown).
+    /// Records that the operation definitely did not and will not take effect, because it was
+    /// rejected or never sent. For a timeout or a lost connection, use [`unknown`](Self::unknown).
     pub fn fail(self) {
         self.end(End::Fail);
     }
 
-    /// Nobody knows whether it happened. It may still do so at any later time.
+    /// Records an indeterminate outcome: the operation may have taken effect, or may do so at any
+    /// later time.
     pub fn unknown(self) {
         self.end(End::Unknown);
     }
 
     fn end(mut self, end: End<Ret>) {
-        self.is_over = true;
+        self.is_completed = true;
         lock(&self.log).end(self.client, self.call, end);
     }
 }
 
 impl<Op, Ret> Drop for Invocation<Op, Ret> {
     fn drop(&mut self) {
-        if !self.is_over {
+        if !self.is_completed {
             lock(&self.log).end(self.client, self.call, End::Unknown);
         }
     }
 }
 
-/// A test that panics while it records still wants its history.
+/// Locks `log`, ignoring poisoning so that the history is still available after a panic.
 fn lock<T>(log: &Mutex<T>) -> MutexGuard<'_, T> {
     log.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How an operation ended.
+/// The recorded outcome of an operation.
 #[derive(Clone, Debug)]
 enum End<Ret> {
     Ok(Ret),
@@ -266,7 +269,7 @@ enum End<Ret> {
     Unknown,
 }
 
-/// An operation, with the numbers of its events.
+/// An operation with the sequence numbers of its invocation and completion.
 #[derive(Clone, Debug)]
 struct Recorded<Op, Ret> {
     process: u64,
@@ -275,19 +278,19 @@ struct Recorded<Op, Ret> {
     end: Option<(u64, End<Ret>)>,
 }
 
-/// Everything that was recorded.
+/// Recorder state shared by all clones and clients.
 struct Log<Op, Ret> {
     events: u64,
-    /// In the order of their calls.
+    /// Operations in invocation order.
     operations: Vec<Recorded<Op, Ret>>,
-    /// The processes of each client that can begin something.
+    /// Idle processes of each client.
     idle: FxHashMap<u64, Vec<u64>>,
     processes: FxHashSet<u64>,
     finished: Finished,
 }
 
-/// By how much the processes of one client differ.
-const NEXT_PROCESS: u64 = 1000;
+/// Difference between successive process numbers of one client.
+const PROCESS_STRIDE: u64 = 1000;
 
 impl<Op, Ret> Default for Log<Op, Ret> {
     fn default() -> Self {
@@ -309,23 +312,23 @@ impl<Op, Ret> Log<Op, Ret> {
         call
     }
 
-    /// A process for the next operation of a client. That of an unknown outcome is never used again,
-    /// and so client 3 goes on as process 1003.
+    /// Returns a process for the client's next operation. A process is never reused after an
+    /// indeterminate operation, so client 3 continues as process 1003.
     fn process(&mut self, client: u64) -> u64 {
         if let Some(idle) = self.idle.get_mut(&client).and_then(Vec::pop) {
             return idle;
         }
         let mut process = client;
         while !self.processes.insert(process) {
-            process = process.wrapping_add(NEXT_PROCESS);
+            process = process.wrapping_add(PROCESS_STRIDE);
         }
         process
     }
 
     fn end(&mut self, client: u64, call: u64, end: End<Ret>) {
         let event = self.event();
-        let place = self.operations.binary_search_by_key(&call, |recorded| recorded.call);
-        let recorded = &mut self.operations[place.expect("what is under way is not forgotten")];
+        let index = self.operations.binary_search_by_key(&call, |recorded| recorded.call);
+        let recorded = &mut self.operations[index.expect("pending operations are never discarded")];
         if !matches!(end, End::Unknown) {
             self.idle.entry(client).or_default().push(recorded.process);
         }

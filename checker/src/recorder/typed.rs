@@ -1,4 +1,4 @@
-//! A history whose operations are Rust values, and what a model of one's own says of it.
+//! Histories of Rust values, and checking them against a user-defined model.
 
 use std::any::type_name;
 use std::fmt::{self, Display};
@@ -17,46 +17,51 @@ use crate::linearizability::{
 };
 use crate::model::{Call, Machine, OpWithResult, Part, SequentialModel};
 
-/// Operations and their results as Rust values, and when they were under way.
+/// A history whose operations and results are Rust values.
 #[derive(Clone, Debug)]
 pub struct TypedHistory<Op, Ret> {
-    /// Who did something and when; operations have no values there.
+    /// Processes, ranks and outcomes of the operations, without their values.
     pub(super) history: History,
-    /// By [`OpId`], each operation with its result, if it has one.
+    /// Each operation with its result, if it has one, indexed by [`OpId`].
     pub(super) operations: Vec<(Op, Option<Ret>)>,
 }
 
-/// Why a history does not pass. Its text has the whole story.
+/// The reason why a history did not pass. `Display` gives the full explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Failure {
-    /// No order explains it.
+    /// The history is not linearizable.
     Violation(Box<Explanation>),
     /// The search hit a limit.
     Undecided(Bound),
-    /// No result could have been wrong, so that nothing was tested.
+    /// No result could have been illegal, so nothing was tested.
     Untested(Tested),
 }
 
 impl Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::Violation(why) => {
-                write!(f, "not linearizable: {}\n\n{}", why.sentence(), why.drawing())
+            Failure::Violation(explanation) => {
+                write!(
+                    f,
+                    "not linearizable: {}\n\n{}",
+                    explanation.sentence(),
+                    explanation.drawing()
+                )
             }
             Failure::Undecided(bound) => {
-                write!(f, "not known to be linearizable: {bound}; Options has the limits")
+                write!(f, "not known to be linearizable: {bound}; raise the limits in `Options`")
             }
             Failure::Untested(Tested { answered: 0, unknown, .. }) => {
                 write!(
                     f,
-                    "nothing was tested: no operation was answered, and {unknown} are unknown"
+                    "nothing was tested: no operation succeeded, and {unknown} are indeterminate"
                 )
             }
             Failure::Untested(Tested { answered, .. }) => write!(
                 f,
-                "nothing was tested: {answered} operations were answered, but each answer would have \
-                 been legal in every state that the object was in; read what was written"
+                "nothing was tested: {answered} operations succeeded, but each result would have \
+                 been legal in every state that the object was in; add reads of the written values"
             ),
         }
     }
@@ -65,9 +70,9 @@ impl Display for Failure {
 impl std::error::Error for Failure {}
 
 impl<Op: Clone, Ret: Clone> TypedHistory<Op, Ret> {
-    /// These operations, which are in the order of their calls. Their events are numbered anew.
+    /// Builds a history from operations in invocation order, renumbering their events from 0.
     pub(super) fn of(all: &[Recorded<Op, Ret>]) -> Self {
-        let mut moments = Vec::with_capacity(2 * all.len());
+        let mut timeline = Vec::with_capacity(2 * all.len());
         let mut operations = Vec::with_capacity(all.len());
         for Recorded { process, op, call, end } in all {
             let (end, ret) = match end {
@@ -76,22 +81,23 @@ impl<Op: Clone, Ret: Clone> TypedHistory<Op, Ret> {
                 Some((end, End::Unknown)) => (Some((*end, EventType::Info)), None),
                 None => (None, None),
             };
-            moments.push((*call, EventType::Invoke, *process));
-            moments.extend(end.map(|(end, kind)| (end, kind, *process)));
+            timeline.push((*call, EventType::Invoke, *process));
+            timeline.extend(end.map(|(end, kind)| (end, kind, *process)));
             operations.push((op.clone(), ret));
         }
-        moments.sort_by_key(|(at, ..)| *at);
+        timeline.sort_by_key(|(at, ..)| *at);
         let f: Arc<str> = Arc::from("op");
         let event = |(index, (_, kind, process))| {
             event(index, Process::Client(process), kind, &f, Value::Nil)
         };
-        let mut events = (0..).zip(moments).map(event);
-        let history = History::from_stream(&mut events).expect("processes do one thing at a time");
+        let mut events = (0..).zip(timeline).map(event);
+        let history =
+            History::from_stream(&mut events).expect("the recorder produces well-formed histories");
         TypedHistory { history, operations }
     }
 }
 
-/// An event without a time.
+/// Creates an event without a time, key, node or error.
 pub(super) fn event(
     index: u32,
     process: Process,
@@ -115,23 +121,23 @@ pub(super) fn event(
 }
 
 impl<Op, Ret> TypedHistory<Op, Ret> {
-    /// How many operations there are.
+    /// Returns the number of operations.
     pub fn len(&self) -> usize {
         self.operations.len()
     }
 
-    /// Whether there is no operation at all.
+    /// Returns whether the history has no operations.
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()
     }
 
-    /// Decides whether one order of the operations explains what all clients saw, beginning with this
-    /// state.
+    /// Checks whether the history is linearizable from the initial state `start`.
     pub fn check<M>(&self, start: &M, options: &Options) -> Verdict
     where
         M: SequentialModel<Op = Op, Ret = Ret>,
     {
-        // Reads can be answered sooner if there is one state at a time. Mostly there is.
+        // Assume a deterministic model first, which lets the search linearize reads eagerly. Retry
+        // if that is wrong.
         let has_reads = self.operations.iter().any(|(op, _)| M::is_read(op));
         let several = Arc::new(AtomicBool::new(false));
         let examine = |one_state| {
@@ -145,12 +151,12 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         }
     }
 
-    /// Verifies an order without trusting the search that found it: it respects real time, leaves out nothing
-    /// that happened, and the model can take every step.
+    /// Verifies `witness` independently of the search. It must respect real-time order, include
+    /// every successful operation, and be legal in the model.
     ///
     /// # Errors
     ///
-    /// [`CertificateError`] saying what is wrong with the order.
+    /// [`CertificateError`] describing why the witness is invalid.
     pub fn certify<M>(&self, start: &M, witness: &Witness) -> Result<(), CertificateError>
     where
         M: SequentialModel<Op = Op, Ret = Ret>,
@@ -158,16 +164,17 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         self.replay(start, witness).map(|_| ())
     }
 
-    /// Checks the history, verifies the order that was found, and says what that tested.
+    /// Checks the history, verifies the witness, and returns statistics on what was tested.
     ///
     /// # Errors
     ///
-    /// [`Failure`] if no order explains the history, if that is not known, or if no result could have
-    /// been wrong.
+    /// [`Failure`] if the history is not linearizable, the check is undecided, or no result could
+    /// have been illegal.
     ///
     /// # Panics
     ///
-    /// If the verifier refuses the order, which is a bug in this crate or in the model's facts.
+    /// If the verifier rejects the witness, which indicates a bug in this crate or a wrong hint in
+    /// the model.
     pub fn judge<M>(&self, start: &M, options: &Options) -> Result<Tested, Failure>
     where
         M: SequentialModel<Op = Op, Ret = Ret>,
@@ -178,22 +185,22 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
             Verdict::Unknown(bound) => return Err(Failure::Undecided(bound)),
         };
         let replay = self.replay(start, &witness);
-        let replay = replay.unwrap_or_else(|error| panic!("the order found is refused: {error}"));
+        let replay = replay.unwrap_or_else(|error| panic!("the witness is invalid: {error}"));
         let (tested, is_observed) = replay.evidence();
         if is_observed { Ok(tested) } else { Err(Failure::Untested(tested)) }
     }
 
-    /// Panics unless [`judge`](Self::judge) finds nothing wrong.
+    /// Asserts that [`judge`](Self::judge) succeeds with the default options.
     ///
     /// # Panics
     ///
-    /// With the text of the [`Failure`].
+    /// With the message of the [`Failure`] if it does not.
     #[track_caller]
     pub fn assert_linearizable<M>(&self, start: &M) -> Tested
     where
         M: SequentialModel<Op = Op, Ret = Ret>,
     {
-        // No closure: the panic is to name the caller's line.
+        // Panic outside a closure, so that `track_caller` reports the caller's line.
         match self.judge(start, &Options::default()) {
             Ok(tested) => tested,
             Err(failure) => panic!("{failure}"),
@@ -208,14 +215,14 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
     where
         M: SequentialModel<Op = Op, Ret = Ret>,
     {
-        let happened = self.history.operations().filter(|it| it.outcome() != Outcome::Fail);
-        let calls = happened.map(|it| (it.id(), it.call(), it.ret()));
+        let not_failed = self.history.operations().filter(|it| it.outcome() != Outcome::Fail);
+        let calls = not_failed.map(|it| (it.id(), it.call(), it.ret()));
         let mut replay = Replay::new(start, self);
         verify(&witness.order, calls, |id| replay.step(id))?;
         Ok(replay)
     }
 
-    /// The history by object.
+    /// Splits the history into one part per object.
     pub(crate) fn parts<'a, M>(
         &self,
         start: &M,
@@ -228,8 +235,8 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         let mut objects: IndexMap<Option<String>, Object<M>, FxBuildHasher> = IndexMap::default();
         for operation in self.history.operations() {
             let (op, ret) = &self.operations[operation.id().0 as usize];
-            let says_nothing = ret.is_none() && M::is_read(op);
-            if operation.outcome() == Outcome::Fail || says_nothing {
+            let is_indeterminate_read = ret.is_none() && M::is_read(op);
+            if operation.outcome() == Outcome::Fail || is_indeterminate_read {
                 continue;
             }
             let object = objects.entry(M::key(op)).or_default();
@@ -247,11 +254,11 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
     }
 }
 
-/// The operations on one object, equal ones under one number.
+/// The operations on one object. Equal operations share a number.
 struct Object<M: SequentialModel> {
     operations: Vec<OpWithResult<M>>,
-    /// The numbers from [`COMPARED`] on, by a hash of the [`Debug`](fmt::Debug) text. Unequal operations with one
-    /// hash take the next free key.
+    /// Operation numbers from [`LINEAR_SCAN_LIMIT`] up, keyed by a hash of the
+    /// [`Debug`](fmt::Debug) text. Collisions are resolved by linear probing.
     numbers: FxHashMap<u64, u32>,
     calls: Vec<Call<u32>>,
 }
@@ -265,11 +272,11 @@ impl<M: SequentialModel> Default for Object<M> {
 impl<M: SequentialModel> Object<M> {
     fn number(&mut self, op: &M::Op, ret: Option<&M::Ret>) -> u32 {
         let is_equal = |known: &OpWithResult<M>| known.0 == *op && known.1.as_ref() == ret;
-        if let Some(number) = self.operations.iter().take(COMPARED).position(is_equal) {
+        if let Some(number) = self.operations.iter().take(LINEAR_SCAN_LIMIT).position(is_equal) {
             return number as u32;
         }
         let new = self.operations.len() as u32;
-        if self.operations.len() >= COMPARED {
+        if self.operations.len() >= LINEAR_SCAN_LIMIT {
             let mut key = debug_text::hash(&(op, ret));
             while let Some(&number) = self.numbers.get(&key) {
                 if is_equal(&self.operations[number as usize]) {
@@ -284,22 +291,23 @@ impl<M: SequentialModel> Object<M> {
     }
 }
 
-/// How many of the first distinct operations are found by comparison, which is faster than formatting one.
-const COMPARED: usize = 16;
+/// Number of distinct operations that are looked up by direct comparison, which is faster than
+/// formatting one to hash it.
+const LINEAR_SCAN_LIMIT: usize = 16;
 
-/// The name of a type without the modules that it is in.
+/// Returns the name of `M` without its module path and type parameters.
 fn name<M>() -> String {
     let full = type_name::<M>();
     let plain = full.split('<').next().unwrap_or(full);
     plain.rsplit("::").next().unwrap_or(plain).to_owned()
 }
 
-/// Whether an operation may never have ended.
-pub(super) fn is_endless(ret: u32) -> bool {
+/// Returns whether `ret` is the completion rank of an indeterminate operation.
+pub(super) fn is_indeterminate(ret: u32) -> bool {
     ret == NEVER
 }
 
-/// The position of an operation.
+/// Converts an operation id to a vector index.
 pub(super) fn index(id: OpId) -> usize {
     id.0 as usize
 }
@@ -337,9 +345,9 @@ mod tests {
         assert_eq!(object.number(&Opaque(39), None), 40);
     }
 
-    /// The example `fuzz` tries as many as one likes.
+    /// The `fuzz` example runs the same check on any number of seeds.
     #[test]
-    fn random_models_are_judged_by_the_definition() {
+    fn verdicts_on_random_models_match_the_definition() {
         const CASES: u64 = cases(5_000);
         let valid = (0..CASES).filter(|&seed| machines::hold(seed)).count() as u64;
         assert!(valid > CASES / 4 && CASES - valid > CASES / 4, "{valid} of {CASES} are valid");
