@@ -1,8 +1,7 @@
-//! A judge for tests of concurrent systems: is there one order of what clients did that explains what
-//! they saw?
+//! A linearizability and consistency checker for tests of concurrent and distributed systems.
 //!
-//! A test records what its clients do, and says in a few lines of Rust what the system promises when one
-//! operation happens at a time. That is all:
+//! A test records its clients' operations and provides a sequential model of the system. The
+//! checker then searches for an order of the operations that explains all results:
 //!
 //! ```
 //! use std::sync::{Arc, Mutex};
@@ -10,7 +9,7 @@
 //!
 //! use rashomon_checker::{Recorder, SequentialModel};
 //!
-//! /// What the system promises: a log; an append returns the new length.
+//! /// Sequential model of a log whose append returns the new length.
 //! #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 //! struct Log(Vec<u64>);
 //!
@@ -30,7 +29,7 @@
 //!     type Op = Op;
 //!     type Ret = Ret;
 //!
-//!     /// All states after `op` returned `ret`: none if it cannot. Nobody knows what `None` returned.
+//!     /// Returns the possible states after `op` returned `ret`, which is `None` if indeterminate.
 //!     fn step(&self, op: &Op, ret: Option<&Ret>) -> Vec<Log> {
 //!         let mut next = self.clone();
 //!         let returned = match op {
@@ -44,7 +43,7 @@
 //!     }
 //! }
 //!
-//! // The system under test; yours is larger.
+//! // A stand-in for the system under test.
 //! let system = Arc::new(Mutex::new(Vec::new()));
 //!
 //! let recorder = Recorder::new();
@@ -58,7 +57,7 @@
 //!                 entries.push(10 * id + round);
 //!                 entries.len()
 //!             };
-//!             call.ok(Ret::Length(length)); // after the answer; `call.unknown()` if none came
+//!             call.ok(Ret::Length(length)); // after the response; `call.unknown()` on a timeout
 //!
 //!             let call = client.invoke(Op::Read);
 //!             let entries = system.lock().unwrap().clone();
@@ -71,8 +70,8 @@
 //! recorder.assert_linearizable(&Log::default());
 //! ```
 //!
-//! If there is no such order, the test panics with the few operations that show it, the states in which
-//! the system could have been, and results that would have been right:
+//! If there is no such order, the test panics with a minimal counterexample, the possible states of
+//! the system, and the results that would have been legal:
 //!
 //! ```text
 //! not linearizable: process 2 did Read, which returned Entries([1]) (event 7), and no order of the 3
@@ -80,37 +79,40 @@
 //! returned Entries([1, 2]).
 //!
 //! process 1  |- Append(1) -> Length(1) -|  |- Append(2) -> Length(2) -|
-//! process 2                                                              |= Read -> Entries([1]) =|  <- cannot be placed
+//! process 2                                                              |= Read -> Entries([1]) =|  <- cannot be linearized
 //! ```
 //!
-//! # At home in simulators
+//! # Use in simulators
 //!
-//! Nothing here starts a thread, reads a clock or writes a file unless it is asked to. So a test can be
-//! judged inside turmoil, madsim and shuttle, and the same seed has the same verdict everywhere. A check is
-//! limited by [steps](linearizability::Limit::Steps), not by time. Programs that judge large histories
-//! enable the feature `parallel` to use all cores.
+//! By default this crate starts no threads, reads no clock and writes no files. Checks can therefore
+//! run inside turmoil, madsim and shuttle, and a seed gives the same verdict on every machine. A
+//! check is limited by [steps](linearizability::Limit::Steps), not by time. For large histories,
+//! enable the `parallel` feature to use all cores.
 //!
-//! # What is here
+//! # Modules
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | [`verdict`] | checks a file as `rashomon check` does: a [`Spec`] and a history go in, a [`Report`] comes out |
-//! | [`recorder`] | records typed operations, and judges them by a [`SequentialModel`] |
-//! | [`history`] | histories in files: Jepsen's EDN, JSON and others |
-//! | [`model`] | the models that have a name, such as [`Model::Register`]; their engines are much faster |
-//! | [`linearizability`] | the check, its limits, and the verifier of its answers |
-//! | [`online`] | judges a history while it grows |
+//! | [`verdict`] | checks a file as `rashomon check` does: takes a [`Spec`] and a history, returns a [`Report`] |
+//! | [`recorder`] | records typed operations and checks them against a [`SequentialModel`] |
+//! | [`history`] | events, operations and file formats: Jepsen's EDN, JSON and others |
+//! | [`model`] | built-in models, such as [`Model::Register`], which have much faster engines |
+//! | [`linearizability`] | the linearizability check, its limits, and the witness verifier |
+//! | [`online`] | checks a history incrementally while it is recorded |
 //! | [`consistency`] | other guarantees: sessions, causality, convergence |
 //! | [`collections`] | banks, sets, queues, logs, leases and watches |
 //! | [`transactions`] | isolation levels |
-//! | [`explain`] | violations as data |
+//! | [`explain`] | structured explanations of violations |
+//! | [`text`] | escapes text for terminals and quotes it for shells |
+//! | `program` | runs external models and workloads over JSON lines; needs the `program` feature |
 //!
 //! # Dependencies
 //!
-//! Few, and none with a runtime: `serde` and `serde_json` for histories in files, `thiserror` for errors,
-//! `indexmap`, `rustc-hash` and `petgraph` for the searches, `memchr` and `crc32fast` for reading large
-//! files, and `strsim` for suggestions. Features add more: `parallel` adds `rayon`, `packed` adds `flate2` and
-//! `ruzstd`, and `stream` adds `tempfile`.
+//! No async runtime is required. The crate uses `serde`, `serde_json` and `csv` for history files,
+//! `thiserror` for errors, `indexmap`, `rustc-hash` and `petgraph` for the searches, `memchr` and
+//! `crc32fast` for reading large files, and `strsim` for suggestions. The `parallel` feature adds
+//! `rayon`, `packed` adds `flate2` and `ruzstd`, `stream` adds `tempfile`, and `program` adds
+//! `rustix` and `tempfile`.
 
 pub mod collections;
 pub mod consistency;
@@ -144,7 +146,7 @@ mod machines;
 #[cfg(test)]
 #[path = "../tests/support/structures.rs"]
 mod structures;
-/// The generators of the integration tests, for tests of what is private.
+/// History generators from the integration tests, shared with the unit tests.
 #[cfg(test)]
 #[path = "../tests/support/mod.rs"]
 mod support;

@@ -1,6 +1,7 @@
-//! Programs in any language that exchange JSON lines with us, such as a user's model or workload.
+//! Runs external programs, such as a user's model or workload, and exchanges JSON lines with them.
 //!
-//! A program that exits, hangs or prints nonsense gives a [`ProgramError`] with the end of its standard error.
+//! If a program exits, hangs or prints invalid output, the resulting [`ProgramError`] includes the
+//! end of its standard error.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
@@ -13,25 +14,25 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-/// How long a program may take for an answer.
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
-/// The same for its first answer, before which it may be compiled.
-const START_LIMIT: Duration = Duration::from_secs(60);
-/// How long a program that has closed its output may take to exit.
-const EXIT_LIMIT: Duration = Duration::from_secs(1);
-/// The most output that may wait to be read as lines, in bytes.
-const OUTPUT_MAX: usize = 64 << 20;
-/// How many lines of standard error, and how many characters of a line, an error shows.
+/// Timeout for each response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for the first response, which may include compiling the program.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time to wait for a program to exit after it has closed its standard output.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum length of an output line, in bytes.
+const MAX_LINE_BYTES: usize = 64 << 20;
+/// Maximum number of standard error lines, and of characters per line, shown in an error.
 const LINES_SHOWN: usize = 12;
 const CHARACTERS_SHOWN: usize = 300;
 
-/// Why a program cannot be used.
+/// Error from starting or communicating with an external program.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ProgramError(String);
 
 impl ProgramError {
-    /// Adds the request that the program was answering.
+    /// Appends the request that was being handled to the message.
     #[must_use]
     pub fn while_answering(self, request: &str) -> Self {
         ProgramError(format!("{}\nthe request was: {}", self.0, shortened(request)))
@@ -41,7 +42,7 @@ impl ProgramError {
 /// A running program. Dropping it kills its process group.
 #[derive(Debug)]
 pub struct Program {
-    /// How errors call it.
+    /// Description of the program for error messages.
     title: String,
     child: Child,
     input: ChildStdin,
@@ -49,14 +50,14 @@ pub struct Program {
     errors: File,
     unsent: Vec<u8>,
     received: Vec<u8>,
-    /// Where the next line begins in `received`.
+    /// Offset of the next line in `received`.
     start: usize,
-    limit: Duration,
+    timeout: Duration,
 }
 
 impl Program {
-    /// Runs `command` by the shell in `directory`. Errors call it "the `role` program". Its standard error goes to
-    /// the file `log`, or else to a temporary file.
+    /// Runs `command` with the shell in `directory`. Error messages refer to it as "the `role`
+    /// program". Its standard error goes to the file `log`, or else to a temporary file.
     ///
     /// # Errors
     /// When the shell cannot be started, or the file cannot be created.
@@ -71,16 +72,17 @@ impl Program {
             let open = |path| File::options().read(true).append(true).create(true).open(path);
             let errors = log.map_or_else(tempfile::tempfile, open)?;
             let mut shell = Command::new("/bin/sh");
-            // In a group of its own, it does not get the terminal's Ctrl-C, after which it is still needed.
+            // A separate process group shields the program from Ctrl-C, since it is still needed
+            // afterwards.
             shell.args(["-c", command]).current_dir(directory).process_group(0);
             shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
             let mut child = shell.spawn()?;
             let pipes = child.stdin.take().zip(child.stdout.take());
             let (input, output) = pipes.ok_or(ErrorKind::BrokenPipe)?;
             let (title, unsent, received) = (title.clone(), Vec::new(), Vec::new());
-            let (start, limit) = (0, START_LIMIT);
+            let (start, timeout) = (0, START_TIMEOUT);
             let program =
-                Program { title, child, input, output, errors, unsent, received, start, limit };
+                Program { title, child, input, output, errors, unsent, received, start, timeout };
             rustix::io::ioctl_fionbio(&program.input, true)?;
             Ok(program)
         };
@@ -104,22 +106,24 @@ impl Program {
             if let Some(end) = memchr::memchr(b'\n', &waiting[searched..]) {
                 let line = String::from_utf8_lossy(&waiting[..searched + end]).into_owned();
                 self.start += searched + end + 1;
-                self.limit = ANSWER_LIMIT;
+                self.timeout = RESPONSE_TIMEOUT;
                 return Ok(line);
             }
             searched = waiting.len();
-            if searched > OUTPUT_MAX {
-                return Err(self.error(&format!("printed a line over {} MiB", OUTPUT_MAX >> 20)));
+            if searched > MAX_LINE_BYTES {
+                return Err(
+                    self.error(&format!("printed a line over {} MiB", MAX_LINE_BYTES >> 20))
+                );
             }
             self.received.drain(..std::mem::take(&mut self.start));
-            let deadline = *deadline.get_or_insert_with(|| Instant::now() + self.limit);
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + self.timeout);
             match self.transfer(deadline) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::TimedOut => {
-                    let seconds = self.limit.as_secs();
+                    let seconds = self.timeout.as_secs();
                     return Err(self.error(&format!(
-                        "did not answer within {seconds} s; it must print one line for each request, and flush it"
+                        "did not respond within {seconds} s; it must print one line for each request, and flush it"
                     )));
                 }
                 Err(_) => return Err(self.exit_error()),
@@ -127,26 +131,27 @@ impl Program {
         }
     }
 
-    /// Checks that the program has printed no more lines than were received.
+    /// Checks that no unread output is buffered.
     ///
     /// # Errors
-    /// When it has. Such a line would be taken for the next answer.
+    /// If the program printed extra output, which would be mistaken for the next response.
     pub fn expect_silence(&mut self) -> Result<(), ProgramError> {
         if self.start == self.received.len() {
             return Ok(());
         }
         let extra = shortened(&String::from_utf8_lossy(&self.received[self.start..]));
         Err(self.error(&format!(
-            "printed {extra:?}, which answers no request; other output belongs on standard error"
+            "printed {extra:?}, which is not a response to any request; other output belongs on standard error"
         )))
     }
 
-    /// Returns the error for an answer `line` that does not have the `expected` form.
+    /// Returns the error for a response `line` that does not have the `expected` form.
     pub fn wrong_answer(&self, line: &str, expected: &str) -> ProgramError {
         self.error(&format!("answered {:?}; expected {expected}", shortened(line)))
     }
 
-    /// Returns an error that names the program, says `what` it did, and shows the end of its standard error.
+    /// Returns an error with the program's name, the description `what`, and the end of its
+    /// standard error.
     pub fn error(&self, what: &str) -> ProgramError {
         let length = self.errors.metadata().map_or(0, |file| file.len());
         let mut tail = vec![0; length.min(16 << 10) as usize];
@@ -164,13 +169,14 @@ impl Program {
         ProgramError(message)
     }
 
-    /// Writes what the pipe takes, and waits until there is output or more room.
+    /// Writes as much queued input as the pipe accepts, waits until a pipe is ready, and reads any
+    /// output.
     fn transfer(&mut self, deadline: Instant) -> io::Result<()> {
         if !self.unsent.is_empty() {
             match self.input.write(&self.unsent) {
                 Ok(count) => drop(self.unsent.drain(..count)),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                // What it printed before it exited may say more.
+                // Keep reading: the output printed before the program exited may explain why.
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => self.unsent.clear(),
                 Err(error) => return Err(error),
             }
@@ -194,7 +200,7 @@ impl Program {
 
     fn exit_error(&mut self) -> ProgramError {
         let began = Instant::now();
-        while began.elapsed() < EXIT_LIMIT {
+        while began.elapsed() < EXIT_TIMEOUT {
             if let Ok(Some(status)) = self.child.try_wait() {
                 return self.error(&format!("ended with {status}"));
             }
@@ -206,7 +212,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // An error means that the group is empty.
+        // An error only means that the process group has already exited.
         let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
         let _ = self.child.wait();
     }
@@ -234,7 +240,7 @@ mod tests {
 
     #[test]
     fn every_failure_names_the_program_and_shows_its_standard_error() {
-        for (command, words) in [
+        for (command, expected) in [
             (
                 "echo oops >&2; exit 3",
                 "ended with exit status: 3\nits standard error ends with:\n  oops",
@@ -247,15 +253,15 @@ mod tests {
             program.send("{}");
             let error = program.receive().unwrap_err().to_string();
             assert!(error.starts_with(&format!("the model program `{command}` ")), "{error}");
-            assert!(error.contains(words), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 
     #[test]
-    fn a_program_that_hangs_is_given_up() {
+    fn a_hanging_program_times_out() {
         let mut program = start("sleep 60");
-        program.limit = Duration::from_millis(50);
+        program.timeout = Duration::from_millis(50);
         program.send(&"x".repeat(1 << 20));
-        assert!(program.receive().unwrap_err().to_string().contains("did not answer within"));
+        assert!(program.receive().unwrap_err().to_string().contains("did not respond within"));
     }
 }

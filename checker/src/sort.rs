@@ -18,7 +18,7 @@ pub(crate) fn by_key<T, K: Into<u64>>(items: &mut [T], key: impl Fn(&T) -> K) {
 fn permute(mut keys: Vec<(u64, usize)>, swap: &mut dyn FnMut(usize, usize)) {
     keys.sort_unstable();
     for start in 0..keys.len() {
-        // Follows one cycle of the permutation. A finished position names itself as its source.
+        // Follow one cycle of the permutation. A finished position is marked as its own source.
         let mut position = start;
         loop {
             let source = std::mem::replace(&mut keys[position].1, position);
@@ -37,12 +37,12 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     #[test]
-    fn it_agrees_with_the_standard_stable_sort() {
+    fn matches_the_standard_stable_sort() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for length in 0..200 {
-            let most = rng.random_range(1..=length + 1);
+            let key_range = rng.random_range(1..=length + 1);
             let mut items: Vec<(u32, u32)> =
-                (0..length).map(|index| (rng.random_range(0..most), index)).collect();
+                (0..length).map(|index| (rng.random_range(0..key_range), index)).collect();
             let mut expected = items.clone();
             expected.sort_by_key(|item| item.0);
             super::by_key(&mut items, |item| item.0);

@@ -1,4 +1,4 @@
-//! Escapes text from histories, nodes and file names before people see it or paste it into a shell.
+//! Escapes untrusted text from histories, nodes and file names for terminals and shells.
 
 use std::borrow::Cow;
 use std::fmt::{Display, Write};
@@ -71,7 +71,7 @@ pub fn quote(word: impl Display) -> String {
     quoted + "'"
 }
 
-/// Values with at most this many characters are shown whole.
+/// Maximum number of characters for a value to be shown in full.
 pub(crate) const SHOWN_MAX: usize = 80;
 
 /// Describes how the printed collection `value` differs from `base`, as in `the same with 7, without 3, 4`.

@@ -1,20 +1,22 @@
-//! All cores with the feature `parallel`, and the caller's thread alone without it.
+//! Parallel helpers. They use all cores with the `parallel` feature, and the calling thread
+//! otherwise.
 //!
-//! Simulators such as madsim, loom and shuttle refuse threads that they did not start, so a library
-//! for tests starts none of its own accord.
+//! Simulators such as madsim, loom and shuttle do not support threads that they did not start, so
+//! this crate starts none by default.
 //!
-//! What a pool does with its work is compiled once, and not for every kind of work.
+//! `for_each` takes a trait object so that rayon's code is compiled once, not for every closure
+//! type.
 
 #[cfg(feature = "parallel")]
 mod pool {
     use rayon::prelude::*;
 
-    /// Does something with every number below `count`.
+    /// Calls `work` for each index in `0..count`, in parallel.
     pub(super) fn for_each(count: usize, work: &(dyn Fn(usize) + Sync)) {
         (0..count).into_par_iter().with_max_len(1).for_each(work);
     }
 
-    /// Does two things at once.
+    /// Runs two closures, potentially in parallel, and returns both results.
     pub(crate) fn join<A: Send, B: Send>(
         one: impl FnOnce() -> A + Send,
         other: impl FnOnce() -> B + Send,
@@ -22,7 +24,7 @@ mod pool {
         rayon::join(one, other)
     }
 
-    /// Sorts by a key.
+    /// Sorts `items` by `key` in parallel. The sort is unstable.
     pub(crate) fn sort_by_key<T: Send, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K + Sync) {
         items.par_sort_unstable_by_key(key);
     }
@@ -36,7 +38,7 @@ mod pool {
         }
     }
 
-    /// How many threads there are.
+    /// Returns the number of worker threads.
     pub(crate) fn count() -> usize {
         rayon::current_num_threads()
     }
@@ -44,7 +46,7 @@ mod pool {
 
 #[cfg(not(feature = "parallel"))]
 mod pool {
-    /// Does something with every number below `count`.
+    /// Calls `work` for each index in `0..count`, in order.
     pub(super) fn for_each(count: usize, work: &(dyn Fn(usize) + Sync)) {
         (0..count).for_each(work);
     }
@@ -55,7 +57,7 @@ mod pool {
         work()
     }
 
-    /// Does two things, one after the other.
+    /// Runs two closures in sequence and returns both results.
     pub(crate) fn join<A: Send, B: Send>(
         one: impl FnOnce() -> A + Send,
         other: impl FnOnce() -> B + Send,
@@ -63,12 +65,12 @@ mod pool {
         (one(), other())
     }
 
-    /// Sorts by a key.
+    /// Sorts `items` by `key`. The sort is unstable.
     pub(crate) fn sort_by_key<T: Send, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K + Sync) {
         items.sort_unstable_by_key(key);
     }
 
-    /// How many threads there are.
+    /// Returns the number of worker threads, which is always 1.
     pub(crate) fn count() -> usize {
         1
     }
@@ -80,12 +82,12 @@ use std::sync::Mutex;
 pub(crate) use pool::on_one_core;
 pub(crate) use pool::{count, join, sort_by_key};
 
-/// What a function makes of all items, in their order.
+/// Applies `f` to all items, in parallel if enabled, and returns the results in order.
 pub(crate) fn map<T: Sync, R: Send>(items: &[T], f: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    let made: Vec<Mutex<Option<R>>> = items.iter().map(|_| Mutex::new(None)).collect();
-    pool::for_each(items.len(), &|number| {
-        let result = f(&items[number]);
-        *made[number].lock().expect("nobody else has it") = Some(result);
+    let results: Vec<Mutex<Option<R>>> = items.iter().map(|_| Mutex::new(None)).collect();
+    pool::for_each(items.len(), &|index| {
+        let result = f(&items[index]);
+        *results[index].lock().expect("each slot is locked only once") = Some(result);
     });
-    made.into_iter().filter_map(|made| made.into_inner().expect("nobody panicked")).collect()
+    results.into_iter().filter_map(|slot| slot.into_inner().expect("no worker panicked")).collect()
 }
