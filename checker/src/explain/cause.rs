@@ -1,7 +1,7 @@
-//! The kinds of violation that have a name.
+//! Named kinds of linearizability violation.
 //!
-//! A name is given only where the operations at hand prove it; everything else is
-//! [`Cause::NoOrder`], and the minimal sub-history has to speak for itself.
+//! A cause is assigned only if specific operations prove it. Every other violation is
+//! [`Cause::NoOrder`], and is explained by its minimal counterexample alone.
 
 use std::fmt;
 
@@ -10,37 +10,38 @@ use serde::{Deserialize, Serialize};
 use crate::history::OpId;
 use crate::model::Call;
 
-/// What kind of violation it is.
+/// The kind of a linearizability violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Cause {
-    /// A value was returned that nobody wrote.
+    /// An operation returned a value that was never written.
     ValueFromNowhere,
-    /// A value was returned before anybody began to write it.
+    /// An operation returned a value before the write of that value was invoked.
     ValueFromTheFuture,
-    /// A value was returned whose only writes certainly failed.
+    /// An operation returned a value that only failed writes tried to write.
     ReadOfFailedWrite,
-    /// A value was returned although another had replaced it before, for good.
+    /// An operation returned a value that had already been overwritten, and could not have been
+    /// restored.
     StaleRead,
-    /// An acknowledged update is gone: a later operation saw the state without it.
+    /// An acknowledged update was lost: a later operation observed the state without it.
     LostUpdate,
-    /// An update took effect more often than it was made.
+    /// An update took effect more times than it was invoked.
     DuplicateEffect,
-    /// Two updates took effect in another order than they were made in.
+    /// Two updates took effect in the opposite of their real-time order.
     OutOfOrder,
-    /// Two values would each have to come before the other.
+    /// Each of two values would have to be written before the other.
     OrderCycle,
-    /// A lock was granted twice with no release between.
+    /// A lock was granted twice with no release in between.
     TwoOwners,
-    /// A lock was released that nobody could hold.
+    /// A lock was released when no process could have held it.
     NotHeld,
-    /// No order fits, for no simpler reason.
+    /// No valid order exists, and none of the more specific causes could be proved.
     NoOrder,
 }
 
 impl Cause {
-    /// The short name used in reports and data: `stale-read`, `lost-update`, …
+    /// Returns the name used in reports and JSON, such as `stale-read` or `lost-update`.
     pub fn as_str(self) -> &'static str {
         match self {
             Cause::ValueFromNowhere => "value-from-nowhere",
@@ -64,54 +65,58 @@ impl fmt::Display for Cause {
     }
 }
 
-/// The operations from which a cause may be proved.
+/// The operations from which a model tries to diagnose the cause of a violation.
 #[derive(Debug)]
 pub struct Case<'a, O> {
-    /// Everything invoked before the stuck operation completed, by invocation; what was pending
-    /// then never returns.
+    /// Operations invoked before `stuck` completed, in invocation order. Those still pending at
+    /// that point are treated as indeterminate.
     pub calls: &'a [Call<O>],
-    /// Everything, also what came later.
+    /// All operations that did not fail, including those invoked after `stuck` completed.
     pub all: &'a [Call<O>],
-    /// What certainly did not happen.
+    /// Operations that failed, and so did not take effect.
     pub failed: &'a [Call<O>],
-    /// The operation that cannot be placed.
+    /// The operation that cannot be linearized.
     pub stuck: &'a Call<O>,
-    /// Whether the calls begin at the beginning; otherwise at some instant at which it is certain how
-    /// things stood, with at most one operation before that which brings that about.
+    /// Whether `calls` starts at the beginning of the history. If `false`, it starts at a later
+    /// point where the state is known, preceded by at most one operation that produces that state.
     pub whole: bool,
 }
 
-/// What an operation contributes to a proof.
+/// The role of an operation in the proof of a [`Cause`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Role {
-    /// The operation that cannot be placed.
+    /// The operation that cannot be linearized. The other roles call it the *marked* operation.
     Unplaced,
-    /// It made what the unplaced operation saw, and was the last that could have.
+    /// The last operation that could have written the value that the marked operation observed.
     Made,
-    /// It saw the same, and so shows that it had been made by then.
+    /// An operation that observed the same value, which shows that the value had been written by
+    /// then.
     Saw,
-    /// It replaced what had been made earlier, and so shows that nobody saw that any more.
+    /// An update that overwrote earlier writes of the value, so that they could not be observed
+    /// afterwards.
     Cleared,
-    /// It replaced what the unplaced operation saw, or saw something newer.
+    /// An operation that overwrote the value that the marked operation observed, or observed a
+    /// newer one.
     Newer,
-    /// It too found the value that the unplaced operation found, and took it away.
+    /// A compare-and-set that matched and replaced the same value as the marked operation.
     Took,
-    /// It is an update that the unplaced operation did not see.
+    /// An update that the marked operation did not observe.
     Missed,
-    /// It tried to make what the unplaced operation saw, and failed.
+    /// A failed write of the value that the marked operation observed.
     Failed,
-    /// It made what the unplaced operation saw, but began only later.
+    /// A write of the value that the marked operation observed, invoked after that operation
+    /// completed.
     Later,
-    /// It did the same as the unplaced operation, which can be done only once at a time.
+    /// A second acquire or release of a lock, which conflicts with the marked one.
     Same,
-    /// It is the other side: of a value that must come both before and after, or of a pair.
+    /// An operation on the other value of an order cycle, or the opposite lock operation.
     Other,
 }
 
 impl Role {
-    /// The name, as it stands in data: `unplaced`, `made`, `newer`, …
+    /// Returns the name used in JSON, such as `unplaced`, `made` or `newer`.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::Unplaced => "unplaced",
@@ -129,26 +134,27 @@ impl Role {
     }
 }
 
-/// One operation of a proof.
+/// An operation in a proof, with its role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// The operation.
+    /// ID of the operation.
     pub operation: OpId,
-    /// What it contributes.
+    /// The operation's role in the proof.
     pub role: Role,
 }
 
-/// A proven cause.
+/// A cause of a violation, with its proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What it is.
+    /// The kind of violation.
     pub cause: Cause,
-    /// What proves it.
+    /// The operations that prove the cause.
     pub proof: Vec<Evidence>,
 }
 
 impl Finding {
-    /// A cause with the operations that prove it beside the unplaced one.
+    /// Creates a finding whose proof is `evidence` followed by `unplaced`, the operation that
+    /// cannot be linearized.
     pub(super) fn new(
         cause: Cause,
         evidence: impl IntoIterator<Item = (OpId, Role)>,

@@ -1,60 +1,61 @@
-//! A small history drawn with characters: a line per client, a bar per operation, time from left
-//! to right. Order and overlap are exact; distances are only as wide as the words need.
+//! Text diagrams of small histories: one line per client and one bar per operation, with time
+//! running from left to right. Order and overlap are exact, but distances are not to scale.
 
 use std::fmt::Write;
 
 use super::OperationRecord;
 use crate::history::{OpId, Outcome};
 
-/// The widest drawing of an explanation; wider ones are listed instead.
+/// Maximum width of an explanation's diagram, in columns. Wider diagrams are printed as a list.
 const WIDTH: usize = 120;
 
-/// One operation to draw.
+/// An operation to draw.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bar {
-    /// The line it stands on, such as `process 3`.
+    /// Name of the row on which the bar is drawn, such as `process 3`.
     pub lane: String,
-    /// What it did, such as `write 5`.
+    /// Text inside the bar, such as `write 5`.
     pub label: String,
-    /// When it was invoked, in any unit that orders.
+    /// The invocation time, in any unit: only the order of times matters.
     pub from: u64,
     /// The completion time, or `None` if it is unknown.
     pub to: Option<u64>,
-    /// How it is drawn.
+    /// The bar's style.
     pub style: Style,
 }
 
-/// How a bar is drawn.
+/// The drawing style of a bar.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Style {
-    /// An operation.
+    /// An ordinary operation.
     #[default]
     Plain,
-    /// The operation that no order can place.
+    /// The operation that cannot be linearized.
     Unplaced,
-    /// What happened around the operations, such as a fault.
+    /// A background event, such as a fault.
     Around,
 }
 
 impl Style {
-    /// The style of an operation that can be placed, or not.
+    /// Returns [`Style::Unplaced`] if `unplaced` is set, and [`Style::Plain`] otherwise.
     pub fn of(unplaced: bool) -> Self {
         if unplaced { Style::Unplaced } else { Style::Plain }
     }
 }
 
-/// Draws bars, or says `None` where they do not fit into `width` columns.
+/// Draws `bars`, or returns `None` if they do not fit in `width` columns.
+///
 ///
 /// ```text
 /// client 1  |-- write 1 --|
 /// client 2          |-- write 2 --|
-/// client 1                          |== read 1 ==|  <- cannot be placed
+/// client 1                          |== read 1 ==|  <- cannot be linearized
 /// ```
 pub fn draw(bars: &[Bar], width: usize) -> Option<String> {
     let mut lanes: Vec<&str> = bars.iter().map(|bar| bar.lane.as_str()).collect();
     lanes.sort_unstable();
     lanes.dedup();
-    // Lanes in the order in which they first act.
+    // Sort the lanes by their first invocation.
     lanes.sort_by_key(|lane| bars.iter().filter(|bar| bar.lane == *lane).map(|bar| bar.from).min());
     let gutter = lanes.iter().map(|lane| lane.chars().count()).max().unwrap_or(0) + 2;
 
@@ -74,7 +75,7 @@ pub fn draw(bars: &[Bar], width: usize) -> Option<String> {
             return None;
         }
         if bars.iter().any(|bar| bar.style == Style::Unplaced && bar.lane == lane) {
-            line += "  <- cannot be placed";
+            line += "  <- cannot be linearized";
         }
         drawing += line.trim_end();
         drawing.push('\n');
@@ -82,10 +83,10 @@ pub fn draw(bars: &[Bar], width: usize) -> Option<String> {
     Some(drawing)
 }
 
-/// Draws the operations of an explanation, or lists them where they do not fit.
+/// Draws the operations of an explanation, or lists them if the diagram would be too wide.
 pub(super) fn of_records(records: &[OperationRecord], culprit: OpId) -> String {
     let bar = |record: &OperationRecord| Bar {
-        lane: record.who(),
+        lane: record.client_label(),
         label: label(record),
         from: u64::from(record.call.event),
         to: record.ret.filter(|_| record.outcome != Outcome::Info).map(|ret| u64::from(ret.event)),
@@ -95,7 +96,7 @@ pub(super) fn of_records(records: &[OperationRecord], culprit: OpId) -> String {
     draw(&bars, WIDTH).unwrap_or_else(|| list(&bars))
 }
 
-/// What an operation did and saw.
+/// Returns an operation's function, argument and result, such as `read -> 3`.
 fn label(record: &OperationRecord) -> String {
     let OperationRecord { f, input, output, outcome, .. } = record;
     let is_read = f == "read" || f == "get";
@@ -109,19 +110,20 @@ fn label(record: &OperationRecord) -> String {
     label
 }
 
-/// A line for each operation.
+/// Formats the operations as a list, one per line.
 fn list(bars: &[Bar]) -> String {
     let mut text = String::new();
     for Bar { lane, label, from, to, style } in bars {
         let to = to.map_or("?".to_owned(), |to| to.to_string());
-        let mark = if *style == Style::Unplaced { "  <- cannot be placed" } else { "" };
+        let mark = if *style == Style::Unplaced { "  <- cannot be linearized" } else { "" };
         let _ = writeln!(text, "{lane}  events {from} to {to}: {label}{mark}");
     }
     text
 }
 
-/// `|-- write 1 --|`, `|== read 1 ==|` for one that cannot be placed, `|-- write 1 - - ?` without an end,
-/// and `::: cut n1 :::` for what happened around them.
+/// Renders a bar: `|-- write 1 --|` normally, `|== read 1 ==|` if the operation cannot be
+/// linearized, `|-- write 1 --?` if it is indeterminate, and `::: cut n1 :::` for a background
+/// event.
 fn bar_of_length(bar: &Bar, length: usize) -> String {
     let fill = match bar.style {
         Style::Plain => '-',
@@ -129,8 +131,8 @@ fn bar_of_length(bar: &Bar, length: usize) -> String {
         Style::Around => ':',
     };
     let dashes = |count: usize| String::from_iter(std::iter::repeat_n(fill, count));
-    let room = length.saturating_sub(bar.label.chars().count() + 4);
-    let (before, after) = (room / 2, room - room / 2);
+    let padding = length.saturating_sub(bar.label.chars().count() + 4);
+    let (before, after) = (padding / 2, padding - padding / 2);
     let (begin, end) = match (bar.style, bar.to) {
         (Style::Around, _) => (":", ":"),
         (_, Some(_)) => ("|", "|"),
@@ -139,12 +141,13 @@ fn bar_of_length(bar: &Bar, length: usize) -> String {
     format!("{begin}{} {} {}{end}", dashes(before), bar.label, dashes(after))
 }
 
-/// Shortest bar around a label: `|- label -|`.
-fn needed(bar: &Bar) -> usize {
+/// Returns the length of the shortest bar that fits the label: `|- label -|`.
+fn min_length(bar: &Bar) -> usize {
     bar.label.chars().count() + 6
 }
 
-/// Which column each instant is drawn in: instants in their order, no bar shorter than its label.
+/// Mapping from times to columns. It preserves the order of times, and makes each bar long enough
+/// for its label.
 struct Columns {
     instants: Vec<(u64, usize)>,
     end: usize,
@@ -160,14 +163,14 @@ impl Columns {
         let mut column = 0;
         for time in times {
             for bar in bars.iter().filter(|bar| bar.to == Some(time)) {
-                column = column.max(columns.start(bar) + needed(bar));
+                column = column.max(columns.start(bar) + min_length(bar));
             }
             columns.instants.push((time, column));
             column += 2;
         }
         let open = bars.iter().filter(|bar| bar.to.is_none());
         columns.end =
-            open.map(|bar| columns.start(bar) + needed(bar)).max().unwrap_or(0).max(column);
+            open.map(|bar| columns.start(bar) + min_length(bar)).max().unwrap_or(0).max(column);
         columns
     }
 
@@ -200,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn order_and_overlap_are_drawn() {
+    fn diagram_shows_order_and_overlap() {
         let bars = [
             bar("client 1", "write 1", 0, Some(20)),
             bar("client 2", "write 2", 10, Some(30)),
@@ -209,7 +212,7 @@ mod tests {
         ];
         let drawing = draw(&bars, 100).unwrap();
         let expected = "\
-client 1  |-- write 1 --|           |= read 1 =|  <- cannot be placed
+client 1  |-- write 1 --|           |= read 1 =|  <- cannot be linearized
 client 2    |----- write 2 ------|
 client 3      |-------------- write 3 ---------------?
 ";
@@ -219,11 +222,11 @@ client 3      |-------------- write 3 ---------------?
         assert!(drawing.contains("= read 1 ="), "{drawing}");
         assert!(drawing.lines().nth(2).unwrap().ends_with('?'), "{drawing}");
         let first_end = drawing.lines().next().unwrap()[11..].find('|').unwrap() + 11;
-        assert!(at(1, '|') < first_end, "write 2 begins while write 1 runs:\n{drawing}");
+        assert!(at(1, '|') < first_end, "write 2 must overlap write 1:\n{drawing}");
     }
 
     #[test]
-    fn too_much_for_the_width_is_not_drawn() {
+    fn diagram_that_is_too_wide_is_not_drawn() {
         let bars: Vec<Bar> = (0..30)
             .map(|n| bar("client 1", &format!("write {n}"), n * 10, Some(n * 10 + 5)))
             .collect();

@@ -1,11 +1,10 @@
-//! Operations and what orders them, as a graph: real time, who read from whom, and who must come
-//! before whom lest its answer be gone.
+//! Dependency graphs of operations, with real-time, reads-from and anti-dependency edges.
 //!
-//! Edges of the kinds that are certain hold in every order in which both operations happened; a cycle
-//! of them, of operations that did, proves that there is no order, and can be looked at. The kinds are those of Adya, Liskov and
-//! O'Neil ("Generalized isolation level definitions", ICDE 2000), with real time beside them. Not
-//! every violation shows as a cycle: which of several equal values was read may be all that an
-//! order turns on.
+//! A *certain* edge holds in every order that contains both of its operations. A cycle of certain
+//! edges between operations that took effect is therefore a visible proof that no valid order
+//! exists. The edge kinds are those of Adya, Liskov and O'Neil ("Generalized isolation level
+//! definitions", ICDE 2000), plus real time. Not every violation shows as a cycle, because an order
+//! may depend only on which of several equal values was read.
 
 use std::fmt::Write;
 use std::mem;
@@ -18,55 +17,57 @@ use petgraph::visit::{EdgeFiltered, EdgeRef};
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::sentence::deed;
+use super::sentence::describe_action;
 use super::{Explanation, OperationRecord, Role};
 use crate::history::{History, OpId, Outcome};
 use crate::model::{Call, Model, ModelError, Part, Specification, Visitor};
 
-/// Why one operation stands before another.
+/// The reason why one operation (the source) precedes another (the target).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Relation {
-    /// It was over before the other began. Only what follows from no other two is drawn.
+    /// The source completed before the target was invoked. Edges implied by transitivity are
+    /// omitted.
     RealTime,
-    /// The other saw what it made, and nothing else can have made that.
+    /// The target observed a value that only the source could have written.
     ReadsFrom,
-    /// The other may have seen what it made. This alone is not certain.
+    /// The target may have observed the source's value. This is the only relation that is not
+    /// certain.
     MayReadFrom,
-    /// The other overwrote what it saw, for good.
+    /// The target overwrote the value that the source observed, and nothing wrote that value again.
     AntiDependency,
 }
 
 impl Relation {
-    /// Whether every order has to heed it.
+    /// Returns `true` if every valid order must respect this relation.
     pub fn is_certain(self) -> bool {
         self != Relation::MayReadFrom
     }
 }
 
-/// An operation with its part in the proof, if it has one.
+/// A graph node: an operation and its role in the proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     /// The operation.
     pub operation: OperationRecord,
-    /// What it contributes.
+    /// The operation's role in the proof, if it has one.
     pub role: Option<Role>,
 }
 
-/// Some operations of a history, and what orders them.
+/// The dependency graph of a subset of a history's operations.
 #[derive(Clone, Debug)]
 pub struct ConflictGraph {
-    /// The operations, by invocation, and their relations.
+    /// The operations in invocation order, and the relations between them.
     pub graph: DiGraph<Node, Relation>,
 }
 
 impl ConflictGraph {
-    /// The operations that an explanation of this history mentions. What certainly did not happen
-    /// has no relations.
+    /// Builds the graph of the operations that `explanation` mentions. Failed operations have no
+    /// edges.
     ///
     /// # Errors
     ///
-    /// [`ModelError`] if the model cannot read the history.
+    /// [`ModelError`] if the model cannot decode the history.
     pub fn of(
         history: &History,
         model: &Model,
@@ -76,19 +77,21 @@ impl ConflictGraph {
         let start = explanation.start.as_ref().map_or(&[][..], |start| &start.operations);
         let mut graph = Self::of_operations(history, model, &mentioned, start)?;
         for node in graph.graph.node_weights_mut() {
-            let of_it = |id: OpId| id == node.operation.id;
-            let evidence = explanation.proof.iter().find(|evidence| of_it(evidence.operation));
-            let unplaced = of_it(explanation.operation).then_some(Role::Unplaced);
+            let is_this_node = |id: OpId| id == node.operation.id;
+            let evidence =
+                explanation.proof.iter().find(|evidence| is_this_node(evidence.operation));
+            let unplaced = is_this_node(explanation.operation).then_some(Role::Unplaced);
             node.role = evidence.map(|evidence| evidence.role).or(unplaced);
         }
         Ok(graph)
     }
 
-    /// Some operations of a history alone, after those of `start` took effect one after the other.
+    /// Builds the graph of `operations`, starting from the state reached by applying `start` in
+    /// order.
     ///
     /// # Errors
     ///
-    /// [`ModelError`] if the model cannot read the history.
+    /// [`ModelError`] if the model cannot decode the history.
     pub fn of_operations(
         history: &History,
         model: &Model,
@@ -115,16 +118,16 @@ impl ConflictGraph {
         Ok(ConflictGraph { graph })
     }
 
-    /// Operations that happened and that the certain relations order in circles, each circle by
-    /// invocation; if there is one, then no order explains the operations.
+    /// Returns the cycles of certain edges between operations that took effect, each in invocation
+    /// order. Any such cycle proves that the operations have no valid order.
     pub fn cycles(&self) -> Vec<Vec<OpId>> {
-        let happened = self.happened();
-        let heeded = |edge: EdgeReference<'_, Relation>| {
+        let took_effect = self.took_effect();
+        let is_binding = |edge: EdgeReference<'_, Relation>| {
             edge.weight().is_certain()
-                && [edge.source(), edge.target()].iter().all(|node| happened[node.index()])
+                && [edge.source(), edge.target()].iter().all(|node| took_effect[node.index()])
         };
         let mut cycles: Vec<Vec<NodeIndex>> =
-            tarjan_scc(&EdgeFiltered::from_fn(&self.graph, heeded));
+            tarjan_scc(&EdgeFiltered::from_fn(&self.graph, is_binding));
         cycles.retain(|nodes| nodes.len() > 1);
         cycles.iter_mut().for_each(|nodes| nodes.sort_unstable());
         cycles.sort_unstable();
@@ -132,23 +135,23 @@ impl ConflictGraph {
         cycles.into_iter().map(|nodes| nodes.into_iter().map(id).collect()).collect()
     }
 
-    /// By node, whether the operation happened in every order: because it was answered, or because
-    /// something that happened saw what it made.
-    fn happened(&self) -> Vec<bool> {
-        let mut happened = vec![false; self.graph.node_count()];
-        let answered = |node: &NodeIndex| self.graph[*node].operation.outcome == Outcome::Ok;
-        let mut next: Vec<NodeIndex> = self.graph.node_indices().filter(answered).collect();
+    /// Returns, for each node, whether its operation must have taken effect: it succeeded, or an
+    /// operation that took effect read from it.
+    fn took_effect(&self) -> Vec<bool> {
+        let mut took_effect = vec![false; self.graph.node_count()];
+        let succeeded = |node: &NodeIndex| self.graph[*node].operation.outcome == Outcome::Ok;
+        let mut next: Vec<NodeIndex> = self.graph.node_indices().filter(succeeded).collect();
         while let Some(node) = next.pop() {
-            if !mem::replace(&mut happened[node.index()], true) {
+            if !mem::replace(&mut took_effect[node.index()], true) {
                 let seen = self.graph.edges_directed(node, Direction::Incoming);
                 let seen = seen.filter(|edge| *edge.weight() == Relation::ReadsFrom);
                 next.extend(seen.map(|edge| edge.source()));
             }
         }
-        happened
+        took_effect
     }
 
-    /// The graph in Graphviz's language, cycles set off.
+    /// Formats the graph in Graphviz's DOT language, with cycles highlighted.
     pub fn to_dot(&self) -> String {
         let cycles = self.cycles();
         let on_cycle = |nodes: [NodeIndex; 2]| {
@@ -164,8 +167,8 @@ impl ConflictGraph {
     }
 }
 
-/// Real time among some operations, transitively reduced: an edge from each to those that began
-/// after it was over, but for what other edges imply. Failed operations are left alone.
+/// Returns the transitive reduction of the real-time order on `operations`. An edge means that its
+/// source completed before its target was invoked. Failed operations have no edges.
 pub fn precedence(history: &History, operations: &[OpId]) -> DiGraph<OpId, ()> {
     let mut graph = DiGraph::new();
     let mut points: Vec<(u32, u32, NodeIndex)> = Vec::new();
@@ -178,7 +181,7 @@ pub fn precedence(history: &History, operations: &[OpId]) -> DiGraph<OpId, ()> {
     let mut returns: Vec<(u32, u32, NodeIndex)> =
         points.iter().map(|&(call, ret, node)| (ret, call, node)).collect();
     returns.sort_unstable();
-    // The latest invocation among those that were over, so many of them.
+    // `latest[i]` is the latest invocation among the first `i + 1` operations to complete.
     let latest: Vec<u32> = returns
         .iter()
         .scan(0, |latest, &(_, call, _)| {
@@ -187,18 +190,19 @@ pub fn precedence(history: &History, operations: &[OpId]) -> DiGraph<OpId, ()> {
         })
         .collect();
     for (call, _, node) in points {
-        let over = returns.partition_point(|&(ret, ..)| ret < call);
-        let Some(latest) = over.checked_sub(1).map(|last| latest[last]) else { continue };
-        // Who was over before the latest began is before it, and that is before this one.
-        let direct = returns[..over].partition_point(|&(ret, ..)| ret < latest);
-        for &(_, _, before) in &returns[direct..over] {
+        let completed = returns.partition_point(|&(ret, ..)| ret < call);
+        let Some(latest) = completed.checked_sub(1).map(|last| latest[last]) else { continue };
+        // An operation that completed before `latest` precedes this one transitively, so it needs
+        // no edge.
+        let direct = returns[..completed].partition_point(|&(ret, ..)| ret < latest);
+        for &(_, _, before) in &returns[direct..completed] {
             graph.add_edge(before, node, ());
         }
     }
     graph
 }
 
-/// Finds the relations that the model makes.
+/// Visitor that finds the model-specific edges: reads-from and anti-dependencies.
 struct Conflicts<'a> {
     nodes: &'a FxHashMap<OpId, NodeIndex>,
     start: &'a [OpId],
@@ -218,11 +222,11 @@ impl Conflicts<'_> {
     fn of_part<S: Specification>(&self, part: &Part<S>) -> Vec<Edge> {
         let calls: Vec<_> =
             part.calls.iter().filter(|call| self.nodes.contains_key(&call.id)).collect();
-        let begun = part.calls.iter().filter(|call| self.start.contains(&call.id));
-        let begun: FxHashMap<OpId, &Call<S::Operation>> =
-            begun.map(|call| (call.id, call)).collect();
+        let start_calls = part.calls.iter().filter(|call| self.start.contains(&call.id));
+        let start_calls: FxHashMap<OpId, &Call<S::Operation>> =
+            start_calls.map(|call| (call.id, call)).collect();
         let mut state = part.specification.init();
-        for call in self.start.iter().filter_map(|id| begun.get(id)) {
+        for call in self.start.iter().filter_map(|id| start_calls.get(id)) {
             state = part.specification.step(&state, &call.operation).unwrap_or(state);
         }
         let node = |call: &Call<_>| self.nodes[&call.id];
@@ -233,20 +237,22 @@ impl Conflicts<'_> {
                 sources.len() == 1 && part.specification.step(&state, &reader.operation).is_none();
             let relation = if is_certain { Relation::ReadsFrom } else { Relation::MayReadFrom };
             edges.extend(sources.iter().map(|source| (node(source), node(reader), relation)));
-            let gone = |other: &&&Call<_>| {
+            let overwriters = |other: &&&Call<_>| {
                 sources.iter().all(|source| source.ret < other.call)
                     && other.id != reader.id
-                    && ends(&part.specification, &state, &other.operation, &reader.operation)
+                    && invalidates(&part.specification, &state, &other.operation, &reader.operation)
             };
-            let gone = calls.iter().filter(gone);
-            edges.extend(gone.map(|other| (node(reader), node(other), Relation::AntiDependency)));
+            let overwriters = calls.iter().filter(overwriters);
+            edges.extend(
+                overwriters.map(|other| (node(reader), node(other), Relation::AntiDependency)),
+            );
         }
         edges
     }
 }
 
-/// The operations of which some may have made what a reader saw. Without any of the others, the
-/// reader stays legal wherever it was.
+/// Returns the operations whose effects `reader` may have observed. Removing any other operation
+/// from a valid order leaves `reader` valid.
 fn sources<'a, S: Specification>(
     specification: &S,
     calls: &[&'a Call<S::Operation>],
@@ -257,9 +263,9 @@ fn sources<'a, S: Specification>(
     observed.copied().collect()
 }
 
-/// Whether an operation makes the object such that a reader is impossible until something makes
-/// again what it saw. With its sources all over by then, nothing does.
-fn ends<S: Specification>(
+/// Returns `true` if `writer` overwrites the state so that `reader` is impossible until its value
+/// is written again. If all of `reader`'s sources have completed by then, that never happens.
+fn invalidates<S: Specification>(
     specification: &S,
     state: &S::State,
     writer: &S::Operation,
@@ -272,11 +278,11 @@ fn ends<S: Specification>(
 }
 
 impl Node {
-    /// What Graphviz is told of it.
+    /// Returns the node's DOT attributes.
     fn attributes(&self) -> String {
         let record = &self.operation;
         let place = record.ret.unwrap_or(record.call);
-        let mut label = format!("{} {}\n{place}", record.who(), deed(record));
+        let mut label = format!("{} {}\n{place}", record.client_label(), describe_action(record));
         if let Some(role) = self.role {
             let _ = write!(label, "\n{}", role.as_str());
         }
@@ -295,13 +301,13 @@ fn edge_attributes(relation: Relation, on_cycle: bool) -> String {
         Relation::RealTime => ("", "solid", "gray40"),
         Relation::ReadsFrom => ("seen by", "solid", "blue"),
         Relation::MayReadFrom => ("maybe seen by", "dotted", "blue"),
-        Relation::AntiDependency => ("gone after", "dashed", "red"),
+        Relation::AntiDependency => ("overwritten by", "dashed", "red"),
     };
     let width = if on_cycle && relation.is_certain() { 2 } else { 1 };
     format!("label=\"{label}\", style={style}, color={color}, penwidth={width}")
 }
 
-/// A text between Graphviz's quotes.
+/// Escapes `text` for a quoted DOT string.
 fn escaped(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }

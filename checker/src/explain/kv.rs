@@ -1,5 +1,5 @@
-//! Causes in a key-value store with appends: what a get returned, against what had been appended
-//! and what other gets had seen, as long as no put interferes.
+//! Diagnoses violations in a key-value store with appends. The result of a get is compared with
+//! earlier appends and with the results of other gets, provided that no put could have intervened.
 
 use super::cause::{Case, Cause, Finding, Role};
 use super::register;
@@ -10,19 +10,19 @@ use KvOperation::{Append, Get, Put};
 
 type Op = Call<KvOperation>;
 
-/// How many appends of one item a proof may list.
-const MAX_COPIES: usize = 5;
+/// Maximum number of appends of one item that a proof may list.
+const MAX_LISTED_APPENDS: usize = 5;
 
-/// The cause of a violation in one key, if one can be proved.
+/// Returns the cause of a violation on one key, if a cause can be proved.
 pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<Finding> {
     let Get(got) = &case.stuck.operation else { return None };
-    // What made a value may lie before any other beginning.
+    // In a partial history, the write of a value may lie in the omitted prefix.
     case.whole.then_some(())?;
     match got {
         Content::Unseen => None,
         Content::Whole(_) => as_register(case),
         Content::Text(_) => lost_append(got, case).or_else(|| not_an_extension(got, case)),
-        Content::List(items) => item_from_nowhere(items, case)
+        Content::List(items) => unwritten_item(items, case)
             .or_else(|| duplicate(items, case))
             .or_else(|| lost_append(got, case))
             .or_else(|| not_an_extension(got, case))
@@ -30,7 +30,7 @@ pub(crate) fn diagnose(case: &Case<'_, KvOperation>) -> Option<Finding> {
     }
 }
 
-/// A key that nothing is appended to is a register.
+/// Diagnoses a key without appends as a register.
 fn as_register(case: &Case<'_, KvOperation>) -> Option<Finding> {
     let translate = |call: &Op| {
         let operation = match call.operation {
@@ -60,7 +60,7 @@ fn written(call: &Op) -> Option<&Content> {
     }
 }
 
-fn copies(content: &Content, item: ValueId) -> usize {
+fn count_occurrences(content: &Content, item: ValueId) -> usize {
     match content {
         Content::List(items) => items.iter().filter(|&&other| other == item).count(),
         Content::Whole(_) | Content::Text(_) | Content::Unseen => 0,
@@ -68,11 +68,11 @@ fn copies(content: &Content, item: ValueId) -> usize {
 }
 
 fn writes(call: &Op, item: ValueId) -> bool {
-    written(call).is_some_and(|content| copies(content, item) > 0)
+    written(call).is_some_and(|content| count_occurrences(content, item) > 0)
 }
 
-/// An item that nobody had appended.
-fn item_from_nowhere(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
+/// Finds an item that had not been written when the get completed.
+fn unwritten_item(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
     let made = |item: ValueId| case.calls.iter().any(|call| writes(call, item));
     let item = *items.iter().find(|&&item| !made(item))?;
     let writer = |calls: &[Op]| calls.iter().find(|call| writes(call, item)).map(|call| call.id);
@@ -84,18 +84,20 @@ fn item_from_nowhere(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<
     Some(Finding::new(cause, writer, case.stuck.id))
 }
 
-/// An item that is there more often than it was ever written.
+/// Finds an item that the get returned more times than it was written.
 fn duplicate(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
     let got = Content::List(items.into());
-    let made =
-        |item| case.calls.iter().filter_map(written).map(|content| copies(content, item)).sum();
-    let item = *items.iter().find(|&&item| copies(&got, item) > made(item))?;
+    let made = |item| {
+        case.calls.iter().filter_map(written).map(|content| count_occurrences(content, item)).sum()
+    };
+    let item = *items.iter().find(|&&item| count_occurrences(&got, item) > made(item))?;
     let writers = case.calls.iter().filter(|call| writes(call, item));
     let proof: Vec<(OpId, Role)> = writers.map(|call| (call.id, Role::Made)).collect();
-    (proof.len() <= MAX_COPIES).then(|| Finding::new(Cause::DuplicateEffect, proof, case.stuck.id))
+    (proof.len() <= MAX_LISTED_APPENDS)
+        .then(|| Finding::new(Cause::DuplicateEffect, proof, case.stuck.id))
 }
 
-/// An append that was complete before the get began, and is not there.
+/// Finds an append that completed before the get was invoked, but is missing from its result.
 fn lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
     let last_put = last_put(case);
     let is_lost = |call: &&Op| match &call.operation {
@@ -113,7 +115,7 @@ fn lost_append(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
     Some(Finding::new(cause, [(lost.id, Role::Missed)], case.stuck.id))
 }
 
-/// An earlier get returned something that this one does not begin with.
+/// Finds an earlier get whose result is not a prefix of this get's result.
 fn not_an_extension(got: &Content, case: &Case<'_, KvOperation>) -> Option<Finding> {
     let last_put = last_put(case);
     let contradicts = |call: &&Op| match &call.operation {
@@ -136,16 +138,16 @@ fn not_an_extension(got: &Content, case: &Case<'_, KvOperation>) -> Option<Findi
     Some(Finding::new(cause, [(earlier.id, Role::Newer)], case.stuck.id))
 }
 
-/// Two items in the other order than they were appended in.
+/// Finds two items whose order in the result contradicts the real-time order of their appends.
 fn swapped(items: &[ValueId], case: &Case<'_, KvOperation>) -> Option<Finding> {
     let appended_once = |&item: &ValueId| {
         let mut writers = case.calls.iter().filter(|call| writes(call, item));
         let only = writers.next()?;
         let once = writers.next().is_none() && matches!(only.operation, Append(_));
-        (once && copies(&Content::List(items.into()), item) == 1).then_some(only)
+        (once && count_occurrences(&Content::List(items.into()), item) == 1).then_some(only)
     };
     let appends: Vec<&Op> = items.iter().filter_map(appended_once).collect();
-    // Of what stands earlier in the list, the append that was invoked last is the one to beat.
+    // Among the items seen so far, only the append that was invoked last needs to be compared.
     let mut latest: Option<&Op> = None;
     for append in appends {
         match latest {

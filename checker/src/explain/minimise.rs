@@ -1,169 +1,186 @@
-//! A small sub-history that is still a violation, and a true one.
+//! Shrinks a violation to a minimal counterexample.
 //!
-//! Leaving out operations at random makes violations out of nothing: a read without its write
-//! proves no fault of the store. Only *closed* removals keep the meaning, those after which a
-//! linearizable history would still be one. Whoever is left must not have seen what is gone:
+//! Removing arbitrary operations would create false violations: a read without its write says
+//! nothing about the store. So only *closed* removals are allowed, which keep every linearizable
+//! history linearizable. No remaining operation may have observed a removed one:
 //!
-//! - A read can go; nothing depends on it.
-//! - A mutator can go together with everything that may have observed it. An operation cannot have
-//!   observed a mutator if a completed overwriting one, which stays, lies between them in real time.
-//! - Everything that is over before some instant can go, but for one operation at most, if every
-//!   way in which things can stand then, as to the state and to what is pending, can also be
-//!   reached from the initial state by that operation and those pending. Where that leaves much,
-//!   the sub-history may also begin in another state than the initial one.
+//! - A read can be removed, because nothing depends on it.
+//! - A mutator can be removed together with every operation that may have observed it. An operation
+//!   cannot have observed a mutator if a retained, completed overwrite lies between them in real
+//!   time.
+//! - All operations that completed before some point can be removed, except at most one. This
+//!   requires that every configuration at that point (the state, and which pending operations have
+//!   taken effect) is also reachable from the initial state using that one operation and the
+//!   pending ones. If the result is still long, the counterexample may start from a state other
+//!   than the initial one.
 //!
-//! Beyond that, an operation whose result somebody wrote keeps one who wrote it, so that what is
-//! left still reads like a history. Among closed removals the search is delta debugging (Zeller &
-//! Hildebrandt, IEEE TSE 2002), with the engine as the test.
+//! For readability, an operation that observed a written value also keeps at least one write of
+//! that value. The search over closed removals is delta debugging (Zeller & Hildebrandt, IEEE TSE
+//! 2002), with the linearizability check as the test.
 
 use std::cell::{Cell, OnceCell};
 
 use crate::history::{NEVER, OpId};
-use crate::linearizability::{Budget, Limit, Outcome, Problem, Standing, brute, decide, standings};
+use crate::linearizability::{
+    Budget, Limit, Outcome, Problem, Reachable, brute, configurations, decide,
+};
 use crate::model::{Call, Specification};
 
-/// How many of the latest instants are tried as beginnings.
+/// Number of most recent invocations that are tried as starting points.
 const MAX_CUTS: usize = 64;
-/// How many states are tried to begin with, beside the initial one.
+/// Maximum number of starting states to try, apart from the initial state.
 const MAX_SETTERS: usize = 16;
-/// How many pending operations may have taken effect at the beginning.
+/// Maximum number of pending operations that may already have taken effect at a starting point.
 const MAX_EFFECTIVE: usize = 6;
-/// How many operations are looked at one by one: who may have observed whom is remembered.
+/// Maximum number of operations for delta debugging, which caches the operations that each one may
+/// have observed.
 const MAX_CHUNKED: usize = 4096;
-/// How many operations are looked at between two looks at the clock.
-const LOOKS: usize = 64;
-/// How many operations can be looked at in about the time of one step of a search.
+/// Number of operations processed between budget checks.
+const BUDGET_CHECK_INTERVAL: usize = 64;
+/// Number of operations that can be scanned in about the time of one search step.
 const CALLS_PER_STEP: usize = 256;
-/// What it takes to try out all orders of a few operations, in steps.
-const STEPS_TO_TRY: usize = 64;
-/// How many operations a person reads before wishing that the story had begun later.
-const LEGIBLE: usize = 10;
-/// How many of the latest operations are tried alone before a late beginning is. Where each operation depends on
-/// the one before, as with a lock, trying more takes quadratic time and leaves out nothing.
-const RECENT: usize = 256;
-/// The memory for finding out how things stand at an instant, for each operation, beside a sixteenth of the limit.
-const STANDING_BYTES_PER_CALL: usize = 1024;
-/// The steps for the same in one attempt to shrink: a base, and more for each operation.
-const STANDING_STEPS: u64 = 750_000;
-const STANDING_STEPS_PER_CALL: u64 = 200;
-/// If more chunks than this must stay, the result will be too long to read, and finer ones are not tried.
-const MAX_STAYING_CHUNKS: usize = 128;
+/// Cost of one brute-force check of a few operations, in search steps.
+const BRUTE_FORCE_STEPS: usize = 64;
+/// Maximum length of an easily readable counterexample. For longer ones, a later starting state is
+/// tried.
+const MAX_READABLE_LEN: usize = 10;
+/// Maximum length of the suffixes that are tried before trying a later starting state. If each
+/// operation depends on the previous one, as with a lock, longer suffixes take quadratic time and
+/// remove nothing.
+const MAX_QUICK_SUFFIX: usize = 256;
+/// Memory per operation for enumerating the configurations at a starting point, on top of a
+/// sixteenth of the memory limit.
+const CONFIGURATION_BYTES_PER_CALL: usize = 1024;
+/// Steps for enumerating configurations in one shrinking attempt: a base amount, plus an amount per
+/// operation.
+const CONFIGURATION_STEPS: u64 = 750_000;
+const CONFIGURATION_STEPS_PER_CALL: u64 = 200;
+/// If more chunks than this must be kept, the result will be too long to read, so smaller chunks
+/// are not tried.
+const MAX_KEPT_CHUNKS: usize = 128;
 
-/// The limits of one minimization.
+/// The budgets for one minimisation.
 pub(super) struct Budgets {
     shrinking: Budget,
-    /// For finding all ways to stand at an instant, which is exponential for some models.
-    standings: Budget,
+    /// Budget for enumerating the configurations at a starting point, which takes exponential time
+    /// for some models.
+    configurations: Budget,
 }
 
 impl Budgets {
     pub(super) fn new(limit: Limit, memory: usize, calls: usize) -> Self {
-        let for_standings = memory.min(memory / 16 + STANDING_BYTES_PER_CALL * calls);
+        let configurations_memory = memory.min(memory / 16 + CONFIGURATION_BYTES_PER_CALL * calls);
         Budgets {
             shrinking: Budget::new(limit, memory),
-            standings: Budget::new(limit, for_standings),
+            configurations: Budget::new(limit, configurations_memory),
         }
     }
 }
 
 /// A sub-history that is still a violation.
 #[derive(Clone, Debug)]
-pub(super) struct Smallest<O> {
-    /// Its operations, by invocation; what was pending in the end never returns.
+pub(super) struct Minimised<O> {
+    /// The retained operations, in invocation order. Those pending at the end are treated as
+    /// indeterminate.
     pub(super) calls: Vec<Call<O>>,
-    /// The latest rank at which it was cut: what was over by then is gone, but for one operation
-    /// that brings about how things stood then.
+    /// The latest rank at which the history was cut. Operations that completed before it were
+    /// removed, except at most one that produces the state at that point.
     pub(super) cut_at: u32,
-    /// Operations that lead from the initial state to that in which it begins, in order.
+    /// Operations that lead from the initial state to the sub-history's starting state, in order.
     pub(super) before: Vec<OpId>,
-    /// Whether no single closed removal is left.
+    /// Whether no further closed removal is possible.
     pub(super) is_minimal: bool,
 }
 
-/// Shrinks a violation that shows at the completion of `stuck`. The operations of `seed` are tried
-/// alone first.
+/// Shrinks a violation that appears at the completion of `stuck`. First tries keeping only the
+/// operations in `seed`.
 pub(super) fn minimise<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
     stuck: OpId,
     seed: &[OpId],
     budgets: &Budgets,
-) -> Smallest<S::Operation> {
+) -> Minimised<S::Operation> {
     let proof = calls.iter().filter(|call| seed.contains(&call.id));
-    let proof_begins = proof.map(|call| call.call).min().unwrap_or(NEVER);
-    // A late beginning rests on everything before it, so nothing may have been left out by then.
-    let begin_late = || {
-        let mut shrinking = Shrinking::new(specification, calls, stuck, budgets);
+    let proof_start = proof.map(|call| call.call).min().unwrap_or(NEVER);
+    // A later starting state depends on all earlier operations, so this must start from the full
+    // history.
+    let start_late = || {
+        let mut shrinking = Shrinker::new(specification, calls, stuck, budgets);
         let mut with_proof = None;
-        if shrinking.begin_late(proof_begins) {
+        if shrinking.start_late(proof_start) {
             with_proof = Some(shrinking.finish());
         } else if shrinking.is_exhausted.get() {
             return None;
         }
-        if proof_begins == NEVER || with_proof.as_ref().is_some_and(Smallest::is_legible) {
+        if proof_start == NEVER || with_proof.as_ref().is_some_and(Minimised::is_readable) {
             return with_proof;
         }
-        let mut shrinking = Shrinking::new(specification, calls, stuck, budgets);
-        shrinking.begin_late(NEVER).then(|| shrinking.finish()).or(with_proof)
+        let mut shrinking = Shrinker::new(specification, calls, stuck, budgets);
+        shrinking.start_late(NEVER).then(|| shrinking.finish()).or(with_proof)
     };
     let found = OnceCell::new();
-    let late = || found.get_or_init(begin_late).as_ref();
-    let mut whole = Shrinking::new(specification, calls, stuck, budgets);
-    if whole.bound_to_stay() > LEGIBLE
+    let late = || found.get_or_init(start_late).as_ref();
+    let mut whole = Shrinker::new(specification, calls, stuck, budgets);
+    if whole.count_required() > MAX_READABLE_LEN
         && let Some(smallest) = late()
     {
         return smallest.clone();
     }
-    if !whole.keep_only(seed) && !whole.keep_latest(8, RECENT) && calls.len() > RECENT {
-        if let Some(smallest) = late().filter(|it| it.is_legible()) {
+    if !whole.keep_only(seed)
+        && !whole.keep_latest(8, MAX_QUICK_SUFFIX)
+        && calls.len() > MAX_QUICK_SUFFIX
+    {
+        if let Some(smallest) = late().filter(|it| it.is_readable()) {
             return smallest.clone();
         }
-        whole.keep_latest(2 * RECENT, usize::MAX);
+        whole.keep_latest(2 * MAX_QUICK_SUFFIX, usize::MAX);
     }
     let smallest = whole.finish();
-    let later = (!smallest.is_legible()).then(late).flatten();
+    let later = (!smallest.is_readable()).then(late).flatten();
     later.filter(|later| later.calls.len() < smallest.calls.len()).cloned().unwrap_or(smallest)
 }
 
-impl<O> Smallest<O> {
-    fn is_legible(&self) -> bool {
-        self.calls.len() <= LEGIBLE
+impl<O> Minimised<O> {
+    fn is_readable(&self) -> bool {
+        self.calls.len() <= MAX_READABLE_LEN
     }
 }
 
-struct Shrinking<'a, S: Specification> {
+struct Shrinker<'a, S: Specification> {
     specification: &'a S,
     budget: &'a Budget,
-    standings_budget: Budget,
-    /// Whether a search for standings has hit a limit. Those at nearby instants would too.
+    configurations_budget: Budget,
+    /// Whether enumerating configurations has hit a limit. It would hit the limit at nearby points
+    /// too.
     is_exhausted: Cell<bool>,
     calls: &'a [Call<S::Operation>],
     stuck: usize,
-    /// Which operations have been left out.
-    gone: Vec<bool>,
+    /// Whether each operation has been removed.
+    removed: Vec<bool>,
     start: S::State,
     before: Vec<OpId>,
     cut_at: u32,
     sources: Vec<OnceCell<Box<[u32]>>>,
 }
 
-impl<'a, S: Specification> Shrinking<'a, S> {
+impl<'a, S: Specification> Shrinker<'a, S> {
     fn new(
         specification: &'a S,
         calls: &'a [Call<S::Operation>],
         stuck: OpId,
         budgets: &'a Budgets,
     ) -> Self {
-        Shrinking {
+        Shrinker {
             specification,
             budget: &budgets.shrinking,
-            standings_budget: budgets
-                .standings
-                .short(STANDING_STEPS + STANDING_STEPS_PER_CALL * calls.len() as u64),
+            configurations_budget: budgets
+                .configurations
+                .capped(CONFIGURATION_STEPS + CONFIGURATION_STEPS_PER_CALL * calls.len() as u64),
             is_exhausted: Cell::new(false),
             calls,
             stuck: calls.iter().position(|call| call.id == stuck).unwrap_or(calls.len()),
-            gone: vec![false; calls.len()],
+            removed: vec![false; calls.len()],
             start: specification.init(),
             before: Vec::new(),
             cut_at: 0,
@@ -171,21 +188,22 @@ impl<'a, S: Specification> Shrinking<'a, S> {
         }
     }
 
-    /// Leaves out all but `seed`, if that is still a violation.
+    /// Removes all operations except `seed`, if the rest is still a violation.
     fn keep_only(&mut self, seed: &[OpId]) -> bool {
         let others: Vec<bool> = self.calls.iter().map(|call| !seed.contains(&call.id)).collect();
         !seed.is_empty() && self.try_without(&others)
     }
 
-    /// Leaves out all that can go.
-    fn finish(mut self) -> Smallest<S::Operation> {
+    /// Removes as many operations as possible, and returns the result.
+    fn finish(mut self) -> Minimised<S::Operation> {
         let is_minimal = self.drop_all();
-        let calls = self.kept_calls(&self.gone);
-        Smallest { calls, cut_at: self.cut_at, before: self.before, is_minimal }
+        let calls = self.kept_calls(&self.removed);
+        Minimised { calls, cut_at: self.cut_at, before: self.before, is_minimal }
     }
 
-    /// How many operations the stuck one may have observed: none of these can go.
-    fn bound_to_stay(&self) -> usize {
+    /// Counts the operations that the stuck operation may have observed. None of them can be
+    /// removed.
+    fn count_required(&self) -> usize {
         let Some(stuck) = self.calls.get(self.stuck) else { return 0 };
         let separators = Separators::new(self.specification, self.calls.iter());
         let observed = |&index: &usize| !separators.separate(self.calls[index].ret, stuck.call);
@@ -193,110 +211,113 @@ impl<'a, S: Specification> Shrinking<'a, S> {
     }
 
     fn kept(&self) -> impl DoubleEndedIterator<Item = usize> {
-        (0..self.calls.len()).filter(|&index| !self.gone[index])
+        (0..self.calls.len()).filter(|&index| !self.removed[index])
     }
 
-    fn kept_calls(&self, gone: &[bool]) -> Vec<Call<S::Operation>> {
-        let kept = self.calls.iter().zip(gone).filter(|&(_, &gone)| !gone);
+    fn kept_calls(&self, removed: &[bool]) -> Vec<Call<S::Operation>> {
+        let kept = self.calls.iter().zip(removed).filter(|&(_, &removed)| !removed);
         kept.map(|(call, _)| call.clone()).collect()
     }
 
-    /// Leaves out these operations, and what must go with them, if that is still a violation.
+    /// Removes the `unwanted` operations and their dependents, if the rest is still a violation.
     fn try_without(&mut self, unwanted: &[bool]) -> bool {
-        let Some(gone) = self.closure(unwanted) else { return false };
-        gone != self.gone && self.accept(gone)
+        let Some(removed) = self.closure(unwanted) else { return false };
+        removed != self.removed && self.accept(removed)
     }
 
-    fn accept(&mut self, gone: Vec<bool>) -> bool {
-        let calls = &self.kept_calls(&gone);
-        // What is small is judged by the definition itself: that is the soonest done.
-        self.budget.spend(STEPS_TO_TRY);
-        let story = brute::linearizable_from(self.specification, &self.start, calls);
-        let is_violation = story.map_or_else(|| self.is_refuted(calls), |exists| !exists);
+    fn accept(&mut self, removed: Vec<bool>) -> bool {
+        let calls = &self.kept_calls(&removed);
+        // For very few operations, brute force is faster than any engine.
+        self.budget.spend(BRUTE_FORCE_STEPS);
+        let brute_force = brute::linearizable_from(self.specification, &self.start, calls);
+        let is_violation = brute_force.map_or_else(|| self.is_refuted(calls), |exists| !exists);
         if is_violation {
-            self.gone = gone;
+            self.removed = removed;
         }
         is_violation
     }
 
-    /// Whether the engine says that there is no story of these operations.
+    /// Returns `true` if an engine proves that `calls` is not linearizable.
     fn is_refuted(&self, calls: &[Call<S::Operation>]) -> bool {
         let problem = Problem { specification: self.specification, start: &self.start, calls };
         matches!(decide(&problem, self.budget), Outcome::Violation { .. })
     }
 
-    /// Everything that is gone if these operations go too; `None` if that includes the stuck one,
-    /// or time is over.
+    /// Returns the set of removed operations after also removing `unwanted` and their dependents.
+    /// Returns `None` if that would remove the stuck operation, or if the budget runs out.
     fn closure(&self, unwanted: &[bool]) -> Option<Vec<bool>> {
-        let mut gone: Vec<bool> = self.gone.iter().zip(unwanted).map(|(&a, &b)| a || b).collect();
+        let mut removed: Vec<bool> =
+            self.removed.iter().zip(unwanted).map(|(&a, &b)| a || b).collect();
         loop {
             let mut changed = false;
-            // What separates must stay, or the rest would tell another story.
-            let staying = self.kept().filter(|&index| !gone[index]);
-            let separators = Separators::new(self.specification, staying.map(|i| &self.calls[i]));
-            let stuck = (self.stuck < gone.len()).then_some(self.stuck);
-            // The stuck operation first: mostly it is what cannot go.
-            let observers: Vec<usize> = self.kept().filter(|&index| !gone[index]).collect();
+            // Only overwrites that are retained can separate a mutator from an observer.
+            let retained = self.kept().filter(|&index| !removed[index]);
+            let separators = Separators::new(self.specification, retained.map(|i| &self.calls[i]));
+            let stuck = (self.stuck < removed.len()).then_some(self.stuck);
+            // Check the stuck operation first, because it is what usually prevents a removal.
+            let observers: Vec<usize> = self.kept().filter(|&index| !removed[index]).collect();
             self.budget.spend(self.calls.len() / CALLS_PER_STEP);
             for (count, observer) in stuck.into_iter().chain(observers).enumerate() {
                 self.budget.spend(1 + self.calls.len() / CALLS_PER_STEP);
-                if count.is_multiple_of(LOOKS) && self.budget.is_over() {
+                if count.is_multiple_of(BUDGET_CHECK_INTERVAL) && self.budget.is_over() {
                     return None;
                 }
-                if !gone[observer] && self.must_go(observer, &gone, &separators) {
-                    gone[observer] = true;
+                if !removed[observer] && self.must_remove(observer, &removed, &separators) {
+                    removed[observer] = true;
                     changed = true;
                 }
-                if gone[observer] && observer == self.stuck {
+                if removed[observer] && observer == self.stuck {
                     return None;
                 }
             }
             if !changed {
-                return Some(gone);
+                return Some(removed);
             }
         }
     }
 
-    /// Whether an operation may have observed one that is going, or loses all whom it may have
-    /// observed.
-    fn must_go(&self, observer: usize, gone: &[bool], separators: &Separators) -> bool {
-        let begun = self.calls[observer].call;
-        let observed = |index: usize| !separators.separate(self.calls[index].ret, begun);
-        self.sources(observer).any(|index| gone[index] && observed(index))
-            || self.is_orphan(observer, gone)
+    /// Returns `true` if `observer` must be removed too: it may have observed a removed operation,
+    /// or all of its sources are removed.
+    fn must_remove(&self, observer: usize, removed: &[bool], separators: &Separators) -> bool {
+        let invoked = self.calls[observer].call;
+        let observed = |index: usize| !separators.separate(self.calls[index].ret, invoked);
+        self.sources(observer).any(|index| removed[index] && observed(index))
+            || self.is_orphan(observer, removed)
     }
 
-    /// Whether everything that an operation may have observed is going.
-    fn is_orphan(&self, observer: usize, gone: &[bool]) -> bool {
+    /// Returns `true` if all sources of `observer` are removed, and it is impossible in the
+    /// starting state.
+    fn is_orphan(&self, observer: usize, removed: &[bool]) -> bool {
         let mut sources = self.sources(observer).peekable();
         let operation = &self.calls[observer].operation;
         sources.peek().is_some()
-            && sources.all(|index| gone[index])
+            && sources.all(|index| removed[index])
             && self.specification.step(&self.start, operation).is_none()
     }
 
-    /// What an operation may have observed, of all that is still there, if nothing was overwritten;
-    /// and what it is inseparable from.
+    /// Returns the retained operations that `observer` may have observed (ignoring overwrites), and
+    /// those that it is inseparable from.
     fn sources(&self, observer: usize) -> impl Iterator<Item = usize> {
         let sources = self.sources[observer].get_or_init(|| {
             let operation = &self.calls[observer].operation;
-            let begun = self.calls.partition_point(|call| call.call < self.calls[observer].ret);
+            let invoked_count =
+                self.calls.partition_point(|call| call.call < self.calls[observer].ret);
             let observed = |&index: &usize| {
                 let other = &self.calls[index].operation;
                 index != observer
-                    && (index < begun && self.specification.observes(operation, other)
+                    && (index < invoked_count && self.specification.observes(operation, other)
                         || self.specification.inseparable(operation, other))
             };
             let sources = (0..self.calls.len()).filter(observed);
             sources.map(|index| index as u32).collect()
         });
-        sources.iter().map(|&index| index as usize).filter(|&index| !self.gone[index])
+        sources.iter().map(|&index| index as usize).filter(|&index| !self.removed[index])
     }
 
-    /// Tries to do with the latest `keep` operations, and then with twice as many, up to `most`: a violation is
-    /// usually local. Returns `true` if that left out anything.
-    fn keep_latest(&mut self, mut keep: usize, most: usize) -> bool {
-        while keep < self.calls.len() && keep <= most {
+    /// Tries keeping only the last `keep` operations, doubling `keep` up to `max_keep`, because
+    /// violations are usually local. Returns `true` if anything was removed.
+    fn keep_latest(&mut self, mut keep: usize, max_keep: usize) -> bool {
+        while keep < self.calls.len() && keep <= max_keep {
             let early = self.calls.len() - keep;
             let unwanted: Vec<bool> = (0..self.calls.len()).map(|index| index < early).collect();
             if self.try_without(&unwanted) {
@@ -307,7 +328,7 @@ impl<'a, S: Specification> Shrinking<'a, S> {
         false
     }
 
-    /// Drops whatever can go, until nothing can. `false` if that took too long.
+    /// Removes operations until none can be removed. Returns `false` if it gave up first.
     fn drop_all(&mut self) -> bool {
         if self.kept().count() > MAX_CHUNKED {
             return false;
@@ -320,8 +341,8 @@ impl<'a, S: Specification> Shrinking<'a, S> {
         }
     }
 
-    /// Drops chunks of operations, first halves, in the end one by one, until none can go. `false`
-    /// if time ran out before, or too many must stay.
+    /// Removes chunks of operations, from halves down to single operations, until none can be
+    /// removed. Returns `false` if the budget runs out, or if too many operations must be kept.
     fn drop_chunks(&mut self) -> bool {
         let mut size = self.kept().count().div_ceil(2).max(1);
         loop {
@@ -335,29 +356,29 @@ impl<'a, S: Specification> Shrinking<'a, S> {
                 let mut unwanted = vec![false; self.calls.len()];
                 rest.iter().for_each(|&index| unwanted[index] = true);
                 dropped |= self.try_without(&unwanted);
-                rest = later.into_iter().filter(|&index| !self.gone[index]).collect();
+                rest = later.into_iter().filter(|&index| !self.removed[index]).collect();
             }
             match (size, dropped) {
                 (1, false) => return true,
                 (1, true) => {}
-                _ if self.kept().count() > MAX_STAYING_CHUNKS * size => return false,
+                _ if self.kept().count() > MAX_KEPT_CHUNKS * size => return false,
                 _ => size = size.div_ceil(2),
             }
         }
     }
 
-    /// The latest invocations, not after `latest`, by rank.
-    fn instants(&self, latest: u32) -> Vec<u32> {
+    /// Returns the ranks of the most recent invocations at or before `latest`, newest first.
+    fn cut_points(&self, latest: u32) -> Vec<u32> {
         let calls = self.kept().rev().map(|index| self.calls[index].call);
         calls.filter(|&call| call <= latest).take(MAX_CUTS).collect()
     }
 
-    /// Begins at the latest instant at which it is certain how things stand, and cheap to bring
-    /// about. `true` if that dropped anything.
+    /// Removes the longest prefix whose effect can be reproduced by at most one operation. Returns
+    /// `true` if anything was removed.
     fn cut(&mut self) -> bool {
-        self.instants(NEVER).into_iter().any(|rank| {
-            let gone = self.over_by(rank);
-            let is_cut = gone.is_some_and(|gone| self.accept(gone));
+        self.cut_points(NEVER).into_iter().any(|rank| {
+            let removed = self.removed_by_cut(rank);
+            let is_cut = removed.is_some_and(|removed| self.accept(removed));
             if is_cut {
                 self.cut_at = self.cut_at.max(rank);
             }
@@ -365,17 +386,17 @@ impl<'a, S: Specification> Shrinking<'a, S> {
         })
     }
 
-    /// Begins at the latest instant, not after `latest`, at which it is certain how things stand,
-    /// in the state that the object has then.
-    fn begin_late(&mut self, latest: u32) -> bool {
+    /// Starts the counterexample at the last point, at or before `latest`, where the state is
+    /// known, and uses that state as the starting state. Returns `true` on success.
+    fn start_late(&mut self, latest: u32) -> bool {
         let budget = self.budget;
-        self.instants(latest).into_iter().take_while(|_| !budget.is_over()).any(|rank| {
-            let calls = self.kept_calls(&self.gone);
+        self.cut_points(latest).into_iter().take_while(|_| !budget.is_over()).any(|rank| {
+            let calls = self.kept_calls(&self.removed);
             let Some(base) = self.base(rank, &calls) else { return false };
             let before = base.order.iter().map(|&index| calls[index as usize].id).collect();
             let start = std::mem::replace(&mut self.start, base.state);
-            let gone = self.over(rank, None);
-            let accepted = gone != self.gone && self.accept(gone);
+            let removed = self.removed_before(rank, None);
+            let accepted = removed != self.removed && self.accept(removed);
             match accepted {
                 true => self.before = before,
                 false => self.start = start,
@@ -384,55 +405,62 @@ impl<'a, S: Specification> Shrinking<'a, S> {
         })
     }
 
-    /// What is gone if everything over before `rank` goes, except one operation.
-    fn over(&self, rank: u32, except: Option<OpId>) -> Vec<bool> {
+    /// Returns the set of removed operations after also removing all that completed before `rank`,
+    /// apart from `except`.
+    fn removed_before(&self, rank: u32, except: Option<OpId>) -> Vec<bool> {
         let goes = |index: usize| {
             let call = &self.calls[index];
-            self.gone[index] || call.ret < rank && Some(call.id) != except
+            self.removed[index] || call.ret < rank && Some(call.id) != except
         };
         (0..self.calls.len()).map(goes).collect()
     }
 
-    /// What is gone if what is over before `rank` goes; `None` if it cannot.
-    fn over_by(&self, rank: u32) -> Option<Vec<bool>> {
-        let calls = self.kept_calls(&self.gone);
+    /// Returns the set of removed operations after cutting the history at `rank`, or `None` if it
+    /// cannot be cut there.
+    fn removed_by_cut(&self, rank: u32) -> Option<Vec<bool>> {
+        let calls = self.kept_calls(&self.removed);
         let setter = self.setter(rank, &calls)?;
-        let gone = self.over(rank, setter);
-        let reads_well = (0..gone.len()).all(|index| gone[index] || !self.is_orphan(index, &gone));
-        (reads_well && gone != self.gone).then_some(gone)
+        let removed = self.removed_before(rank, setter);
+        let has_no_orphans =
+            (0..removed.len()).all(|index| removed[index] || !self.is_orphan(index, &removed));
+        (has_no_orphans && removed != self.removed).then_some(removed)
     }
 
-    /// The ways to stand right before `rank`; none if that takes too long to find out.
-    fn standings(&self, rank: u32, calls: &[Call<S::Operation>]) -> Vec<Standing<S::State>> {
+    /// Returns the configurations that are reachable just before `rank`, or nothing if the budget
+    /// runs out.
+    fn configurations(&self, rank: u32, calls: &[Call<S::Operation>]) -> Vec<Reachable<S::State>> {
         let problem = Problem { specification: self.specification, start: &self.start, calls };
         if self.is_exhausted.get() {
             return Vec::new();
         }
-        let found = standings(&problem, rank, &self.standings_budget);
+        let found = configurations(&problem, rank, &self.configurations_budget);
         self.is_exhausted.set(found.is_err());
         found.unwrap_or_default()
     }
 
-    /// The way to stand right before `rank` that leads to all others, if there is one.
-    fn base(&self, rank: u32, calls: &[Call<S::Operation>]) -> Option<Standing<S::State>> {
-        let standings = self.standings(rank, calls);
-        let leads_to_all = |base: &&Standing<S::State>| {
-            let leads = |there| self.leads_to(&base.state, there, calls);
-            base.effective.is_empty() && standings.iter().all(leads)
+    /// Returns a configuration just before `rank` from which all the others are reachable, if there
+    /// is one.
+    fn base(&self, rank: u32, calls: &[Call<S::Operation>]) -> Option<Reachable<S::State>> {
+        let configurations = self.configurations(rank, calls);
+        let leads_to_all = |base: &&Reachable<S::State>| {
+            let leads = |target| self.leads_to(&base.state, target, calls);
+            base.effective.is_empty() && configurations.iter().all(leads)
         };
-        standings.iter().find(leads_to_all).cloned()
+        configurations.iter().find(leads_to_all).cloned()
     }
 
-    /// The operation to keep of those that are over before `rank`, if any, so that every way to
-    /// stand there can be reached from it; `None` if there is no such operation.
-    #[expect(clippy::option_option, reason = "no way to begin differs from beginning with nothing")]
+    /// Finds an operation that completed before `rank` and from which every configuration at `rank`
+    /// is reachable. Returns `Some(None)` if the starting state alone is enough, and `None` if
+    /// there is no such operation.
+    #[expect(clippy::option_option, reason = "impossible differs from not needed")]
     fn setter(&self, rank: u32, calls: &[Call<S::Operation>]) -> Option<Option<OpId>> {
-        let standings = self.standings(rank, calls);
-        if standings.is_empty() {
+        let configurations = self.configurations(rank, calls);
+        if configurations.is_empty() {
             return None;
         }
-        let leads_to_all =
-            |from: &S::State| standings.iter().all(|there| self.leads_to(from, there, calls));
+        let leads_to_all = |from: &S::State| {
+            configurations.iter().all(|target| self.leads_to(from, target, calls))
+        };
         if leads_to_all(&self.start) {
             return Some(None);
         }
@@ -451,19 +479,20 @@ impl<'a, S: Specification> Shrinking<'a, S> {
         calls.iter().rev().filter(|call| call.ret < rank).find(sets).map(|call| Some(call.id))
     }
 
-    /// Whether the operations that have taken effect by then, in some order, lead there.
+    /// Returns `true` if applying `target.effective` to `from`, in some order, gives
+    /// `target.state`.
     fn leads_to(
         &self,
         from: &S::State,
-        there: &Standing<S::State>,
+        target: &Reachable<S::State>,
         calls: &[Call<S::Operation>],
     ) -> bool {
-        if there.effective.is_empty() {
-            return *from == there.state;
+        if target.effective.is_empty() {
+            return *from == target.state;
         }
-        there.effective.len() <= MAX_EFFECTIVE
-            && there.effective.iter().enumerate().any(|(position, &next)| {
-                let mut rest = there.clone();
+        target.effective.len() <= MAX_EFFECTIVE
+            && target.effective.iter().enumerate().any(|(position, &next)| {
+                let mut rest = target.clone();
                 rest.effective.remove(position);
                 let step = self.specification.step(from, &calls[next as usize].operation);
                 step.is_some_and(|state| self.leads_to(&state, &rest, calls))
@@ -471,10 +500,10 @@ impl<'a, S: Specification> Shrinking<'a, S> {
     }
 }
 
-/// Where completed overwriting operations lie.
+/// Index of completed overwrites, for testing whether one lies between two operations.
 struct Separators {
-    /// Invocations of overwriting operations, ascending, each with the first completion among
-    /// those invoked then or later.
+    /// Invocation ranks of overwrites in ascending order, each with the earliest completion among
+    /// the overwrites invoked then or later.
     overwriters: Vec<(u32, u32)>,
 }
 
@@ -497,7 +526,8 @@ impl Separators {
         Separators { overwriters }
     }
 
-    /// Whether one of them lies wholly between a completion and an invocation.
+    /// Returns `true` if an overwrite lies entirely between the ranks `completion` and
+    /// `invocation`.
     fn separate(&self, completion: u32, invocation: u32) -> bool {
         let later = self.overwriters.partition_point(|&(call, _)| call <= completion);
         self.overwriters.get(later).is_some_and(|&(_, first)| first < invocation)
@@ -516,10 +546,11 @@ mod tests {
     use crate::support::{WORKLOADS, history};
     use crate::thorough::cases;
 
-    /// Tries every removal on parts that are linearizable, and counts those that removed anything.
-    struct RemovalsKeepMeaning;
+    /// Visitor that applies every closed removal to the linearizable parts, asserts that they stay
+    /// linearizable, and counts the non-empty results.
+    struct CheckRemovals;
 
-    impl Visitor for RemovalsKeepMeaning {
+    impl Visitor for CheckRemovals {
         type Output = usize;
 
         fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> usize {
@@ -533,25 +564,25 @@ mod tests {
         if brute::linearizable(specification, &calls) != Some(true) {
             return 0;
         }
-        let shrinking = Shrinking::new(specification, &calls, OpId(u32::MAX), budget);
+        let shrinking = Shrinker::new(specification, &calls, OpId(u32::MAX), budget);
         let size = calls.len();
         let chunks = (0..size).flat_map(|start| (start + 1..=size).map(move |end| start..end));
         let unwanted = chunks.map(|chunk| (0..size).map(|index| chunk.contains(&index)).collect());
         let closed = unwanted.filter_map(|unwanted: Vec<bool>| shrinking.closure(&unwanted));
-        let cuts = calls.iter().filter_map(|call| shrinking.over_by(call.call));
+        let cuts = calls.iter().filter_map(|call| shrinking.removed_by_cut(call.call));
         let mut count = 0;
         let init = specification.init();
-        let from_init = closed.chain(cuts).map(|gone| (init.clone(), gone));
+        let from_init = closed.chain(cuts).map(|removed| (init.clone(), removed));
         let based = calls.iter().filter_map(|call| {
             let base = shrinking.base(call.call, &calls)?;
-            Some((base.state, shrinking.over(call.call, None)))
+            Some((base.state, shrinking.removed_before(call.call, None)))
         });
-        for (start, gone) in from_init.chain(based) {
-            let rest = shrinking.kept_calls(&gone);
+        for (start, removed) in from_init.chain(based) {
+            let rest = shrinking.kept_calls(&removed);
             assert_eq!(
                 brute::linearizable_from(specification, &start, &rest),
                 Some(true),
-                "{specification:?}: {calls:#?} without {gone:?} from {start:?}"
+                "{specification:?}: {calls:#?} without {removed:?} from {start:?}"
             );
             count += usize::from(!rest.is_empty());
         }
@@ -559,13 +590,13 @@ mod tests {
     }
 
     #[test]
-    fn no_removal_makes_a_violation_of_a_linearizable_history() {
+    fn closed_removals_preserve_linearizability() {
         for workload in WORKLOADS {
             let mut removals = 0;
             for seed in 0..cases(2_000) {
                 let (history, mut rng) = history(workload, seed, brute::LIMIT);
                 let model: Model = workload.model(&mut rng).parse().expect("a model");
-                removals += model.decode(&history, RemovalsKeepMeaning).expect("decodes");
+                removals += model.decode(&history, CheckRemovals).expect("decodes");
             }
             assert!(removals > 100, "{workload:?}: only {removals} removals were tried");
         }
@@ -573,7 +604,7 @@ mod tests {
         for seed in 0..cases(5_000) {
             let (start, history) = machines::draw(seed);
             let parts = history.parts(&start, false, &Arc::default());
-            removals += RemovalsKeepMeaning.visit(parts);
+            removals += CheckRemovals.visit(parts);
         }
         assert!(removals > 100, "own models: only {removals} removals were tried");
         for of in STRUCTURES {
@@ -581,7 +612,7 @@ mod tests {
             for seed in 0..cases(2_000) {
                 let (history, name) = structure(of, seed, brute::LIMIT);
                 let model: Model = name.parse().expect("a model");
-                removals += model.decode(&history, RemovalsKeepMeaning).expect("decodes");
+                removals += model.decode(&history, CheckRemovals).expect("decodes");
             }
             assert!(removals > 100, "{of:?}: only {removals} removals were tried");
         }

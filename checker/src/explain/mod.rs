@@ -1,9 +1,9 @@
-//! Explanations: why no order explains a history, as data and as one sentence.
+//! Explains why a history is not linearizable, both as data and as prose.
 //!
-//! The engine says at which return no story is left. From there two roads lead to something a
-//! person can check: a *cause* with the few operations that prove it, and a *minimal
-//! sub-history* that is still a violation and shows nothing else. Both have a time
-//! limit of their own and cannot cost the verdict.
+//! The engine reports the first completion that no valid order gets past. This module derives two
+//! things from it that a person can verify: a *cause*, with the few operations that prove it, and a
+//! *minimal counterexample*, a sub-history that is still a violation. Both have their own limit, so
+//! running out of time here never affects the verdict.
 
 mod cause;
 pub mod diagram;
@@ -48,86 +48,89 @@ pub(crate) fn key_name(key: &Value) -> String {
     }
 }
 
-/// How many states an explanation lists.
+/// Maximum number of states that an explanation lists.
 const MAX_STATES: usize = 32;
 
 /// Listing the states takes time exponential in [`repeated_crashes`]. With more of them than this, the search rarely
 /// ends, so it gets only [`BRIEF_STEPS`] instead of its share of the time limit.
 const MAX_REPEATED_CRASHES: usize = 8;
-/// As many steps as the default limit allows for listing the states.
+/// Number of steps that the default limit allows for listing the states.
 const BRIEF_STEPS: u64 = 250_000;
 
-/// Why no order explains a history.
+/// An explanation of why a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
     /// The model, with its options.
     pub model: String,
-    /// The object; `None` if the history has only one.
+    /// The key with the violation, or `None` if the history has a single object.
     pub key: Option<String>,
-    /// What kind of violation it is.
+    /// The kind of violation.
     pub cause: Cause,
-    /// The operation that cannot be placed: every order fails at its completion, and everything up
-    /// to there has one.
+    /// The operation that cannot be linearized. The history is linearizable up to just before this
+    /// operation's completion, and not beyond it.
     pub operation: OpId,
-    /// Where its completion stands.
+    /// Location of that operation's completion in the history.
     pub place: Place,
-    /// The states in which the object can be right before that completion, or for a read at any
-    /// instant during it. Long ones are shortened, and there are no more than a few dozen.
+    /// The possible states just before that completion or, for a read, at any point during it. Long
+    /// states are abbreviated, and at most a few dozen are listed.
     pub states: Vec<String>,
-    /// Results of that operation that would have been legal; empty if it could only have failed.
+    /// The results that the operation could validly have returned. Empty if it could only have
+    /// failed.
     pub legal: Vec<String>,
-    /// The operations that prove the cause, the one that cannot be placed last; empty if the cause
-    /// is [`Cause::NoOrder`].
+    /// The operations that prove the cause, ending with the one that cannot be linearized. Empty if
+    /// the cause is [`Cause::NoOrder`].
     pub proof: Vec<Evidence>,
-    /// A sub-history that is still a violation, by invocation.
+    /// The minimal counterexample: a sub-history that is still a violation, in invocation order.
     pub minimal: Vec<OpId>,
-    /// Where the sub-history begins, if that is not the initial state.
+    /// The counterexample's starting state, if that is not the initial state.
     pub start: Option<Start>,
-    /// Whether nothing more can be left out of it; `false` if time ran out before that was known.
+    /// Whether no more operations can be removed from the counterexample. `false` if a limit was
+    /// reached first.
     pub is_minimal: bool,
-    /// The longest legal order of the sub-history, step by step, and why it cannot go on; empty if there are
-    /// too many operations to follow one.
+    /// The longest valid order of the counterexample's operations, step by step, showing why it
+    /// cannot be extended. Empty if there are too many operations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub order: Vec<Step>,
-    /// All operations that the proof and the sub-history mention, by invocation.
+    /// All operations in the proof or the counterexample, in invocation order.
     pub operations: Vec<OperationRecord>,
-    /// Other objects that are violated too.
+    /// Other keys that also have a violation.
     pub also_violated: Vec<String>,
     sentence: String,
 }
 
-/// Where a sub-history begins that does not begin at first.
+/// The starting point of a counterexample that omits the beginning of the history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Start {
-    /// The state, which is certain at that instant.
+    /// The state, which is known for certain at that point.
     pub state: String,
-    /// Operations that lead to it from the initial state, in order.
+    /// Operations that lead from the initial state to this state, in order.
     pub operations: Vec<OpId>,
 }
 
 impl Explanation {
-    /// The violation in plain words.
+    /// Returns a description of the violation in prose.
     pub fn sentence(&self) -> &str {
         &self.sentence
     }
 
-    /// The same in few words, without a full stop: what was seen, and what it contradicts.
+    /// Returns a short form of [`Self::sentence`] without a full stop: what was observed, and what
+    /// that contradicts.
     pub fn brief(&self) -> String {
         sentence::brief(self)
     }
 
-    /// The operations it is about on a line of time, drawn with characters, a line for each process;
-    /// listed if they do not fit. Ends with a newline.
+    /// Draws the operations as a text timeline with one row per process, or lists them if they do
+    /// not fit. The result ends with a newline.
     pub fn drawing(&self) -> String {
         let drawing = diagram::of_records(&self.operations, self.operation);
         match &self.start {
-            Some(start) => format!("at first it is certainly {}\n{drawing}", start.state),
+            Some(start) => format!("starting state: {}\n{drawing}", start.state),
             None => drawing,
         }
     }
 }
 
-/// What is to be explained.
+/// The part of a history whose violation is to be explained.
 #[derive(Debug)]
 pub(crate) struct Subject<'a, S: Specification> {
     pub(crate) history: &'a History,
@@ -135,8 +138,9 @@ pub(crate) struct Subject<'a, S: Specification> {
     pub(crate) part: &'a Part<S>,
 }
 
-/// Explains why a part has no story beyond the return of its operation number `stuck`, before
-/// which the object can be in `states`; none if they are not known.
+/// Explains why no valid order of a part gets past the completion of its operation with index
+/// `stuck`. `states` lists the possible states before that completion, and is empty if they are not
+/// known.
 pub(crate) fn explain<S: Specification>(
     subject: &Subject<'_, S>,
     stuck: u32,
@@ -147,12 +151,12 @@ pub(crate) fn explain<S: Specification>(
 ) -> Explanation {
     let (history, part) = (subject.history, subject.part);
     let stuck = &part.calls[stuck as usize];
-    let calls = until(&part.calls, stuck.ret, &part.specification);
+    let calls = prefix_until(&part.calls, stuck.ret, &part.specification);
     let mut budget = Budget::new(limit.quarters(1), memory / 16);
     if matches!(limit, Limit::Time(_))
         && repeated_crashes(&part.calls, stuck.ret) > MAX_REPEATED_CRASHES
     {
-        budget = budget.short(BRIEF_STEPS);
+        budget = budget.capped(BRIEF_STEPS);
     }
     // An operation that completes during a read may replace a state that the read could still have seen.
     let is_overtaken = part.specification.is_read(&stuck.operation)
@@ -173,18 +177,19 @@ pub(crate) fn explain<S: Specification>(
     let smallest = minimise::minimise(specification, &calls, stuck.id, &seed, budgets);
     let finding = finding
         .or_else(|| {
-            let calls = &since(smallest.cut_at, &smallest.calls, case.calls);
+            let calls = &suffix_from(smallest.cut_at, &smallest.calls, case.calls);
             part.specification.diagnose(&Case { calls, whole: false, ..case })
         })
         .unwrap_or(Finding { cause: Cause::NoOrder, proof: Vec::new() });
     let states = &states[..states.len().min(MAX_STATES)];
     let (states, legal) = part.specification.alternatives(history, states, &stuck.operation);
-    // What a long read should have returned differs from its result in a few elements, which shortening would hide.
+    // A long read differs from the expected result in only a few elements. Abbreviating would hide
+    // them, so show the difference instead.
     let seen = part
         .specification
         .is_read(&stuck.operation)
         .then(|| history.operation(stuck.id).output().to_string());
-    let shown = |words: &String| {
+    let abbreviate = |words: &String| {
         shortened(
             seen.as_ref()
                 .and_then(|seen| crate::text::difference(seen, words))
@@ -192,13 +197,13 @@ pub(crate) fn explain<S: Specification>(
                 .unwrap_or(words),
         )
     };
-    let listed = |mut words: Vec<String>| {
+    let format_list = |mut words: Vec<String>| {
         // Shorter first, so that natural numbers ascend.
         words.sort_by(|one, other| (one.len(), one).cmp(&(other.len(), other)));
-        words.iter().take(MAX_STATES).map(shown).collect::<Vec<String>>()
+        words.iter().take(MAX_STATES).map(abbreviate).collect::<Vec<String>>()
     };
     let minimal: Vec<OpId> = smallest.calls.iter().map(|call| call.id).collect();
-    let start = after(part, &smallest.before);
+    let start = state_after(part, &smallest.before);
     let describe = |state: &S::State| shortened(&part.specification.describe(history, state));
     let operation = history.operation(stuck.id);
     let mut explanation = Explanation {
@@ -207,8 +212,8 @@ pub(crate) fn explain<S: Specification>(
         cause: finding.cause,
         operation: stuck.id,
         place: operation.return_place().unwrap_or(operation.call_place()),
-        legal: listed(legal),
-        states: listed(states),
+        legal: format_list(legal),
+        states: format_list(states),
         start: (!smallest.before.is_empty())
             .then(|| Start { state: describe(&start), operations: smallest.before }),
         order: order::longest(&part.specification, start, &smallest.calls, stuck.id, describe),
@@ -226,16 +231,16 @@ pub(crate) fn explain<S: Specification>(
 /// Counts the distinct indeterminate operations invoked before `rank` that equal a completed one. A search for all
 /// states must try each of them at every possible position of the completed one.
 fn repeated_crashes<O: Eq + Hash>(calls: &[Call<O>], rank: u32) -> usize {
-    let begun = || calls.iter().take_while(|call| call.call < rank);
+    let invoked = || calls.iter().take_while(|call| call.call < rank);
     let mut unmatched: IndexSet<&O, FxBuildHasher> = IndexSet::default();
-    for call in begun().filter(|call| call.ret == NEVER) {
+    for call in invoked().filter(|call| call.ret == NEVER) {
         unmatched.insert(&call.operation);
     }
-    begun().filter(|call| call.ret != NEVER && unmatched.swap_remove(&&call.operation)).count()
+    invoked().filter(|call| call.ret != NEVER && unmatched.swap_remove(&&call.operation)).count()
 }
 
-/// The states right before the stuck operation completes, also those that only operations make
-/// which the verdict could do without; none if that takes too long.
+/// Returns all possible states just before `stuck` completes, including those reached only through
+/// operations that the normal search prunes. Returns nothing if the budget runs out.
 fn all_states<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
@@ -249,14 +254,15 @@ fn all_states<S: Specification>(
     }
 }
 
-/// All operations that were not over at a cut, and those that a sub-history keeps from before it.
-fn since<O: Clone>(cut_at: u32, sub: &[Call<O>], calls: &[Call<O>]) -> Vec<Call<O>> {
+/// Returns the operations that had not completed at `cut_at`, plus the earlier ones that `sub`
+/// retains.
+fn suffix_from<O: Clone>(cut_at: u32, sub: &[Call<O>], calls: &[Call<O>]) -> Vec<Call<O>> {
     let kept: FxHashSet<OpId> = sub.iter().map(|call| call.id).collect();
     calls.iter().filter(|call| call.ret >= cut_at || kept.contains(&call.id)).cloned().collect()
 }
 
-/// The state after these operations; a step that is impossible changes nothing.
-fn after<S: Specification>(part: &Part<S>, operations: &[OpId]) -> S::State {
+/// Returns the state after applying `operations` to the initial state, skipping impossible ones.
+fn state_after<S: Specification>(part: &Part<S>, operations: &[OpId]) -> S::State {
     let calls: FxHashMap<OpId, &Call<S::Operation>> =
         part.calls.iter().map(|call| (call.id, call)).collect();
     operations.iter().fold(part.specification.init(), |state, id| {
@@ -265,7 +271,7 @@ fn after<S: Specification>(part: &Part<S>, operations: &[OpId]) -> S::State {
     })
 }
 
-/// The operations that an explanation mentions, by invocation.
+/// Returns records of the operations that an explanation mentions, in invocation order.
 fn records<S: Specification>(
     history: &History,
     part: &Part<S>,
@@ -286,7 +292,7 @@ fn records<S: Specification>(
     mentioned.iter().map(record).collect()
 }
 
-/// These operations and those of a proof, by invocation.
+/// Returns the union of `minimal` and the operations in `proof`, in invocation order.
 fn mentioned(history: &History, minimal: &[OpId], proof: &[Evidence]) -> Vec<OpId> {
     let mut mentioned: Vec<OpId> = minimal.to_vec();
     mentioned.extend(proof.iter().map(|evidence| evidence.operation));
@@ -295,19 +301,19 @@ fn mentioned(history: &History, minimal: &[OpId], proof: &[Evidence]) -> Vec<OpI
     mentioned
 }
 
-/// The history up to the completion with this rank: what was pending then may never have happened,
-/// and reads among it say nothing.
-fn until<S: Specification>(
+/// Returns the prefix of the history that ends with the completion at `rank`. Operations that are
+/// pending at that point become indeterminate, and pending reads are dropped.
+fn prefix_until<S: Specification>(
     calls: &[Call<S::Operation>],
     rank: u32,
     specification: &S,
 ) -> Vec<Call<S::Operation>> {
-    let begun = &calls[..calls.partition_point(|call| call.call < rank)];
+    let invoked = &calls[..calls.partition_point(|call| call.call < rank)];
     let cut = |call: &Call<S::Operation>| Call {
         ret: if call.ret > rank { NEVER } else { call.ret },
         ..call.clone()
     };
-    let says_nothing =
+    let is_pending_read =
         |call: &Call<S::Operation>| call.ret == NEVER && specification.is_read(&call.operation);
-    begun.iter().map(cut).filter(|call| !says_nothing(call)).collect()
+    invoked.iter().map(cut).filter(|call| !is_pending_read(call)).collect()
 }

@@ -1,15 +1,15 @@
-//! Causes in a mutex.
+//! Diagnoses violations of a mutex.
 
 use super::cause::{Case, Cause, Finding, Role};
 use crate::history::NEVER;
 use crate::model::{Call, MutexOperation};
 
-/// How many operations a proof may have.
+/// Maximum number of operations in a proof.
 const MAX_PROOF: usize = 6;
 
-/// The cause of a violation in a mutex, if one can be proved: two operations of a kind, with none
-/// of the other kind that could lie between them, or in all more of a kind than can alternate with
-/// the other.
+/// Returns the cause of a mutex violation, if a cause can be proved: either two acquires (or
+/// releases) with no opposite operation that could lie between them, or too many in total to
+/// alternate with the opposite operation.
 pub(crate) fn diagnose(case: &Case<'_, MutexOperation>) -> Option<Finding> {
     let stuck = case.stuck;
     let kind = |kind: MutexOperation| case.calls.iter().filter(move |call| call.operation == kind);
@@ -18,13 +18,13 @@ pub(crate) fn diagnose(case: &Case<'_, MutexOperation>) -> Option<Finding> {
         MutexOperation::Release => (MutexOperation::Acquire, Cause::NotHeld, 0),
     };
     let last_opposite = kind(opposite).map(|call| call.ret).max();
-    let alone = |same: &&Call<MutexOperation>| {
-        let begun = same.call.min(stuck.call);
-        same.id != stuck.id && same.ret != NEVER && last_opposite.is_none_or(|ret| ret < begun)
+    let is_unseparated = |same: &&Call<MutexOperation>| {
+        let first_call = same.call.min(stuck.call);
+        same.id != stuck.id && same.ret != NEVER && last_opposite.is_none_or(|ret| ret < first_call)
     };
     let certain = || kind(stuck.operation).filter(|call| call.ret != NEVER);
     let too_many = || certain().count() > kind(opposite).count() + allowed;
-    if let Some(same) = certain().filter(alone).max_by_key(|call| call.call) {
+    if let Some(same) = certain().filter(is_unseparated).max_by_key(|call| call.call) {
         return Some(Finding::new(cause, [(same.id, Role::Same)], stuck.id));
     }
     let all = certain().map(|call| (call.id, Role::Same));

@@ -1,7 +1,9 @@
-//! The states that a read could have seen, at any instant between its invocation and its completion.
+//! Finds the states that a read could have seen at any point between its invocation and its
+//! completion.
 //!
-//! The read is replaced by an operation that remembers the state, and an impossible operation is appended. The
-//! search then reports every state that it reaches before that one, each with what it remembers.
+//! The read is replaced by an operation that records the state, and an impossible operation is
+//! appended. The search then reports every state that it reaches before the impossible operation,
+//! each with its recorded state.
 
 use crate::history::{History, OpId};
 use crate::linearizability::{Budget, Outcome, Problem, decide_fully};
@@ -19,7 +21,7 @@ enum Step<O> {
 
 impl<S: Specification> Specification for Probed<'_, S> {
     type Operation = Step<S::Operation>;
-    /// The current state, and the remembered one.
+    /// The current state, and the state recorded at the read.
     type State = (S::State, Option<S::State>);
 
     fn init(&self) -> Self::State {

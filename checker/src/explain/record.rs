@@ -1,39 +1,40 @@
-//! Operations as explanations show them: everything a reader needs, without the history.
+//! Self-contained records of operations, so that an explanation can be displayed without the
+//! history.
 
 use serde::{Deserialize, Serialize};
 
 use crate::history::{OpId, Operation, Outcome, Place};
 use crate::text::SHOWN_MAX;
 
-/// An operation, told.
+/// An operation in displayable form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperationRecord {
-    /// The operation.
+    /// ID of the operation.
     pub id: OpId,
     /// The client process.
     pub process: u64,
-    /// Its name, where the recording has names.
+    /// The client's name, if the history has client names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
-    /// The function.
+    /// The function name, such as `read`.
     pub f: String,
-    /// The object, where the history has several.
+    /// The key, if the history has several objects.
     pub key: Option<String>,
     /// The argument.
     pub input: String,
-    /// The result; `nil` if it is not known.
+    /// The result, or `nil` if it is not known.
     pub output: String,
-    /// Whether it happened.
+    /// Whether the operation is ok, failed or indeterminate.
     pub outcome: Outcome,
-    /// Where the invocation stands.
+    /// Location of the invocation in the history.
     pub call: Place,
-    /// Where the completion stands.
+    /// Location of the completion in the history, if there is one.
     pub ret: Option<Place>,
-    /// When it was invoked, in nanoseconds from the start of the run.
+    /// Invocation time, in nanoseconds from the start of the run.
     pub call_time: Option<u64>,
-    /// When it completed, in nanoseconds from the start of the run.
+    /// Completion time, in nanoseconds from the start of the run.
     pub return_time: Option<u64>,
-    /// The node that was asked.
+    /// The node that received the request.
     pub node: Option<String>,
 }
 
@@ -56,15 +57,15 @@ impl OperationRecord {
         }
     }
 
-    /// Who did it: `process 3`, or the name of a client.
-    pub(super) fn who(&self) -> String {
+    /// Returns the client's name, or a label such as `process 3` if it has none.
+    pub(super) fn client_label(&self) -> String {
         self.client
             .as_ref()
             .map_or_else(|| format!("process {}", self.process), crate::text::one_line)
     }
 }
 
-/// A long value with its middle left out.
+/// Abbreviates a long value by omitting its middle.
 pub(super) fn shortened(text: &str) -> String {
     let length = text.chars().count();
     if length <= SHOWN_MAX {

@@ -1,5 +1,5 @@
-//! Causes in registers. Every argument rests on the *productions* of a value: the writes and
-//! compare-and-sets that may have made it, and the initial value.
+//! Diagnoses violations of a register. Each proof is based on the *sources* of a value: the writes
+//! and compare-and-sets that may have written it, and the initial value.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -11,93 +11,95 @@ use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 type Op = Call<RegisterOperation>;
 
-/// How many operations a proof may have.
+/// Maximum number of operations in a proof.
 const MAX_PROOF: usize = 6;
 
-/// How many updates, and how many other operations, are tried as the one that shows staleness.
-const MAX_WITNESSES: usize = 64;
+/// Maximum number of updates, and of other operations, that are tried as evidence of a stale read.
+const MAX_CANDIDATES: usize = 64;
 
-/// The cause of a violation in one register, if one can be proved.
+/// Returns the cause of a violation in one register, if a cause can be proved.
 pub(crate) fn diagnose(initial: ValueId, case: &Case<'_, RegisterOperation>) -> Option<Finding> {
     let (Read(wanted) | Cas(wanted, _)) = case.stuck.operation else { return None };
-    // What made a value may lie before any other beginning.
+    // In a partial history, the write of a value may lie in the omitted prefix.
     case.whole.then_some(())?;
-    let production = Production::of(wanted, initial, case);
-    if production.count() == 0 {
+    let sources = Sources::of(wanted, initial, case);
+    if sources.count() == 0 {
         return Some(never_produced(wanted, case));
     }
-    lost_update(wanted, &production, case)
-        .or_else(|| stale(wanted, &production, case))
+    lost_update(wanted, &sources, case)
+        .or_else(|| stale(wanted, &sources, case))
         .or_else(|| cycle(wanted, initial, case))
 }
 
-/// Everything that may have made one value before the stuck operation completed.
-struct Production<'a> {
+/// All possible sources of one value before the stuck operation completed.
+struct Sources<'a> {
     initially: bool,
     producers: Vec<&'a Op>,
 }
 
-impl<'a> Production<'a> {
+impl<'a> Sources<'a> {
     fn of(value: ValueId, initial: ValueId, case: &Case<'a, RegisterOperation>) -> Self {
         let made =
             |call: &&Op| call.operation.produces() == Some(value) && call.id != case.stuck.id;
         let producers = case.calls.iter().filter(made).collect();
-        Production { initially: value == initial, producers }
+        Sources { initially: value == initial, producers }
     }
 
     fn count(&self) -> usize {
         self.producers.len() + usize::from(self.initially)
     }
 
-    /// A production that may seem to come after `newer` but came before: it is the only one that
-    /// some operation can have seen, which was over before `newer` began or is that itself.
-    fn used_up(
+    /// Finds a write of `value` that could follow `newer` in real time, but must have taken effect
+    /// before it. That is so if the write is the only possible source for `newer` itself, or for an
+    /// operation that completed before `newer` was invoked.
+    fn observed_write(
         &self,
         newer: &'a Op,
         value: ValueId,
         case: &Case<'a, RegisterOperation>,
-    ) -> Option<UsedUp<'a>> {
+    ) -> Option<ObservedWrite<'a>> {
         let mut open = self.producers.iter().filter(|producer| producer.ret > newer.call);
         let (producer, None) = (*open.next()?, open.next()) else { return None };
         let in_time = |call: &&Op| call.ret < newer.call || call.id == newer.id;
-        let needs_it = |call: &&Op| call.operation.needs() == Some(value);
+        let requires_value = |call: &&Op| call.operation.needs() == Some(value);
         let early = case.calls.iter().rev().filter(|call| call.id != case.stuck.id);
-        let mut saw = early.filter(in_time).filter(needs_it).take(MAX_WITNESSES);
-        saw.find_map(|saw| {
-            let cleared = last_cleared(saw, case);
-            let is_only = self.is_only_source(producer, saw, cleared);
-            is_only.then_some(UsedUp { producer, saw, cleared })
+        let mut reader = early.filter(in_time).filter(requires_value).take(MAX_CANDIDATES);
+        reader.find_map(|reader| {
+            let cleared = last_update_before(reader, case);
+            let is_only = self.is_only_source(producer, reader, cleared);
+            is_only.then_some(ObservedWrite { producer, reader, cleared })
         })
     }
 
-    /// Whether an operation can only have seen what this producer made: all others were over
-    /// before `cleared` replaced what they had made, or began too late.
-    fn is_only_source(&self, producer: &Op, saw: &Op, cleared: Option<&Op>) -> bool {
-        let over = |other: &Op| cleared.is_some_and(|cleared| other.ret < cleared.call);
+    /// Returns `true` if `producer` is the only write that `reader` could have observed: every
+    /// other one was overwritten by `cleared`, or was invoked too late.
+    fn is_only_source(&self, producer: &Op, reader: &Op, cleared: Option<&Op>) -> bool {
+        let is_earlier = |other: &Op| cleared.is_some_and(|cleared| other.ret < cleared.call);
         let others =
-            self.producers.iter().filter(|other| ![producer.id, saw.id].contains(&other.id));
-        let mut open = others.filter(|other| other.call < saw.ret && !over(other));
+            self.producers.iter().filter(|other| ![producer.id, reader.id].contains(&other.id));
+        let mut open = others.filter(|other| other.call < reader.ret && !is_earlier(other));
         open.next().is_none() && (!self.initially || cleared.is_some())
     }
 }
 
-/// The update that began last of those that were over before an operation began.
-fn last_cleared<'a>(saw: &Op, case: &Case<'a, RegisterOperation>) -> Option<&'a Op> {
+/// Returns the most recently invoked update that completed before `reader` was invoked.
+fn last_update_before<'a>(reader: &Op, case: &Case<'a, RegisterOperation>) -> Option<&'a Op> {
     let updates = case.calls.iter().rev().filter(|call| call.operation.produces().is_some());
-    updates.into_iter().find(|update| update.ret < saw.call)
+    updates.into_iter().find(|update| update.ret < reader.call)
 }
 
-/// A production that is over, although it need not have returned.
+/// A write that is known to have taken effect, although it may not have completed.
 #[derive(Clone, Copy)]
-struct UsedUp<'a> {
+struct ObservedWrite<'a> {
     producer: &'a Op,
-    /// The operation that saw what it made.
-    saw: &'a Op,
-    /// The update that had replaced whatever else that could have seen.
+    /// The operation that observed the write.
+    reader: &'a Op,
+    /// The update that overwrote all other writes that `reader` could have observed.
     cleared: Option<&'a Op>,
 }
 
-/// Nothing made the value in time: it failed, or it came later, or it never was.
+/// Diagnoses a value that was not written in time: its write failed, was invoked later, or does not
+/// exist.
 fn never_produced(wanted: ValueId, case: &Case<'_, RegisterOperation>) -> Finding {
     let made = |call: &&Op| call.operation.produces() == Some(wanted);
     let failed = case.failed.iter().find(made);
@@ -110,59 +112,61 @@ fn never_produced(wanted: ValueId, case: &Case<'_, RegisterOperation>) -> Findin
     Finding::new(cause, producer, case.stuck.id)
 }
 
-/// More compare-and-sets took the value away than times it was made.
+/// Detects that compare-and-sets replaced a value more times than it was written.
 fn lost_update(
     wanted: ValueId,
-    production: &Production<'_>,
+    sources: &Sources<'_>,
     case: &Case<'_, RegisterOperation>,
 ) -> Option<Finding> {
-    let takes = |call: &&Op| {
+    let replaces = |call: &&Op| {
         matches!(call.operation, Cas(from, to) if from == wanted && to != wanted)
             && call.ret != NEVER
     };
-    let takers: Vec<&Op> = case.calls.iter().filter(takes).collect();
-    let made = production.producers.iter().map(|call| (call.id, Role::Made));
-    let took = takers.iter().map(|call| (call.id, Role::Took));
-    let small = production.producers.len() + takers.len() <= MAX_PROOF;
-    (takers.len() > production.count() && takes(&case.stuck) && small)
+    let replacers: Vec<&Op> = case.calls.iter().filter(replaces).collect();
+    let made = sources.producers.iter().map(|call| (call.id, Role::Made));
+    let took = replacers.iter().map(|call| (call.id, Role::Took));
+    let small = sources.producers.len() + replacers.len() <= MAX_PROOF;
+    (replacers.len() > sources.count() && replaces(&case.stuck) && small)
         .then(|| Finding::new(Cause::LostUpdate, made.chain(took), case.stuck.id))
 }
 
-/// Something showed that another value had replaced this one, was over before the stuck operation
-/// began, and nothing that can have happened since brings the value back.
+/// Detects a stale read: an operation that completed before the stuck one was invoked shows that
+/// `wanted` had been replaced, and no operation could have restored it since.
 fn stale(
     wanted: ValueId,
-    production: &Production<'_>,
+    sources: &Sources<'_>,
     case: &Case<'_, RegisterOperation>,
 ) -> Option<Finding> {
-    // What began last leaves the least room; an update tells more than a read of it.
+    // Try the most recent operations first, because fewer writes can follow them. Prefer updates,
+    // which are clearer evidence than reads.
     let latest = |is_update: bool| {
         let calls = case.calls.iter().rev().filter(move |call| call.ret < case.stuck.call);
         let fitting = move |call: &&Op| call.operation.produces().is_some() == is_update;
-        calls.filter(fitting).take(MAX_WITNESSES)
+        calls.filter(fitting).take(MAX_CANDIDATES)
     };
     latest(true).chain(latest(false)).find_map(|newer| {
-        let value = leaves(newer, wanted)?;
-        let used_up = production.used_up(newer, wanted, case);
-        let producer = used_up.map(|used_up| used_up.producer.id);
-        if can_follow(wanted, newer, value, producer, case) {
+        let value = other_value_after(newer, wanted)?;
+        let observed_write = sources.observed_write(newer, wanted, case);
+        let producer = observed_write.map(|write| write.producer.id);
+        if can_be_restored(wanted, newer, value, producer, case) {
             return None;
         }
-        let over = |call: &&&Op| call.ret < newer.call || Some(call.id) == producer;
-        let made = production.producers.iter().filter(over).max_by_key(|call| call.ret);
+        let is_earlier = |call: &&&Op| call.ret < newer.call || Some(call.id) == producer;
+        let made = sources.producers.iter().filter(is_earlier).max_by_key(|call| call.ret);
         let made = made.map(|call| (call.id, Role::Made));
-        let cleared = used_up.and_then(|used_up| used_up.cleared);
+        let cleared = observed_write.and_then(|write| write.cleared);
         let cleared = cleared.map(|call| (call.id, Role::Cleared));
-        let saw = used_up.map(|used_up| used_up.saw).filter(|saw| saw.id != newer.id);
-        let saw = saw.map(|call| (call.id, Role::Saw));
-        let proof = cleared.into_iter().chain(made).chain(saw).chain([(newer.id, Role::Newer)]);
+        let reader =
+            observed_write.map(|write| write.reader).filter(|reader| reader.id != newer.id);
+        let reader = reader.map(|call| (call.id, Role::Saw));
+        let proof = cleared.into_iter().chain(made).chain(reader).chain([(newer.id, Role::Newer)]);
         Some(Finding::new(Cause::StaleRead, proof, case.stuck.id))
     })
 }
 
-/// The value that is certainly there after the operation, if it is another than this: an unknown
-/// one if only that much is known.
-fn leaves(call: &Op, wanted: ValueId) -> Option<Option<ValueId>> {
+/// Returns the register's value after `call`, if it is known to differ from `wanted`. `Some(None)`
+/// means that it differs, but is otherwise unknown.
+fn other_value_after(call: &Op, wanted: ValueId) -> Option<Option<ValueId>> {
     match call.operation {
         Read(value) | Write(value) | Cas(_, value) => (value != wanted).then_some(Some(value)),
         CasMismatch(value) => (value == wanted).then_some(None),
@@ -170,19 +174,19 @@ fn leaves(call: &Op, wanted: ValueId) -> Option<Option<ValueId>> {
     }
 }
 
-/// Whether the wanted value can come about after `newer` left `value`: by a write that may take
-/// effect after it, or along a chain of such compare-and-sets.
-fn can_follow(
+/// Returns `true` if the register can hold `wanted` again after `newer` left it at `value`, through
+/// a write or a chain of compare-and-sets that may take effect after `newer`.
+fn can_be_restored(
     wanted: ValueId,
     newer: &Op,
     value: Option<ValueId>,
-    used_up: Option<OpId>,
+    observed_write: Option<OpId>,
     case: &Case<'_, RegisterOperation>,
 ) -> bool {
     let possible = |call: &&Op| {
         call.ret > newer.call
             && ![newer.id, case.stuck.id].contains(&call.id)
-            && Some(call.id) != used_up
+            && Some(call.id) != observed_write
     };
     let mut possible: Vec<&Op> = case.calls.iter().filter(possible).collect();
     let mut values: FxHashSet<ValueId> = value.into_iter().collect();
@@ -190,7 +194,7 @@ fn can_follow(
         let before = possible.len();
         possible.retain(|call| {
             let enabled = match call.operation {
-                // After a mismatch any value but one may have been there.
+                // After a mismatch, the register may have held any value except one.
                 Cas(expected, _) => value.is_none() || values.contains(&expected),
                 Write(_) => true,
                 Read(_) | ReadUnknown | CasMismatch(_) => return false,
@@ -206,12 +210,12 @@ fn can_follow(
     }
 }
 
-/// The time in which a value that was made once must have been the state: everything about it
-/// happened in one stretch (Gibbons & Korach's zones).
+/// The interval during which a value that was written once must have been the register's state (a
+/// *zone* in Gibbons & Korach). All operations on that value are contiguous in any valid order.
 #[derive(Clone, Copy, Default)]
 struct Zone<'a> {
-    productions: usize,
-    /// The operation that returned first, and the one that was invoked last.
+    writes: usize,
+    /// The operation that completed first, and the one that was invoked last.
     first_return: Option<&'a Op>,
     last_call: Option<&'a Op>,
 }
@@ -226,21 +230,22 @@ impl<'a> Zone<'a> {
         }
     }
 
-    /// The operations that show that all of this zone comes before all of the other.
+    /// Returns two operations that prove that this zone precedes `other`, if it does.
     fn before(&self, other: &Zone<'a>) -> Option<[&'a Op; 2]> {
         let (first, last) = (self.first_return?, other.last_call?);
         (first.ret < last.call).then_some([first, last])
     }
 }
 
-/// The stuck operation's value and another one, each made once, would each have to come first.
+/// Detects an order cycle: the stuck operation's value and another value, each written once, must
+/// each precede the other.
 fn cycle(wanted: ValueId, initial: ValueId, case: &Case<'_, RegisterOperation>) -> Option<Finding> {
     let mut zones: FxHashMap<ValueId, Zone<'_>> = FxHashMap::default();
     let mut order: Vec<ValueId> = Vec::new();
     for call in case.calls {
         if let Some(value) = call.operation.produces() {
             let zone = zones.entry(value).or_default();
-            zone.productions += 1;
+            zone.writes += 1;
             order.push(value);
             if call.ret != NEVER {
                 zone.include(call);
@@ -253,7 +258,7 @@ fn cycle(wanted: ValueId, initial: ValueId, case: &Case<'_, RegisterOperation>) 
         }
     }
     let once =
-        |value: ValueId| zones.get(&value).filter(|zone| zone.productions == 1 && value != initial);
+        |value: ValueId| zones.get(&value).filter(|zone| zone.writes == 1 && value != initial);
     let zone = once(wanted)?;
     order.iter().filter(|&&value| value != wanted).find_map(|&value| {
         let other = once(value)?;

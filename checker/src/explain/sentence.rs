@@ -1,82 +1,89 @@
-//! The violation in plain words.
+//! Describes a violation in prose.
 
 use super::record::shortened;
 use super::{Cause, Evidence, Explanation, OperationRecord, Role};
 use crate::history::{OpId, Outcome};
 
-/// What happened, why it is impossible, and what would have been legal.
+/// Describes the operation, why it is impossible, and which results would have been valid.
 pub(super) fn sentence(explanation: &Explanation) -> String {
-    let teller = Teller { explanation };
-    format!("{}, {}.{}", teller.subject(), teller.why(), teller.instead())
+    let formatter = Formatter { explanation };
+    format!("{}, {}.{}", formatter.subject(), formatter.reason(), formatter.expected())
 }
 
-/// The same without what else would have been possible.
+/// Like [`sentence`], but without the valid results and the details of a stale read.
 pub(super) fn brief(explanation: &Explanation) -> String {
-    let teller = Teller { explanation };
-    let why = match explanation.cause {
-        Cause::StaleRead => format!("but that was stale: {}", teller.newer()),
-        _ => teller.why(),
+    let formatter = Formatter { explanation };
+    let reason = match explanation.cause {
+        Cause::StaleRead => format!("but that was stale: {}", formatter.newer()),
+        _ => formatter.reason(),
     };
-    format!("{}, {why}", teller.subject())
+    format!("{}, {reason}", formatter.subject())
 }
 
-struct Teller<'a> {
+struct Formatter<'a> {
     explanation: &'a Explanation,
 }
 
-impl Teller<'_> {
-    /// The key, if there is one, and the operation that cannot be placed.
+impl Formatter<'_> {
+    /// Describes the operation that cannot be linearized, prefixed by its key if it has one.
     fn subject(&self) -> String {
         let Explanation { key, operation, .. } = self.explanation;
         let key = key.as_ref().map_or(String::new(), |key| format!("key {key}: "));
         format!("{key}{}", self.clause(*operation))
     }
 
-    /// Why the unplaced operation is impossible, to follow its clause.
-    fn why(&self) -> String {
+    /// Returns the clause that follows [`Self::subject`] and explains why the operation is
+    /// impossible.
+    fn reason(&self) -> String {
         let made = self.clauses(Role::Made);
         match self.explanation.cause {
-            Cause::ValueFromNowhere => "but nobody had ever written the value it saw".to_owned(),
+            Cause::ValueFromNowhere => "but it saw a value that was never written".to_owned(),
             Cause::ValueFromTheFuture => {
                 let later = self.clauses(Role::Later);
-                format!("but only after that was complete, {later}")
+                format!("but it saw a value that was written only after it completed: {later}")
             }
             Cause::ReadOfFailedWrite => {
                 format!(
-                    "but the value it saw was never written, the attempt had failed: {}",
+                    "but it saw the value of a write that failed: {}",
                     self.clauses(Role::Failed)
                 )
             }
             Cause::StaleRead => self.stale(),
             Cause::LostUpdate if self.has(Role::Missed) => {
                 let missed = self.clauses(Role::Missed);
-                format!("but before that began, {missed}, and that is gone")
+                format!("but an update was lost: {missed} before the read was invoked")
             }
             Cause::LostUpdate if self.has(Role::Newer) => {
                 let newer = self.clauses(Role::Newer);
-                format!("but before that began, {newer}, and some of that is gone")
+                format!(
+                    "but data was lost: {newer} before this read was invoked, \
+                     and part of that result is now missing"
+                )
             }
             Cause::LostUpdate => {
                 let took = self.clauses(Role::Took);
                 let made = match self.has(Role::Made) {
-                    true => format!("that value was made only when {made}"),
-                    false => "that value was there only at the beginning".to_owned(),
+                    true => format!("That value was written only when {made}"),
+                    false => "That value was present only in the initial state".to_owned(),
                 };
-                format!("but {took} and replaced the same value, and {made}")
+                format!("but an update was lost: {took}, replacing the same value. {made}")
             }
             Cause::DuplicateEffect => {
-                format!("but that has something more often than it was written: {made}")
+                format!("but an element appears more times than it was written: {made}")
             }
             Cause::OutOfOrder if self.has(Role::Newer) => {
-                format!("but the order was another when {}", self.clauses(Role::Newer))
+                format!("but an earlier read saw a different order: {}", self.clauses(Role::Newer))
             }
             Cause::OutOfOrder => {
-                format!("but that is not the order in which {made}, one after the other")
+                format!("but the elements are out of order: {made}, one after the other")
             }
             Cause::OrderCycle => {
                 let (this, other) = (self.clauses(Role::Saw), self.clauses(Role::Other));
-                let this = if this.is_empty() { String::new() } else { format!("{this}, but ") };
-                format!("but {this}{other}: each of the two values would have to come first")
+                let this = if this.is_empty() { String::new() } else { format!("{this} and ") };
+                format!(
+                    "but {this}{other}, so each of the two values must have been written \
+                     before the other"
+                )
             }
             Cause::TwoOwners => self.unpaired("released"),
             Cause::NotHeld => self.unpaired("acquired"),
@@ -88,22 +95,25 @@ impl Teller<'_> {
             }
             Cause::NoOrder => {
                 let count = self.explanation.minimal.len();
-                format!("and no order of the {count} operations around it explains that")
+                format!("but no order of the {count} operations involved allows that result")
             }
         }
     }
 
-    /// Two of a kind with nothing of the other kind between them, or with too little of it.
+    /// Explains a lock that was acquired (or released) repeatedly without enough opposite
+    /// operations in between. `other` is the opposite operation's past participle.
     fn unpaired(&self, other: &str) -> String {
         let (same, others) = (self.clauses(Role::Same), self.clauses(Role::Other));
         match (same.is_empty(), others.is_empty()) {
-            (true, _) => format!("but nobody can have {other} it before"),
-            (false, true) => format!("but {same}, and nobody can have {other} it between"),
-            (false, false) => format!("but {same}, and between them there is only this: {others}"),
+            (true, _) => format!("but no process could have {other} it before that"),
+            (false, true) => format!("but {same}, and no process could have {other} it in between"),
+            (false, false) => {
+                format!("but {same}, and it was {other} too few times: only {others}")
+            }
         }
     }
 
-    /// The operations that a stale read should have seen.
+    /// Describes the operations that a stale read should have seen.
     fn newer(&self) -> String {
         match self.has(Role::Missed) {
             true => self.clauses(Role::Missed),
@@ -111,33 +121,39 @@ impl Teller<'_> {
         }
     }
 
+    /// Explains a stale read or compare-and-set.
     fn stale(&self) -> String {
+        let Explanation { operation, operations, .. } = self.explanation;
+        let is_cas = operations.iter().any(|record| record.id == *operation && record.f == "cas");
+        let noun = if is_cas { "cas" } else { "read" };
         let newer = self.newer();
         let before = [Role::Made, Role::Saw].map(|role| self.clauses(role));
         let before: Vec<String> = before.into_iter().filter(|clause| !clause.is_empty()).collect();
         let last = match before.is_empty() {
             true => String::new(),
-            false => format!(" (the last time was when {})", before.join(" and ")),
+            false => format!(". The old value is from earlier, when {}", before.join(" and ")),
         };
         format!(
-            "but that was stale: before it began, {newer}, \
-             and nothing since can have brought the old value back{last}"
+            "but that was stale: {newer} before the {noun} was invoked, \
+             and no operation could have restored the old value{last}"
         )
     }
 
-    /// What the object could have been instead.
-    fn instead(&self) -> String {
+    /// Returns a sentence with the valid states or results, preceded by a space. Empty if there is
+    /// nothing to add.
+    fn expected(&self) -> String {
         let Explanation { legal, states, cause, minimal, .. } = self.explanation;
-        match (listed(states), listed(legal)) {
+        match (join_with_or(states), join_with_or(legal)) {
             (None, _) => String::new(),
-            // The sentence has named the state.
+            // The main sentence has already named the state.
             (_, None) if *cause == Cause::NoOrder && minimal.len() == 1 => String::new(),
-            (Some(states), None) => format!(" The state could only have been {states}."),
+            (Some(states), None) => format!(" At that point the state must have been {states}."),
             (Some(_), Some(results)) if legal == states => {
-                format!(" It could only have returned {results}.")
+                format!(" A linearizable store would have returned {results}.")
             }
             (Some(states), Some(results)) => format!(
-                " The state could only have been {states}, where it could have returned {results}."
+                " At that point the state must have been {states}, \
+                 so a linearizable store would have returned {results}."
             ),
         }
     }
@@ -146,28 +162,28 @@ impl Teller<'_> {
         self.explanation.proof.iter().any(|evidence| evidence.role == role)
     }
 
-    /// The clauses of all operations in a role, joined.
+    /// Describes all operations with `role`, joined by "and".
     fn clauses(&self, role: Role) -> String {
         let in_role = |evidence: &&Evidence| evidence.role == role;
         let evidence = self.explanation.proof.iter().filter(in_role);
         evidence.map(|evidence| self.clause(evidence.operation)).collect::<Vec<_>>().join(" and ")
     }
 
-    /// Who did what, and where it stands.
+    /// Describes one operation: its client, its action and its location in the history.
     fn clause(&self, id: OpId) -> String {
         let record = self.explanation.operations.iter().find(|record| record.id == id);
         record.map_or(String::new(), |record| {
             let place = match record.outcome {
-                Outcome::Info => format!("{}, outcome unknown", record.call),
+                Outcome::Info => format!("{}, indeterminate", record.call),
                 Outcome::Ok | Outcome::Fail => record.ret.unwrap_or(record.call).to_string(),
             };
-            format!("{} {} ({place})", record.who(), deed(record))
+            format!("{} {} ({place})", record.client_label(), describe_action(record))
         })
     }
 }
 
-/// Alternatives as a text, if there are any.
-fn listed(list: &[String]) -> Option<String> {
+/// Formats `list` as "a, b or c". Returns `None` if it is empty.
+fn join_with_or(list: &[String]) -> Option<String> {
     match list {
         [] => None,
         [only] => Some(only.clone()),
@@ -175,8 +191,8 @@ fn listed(list: &[String]) -> Option<String> {
     }
 }
 
-/// What was done, in the past tense.
-pub(super) fn deed(record: &OperationRecord) -> String {
+/// Describes an operation's action in the past tense, such as `wrote 5`.
+pub(super) fn describe_action(record: &OperationRecord) -> String {
     let (input, output) = (shortened(&record.input), shortened(&record.output));
     let has_result = record.outcome == Outcome::Ok && record.output != record.input;
     let has_result = has_result && !matches!(&*output, "" | "nil");

@@ -1,4 +1,4 @@
-//! Causes in a set that only grows: a read lacks an element, or has one too many.
+//! Diagnoses violations of a grow-only set: a read is missing an element, or has an unexpected one.
 
 use rustc_hash::FxHashSet;
 
@@ -10,18 +10,18 @@ use GrowOnlySetOperation::{Add, Read};
 
 type Op = Call<GrowOnlySetOperation>;
 
-/// The cause of a violation in a set, if one can be proved.
+/// Returns the cause of a violation in a set, if a cause can be proved.
 pub(crate) fn diagnose(case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
     let Read(got) = &case.stuck.operation else { return None };
-    // What added an element may lie before any other beginning.
+    // In a partial history, the addition of an element may lie in the omitted prefix.
     case.whole.then_some(())?;
-    from_nowhere(got, case).or_else(|| missing(got, case))
+    unexpected_element(got, case).or_else(|| missing(got, case))
 }
 
-/// An element that nobody had added.
-fn from_nowhere(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
+/// Finds an element that had not been added when the read completed.
+fn unexpected_element(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
     let adds = case.calls.iter().filter(|call| matches!(call.operation, Add(_)));
-    let added: FxHashSet<&ValueId> = adds.flat_map(shown).collect();
+    let added: FxHashSet<&ValueId> = adds.flat_map(known_elements).collect();
     let add = Add(*got.iter().find(|element| !added.contains(element))?);
     let adder = |calls: &[Op]| calls.iter().find(|call| call.operation == add).map(|call| call.id);
     let (cause, adder) = match (adder(case.failed), adder(case.all)) {
@@ -32,22 +32,24 @@ fn from_nowhere(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Optio
     Some(Finding::new(cause, adder, case.stuck.id))
 }
 
-/// An element that was added or seen before the read began. It is lost unless a later read has it.
+/// Finds a missing element that was added or observed before the read was invoked. It counts as
+/// lost unless a later read returns it.
 fn missing(got: &[ValueId], case: &Case<'_, GrowOnlySetOperation>) -> Option<Finding> {
     let is_read = |call: &Op| matches!(call.operation, Read(_));
-    let lacked = |call: &Op| shown(call).iter().copied().find(|it| got.binary_search(it).is_err());
+    let first_missing =
+        |call: &Op| known_elements(call).iter().copied().find(|it| got.binary_search(it).is_err());
     let before = case.calls.iter().filter(|call| call.ret < case.stuck.call);
-    let witnesses = before.filter_map(|call| Some((call, lacked(call)?)));
-    let (witness, element) = witnesses.min_by_key(|(call, _)| is_read(call))?;
+    let candidates = before.filter_map(|call| Some((call, first_missing(call)?)));
+    let (evidence, element) = candidates.min_by_key(|(call, _)| is_read(call))?;
     let mut later = case.all.iter().filter(|call| is_read(call) && case.stuck.call < call.ret);
-    let is_back = later.any(|call| shown(call).binary_search(&element).is_ok());
-    let cause = if is_back { Cause::StaleRead } else { Cause::LostUpdate };
-    let role = if is_read(witness) { Role::Newer } else { Role::Missed };
-    Some(Finding::new(cause, [(witness.id, role)], case.stuck.id))
+    let reappears = later.any(|call| known_elements(call).binary_search(&element).is_ok());
+    let cause = if reappears { Cause::StaleRead } else { Cause::LostUpdate };
+    let role = if is_read(evidence) { Role::Newer } else { Role::Missed };
+    Some(Finding::new(cause, [(evidence.id, role)], case.stuck.id))
 }
 
-/// The elements that are certainly there after an operation, sorted.
-fn shown(call: &Op) -> &[ValueId] {
+/// Returns the elements that are known to be present after `call`, sorted.
+fn known_elements(call: &Op) -> &[ValueId] {
     match &call.operation {
         Add(element) => std::slice::from_ref(element),
         Read(elements) => elements,

@@ -1,15 +1,16 @@
-//! The oracle: the definition of linearizability, tried out.
+//! The oracle: a brute-force check that follows the definition of linearizability.
 //!
-//! Every order of every subset that contains all completed operations, respects real time, and is
-//! legal. Exponential, and obviously right; everything faster is held to it.
+//! It tries every order of every subset of the operations that contains all completed ones, and
+//! accepts an order that respects real time and is valid for the model. This takes exponential time
+//! but is obviously correct, so all faster engines are tested against it.
 
 use crate::history::NEVER;
 use crate::model::{Call, Specification};
 
-/// How many operations it takes on.
+/// Maximum number of operations that the oracle accepts.
 pub const LIMIT: usize = 7;
 
-/// Whether one legal order explains these operations; `None` if there are more than [`LIMIT`].
+/// Returns whether `calls` is linearizable, or `None` if it has more than [`LIMIT`] operations.
 pub fn linearizable<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
@@ -17,18 +18,18 @@ pub fn linearizable<S: Specification>(
     linearizable_from(specification, &specification.init(), calls)
 }
 
-/// The same from another state than the initial one.
+/// Like [`linearizable`], but starts from `start` instead of the initial state.
 pub fn linearizable_from<S: Specification>(
     specification: &S,
     start: &S::State,
     calls: &[Call<S::Operation>],
 ) -> Option<bool> {
     let all = (1_u8 << calls.len().min(LIMIT)) - 1;
-    (calls.len() <= LIMIT).then(|| explains(specification, start, calls, all))
+    (calls.len() <= LIMIT).then(|| has_valid_order(specification, start, calls, all))
 }
 
-/// Whether the remaining operations, by the bits of their indices, can all follow in this state.
-fn explains<S: Specification>(
+/// Returns `true` if the operations in the bit mask `remaining` have a valid order from `state`.
+fn has_valid_order<S: Specification>(
     specification: &S,
     state: &S::State,
     calls: &[Call<S::Operation>],
@@ -36,7 +37,7 @@ fn explains<S: Specification>(
 ) -> bool {
     let remains = |&index: &usize| remaining & 1 << index != 0;
     let rest = calls.iter().enumerate().filter(|(index, _)| remains(index));
-    // What may never have happened may be left out.
+    // Indeterminate operations may be omitted.
     if rest.clone().all(|(_, call)| call.ret == NEVER) {
         return true;
     }
@@ -46,7 +47,7 @@ fn explains<S: Specification>(
     rest.clone().any(|(index, next)| {
         in_real_time(next, index)
             && specification.step(state, &next.operation).is_some_and(|state| {
-                explains(specification, &state, calls, remaining & !(1 << index))
+                has_valid_order(specification, &state, calls, remaining & !(1 << index))
             })
     })
 }

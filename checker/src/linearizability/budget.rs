@@ -1,9 +1,9 @@
-//! Bounds on effort and memory, shared by everything that works on one check.
+//! Limits on steps, time and memory, shared by all engines in one check.
 //!
 //! Deciding linearizability is NP-complete (Gibbons & Korach, SIAM J. Comput. 1997), so a search
-//! needs an end that is not an answer. Steps are counted and are the same on every machine; time
-//! reads a clock, which simulators replace by their own, and is for the command line. Memory is one
-//! account that every engine draws on before it grows.
+//! must be able to give up. A step limit gives the same result on every machine. A time limit is
+//! meant for the command line: it reads the system clock, which simulators replace with their own.
+//! Memory is a single pool, from which every engine reserves before it allocates.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,29 +14,29 @@ use serde::{Deserialize, Serialize};
 
 use super::Engine;
 
-/// How many steps pass between two looks at the clock or at the account of steps.
-const STEPS_PER_LOOK: u32 = 1024;
+/// Number of search steps between checks of the deadline and the step limit.
+const STEPS_PER_CHECK: u32 = 1024;
 
-/// How many steps an object has beside those of the limit, for each operation: a long history is not a
-/// hard one.
+/// Extra search steps allowed per operation on top of the limit, so that a long but easy history is
+/// still decided.
 const STEPS_PER_CALL: u64 = 10;
 
-/// Units of [work](Budget::work) between two looks at the clock.
-const WORK_PER_LOOK: u64 = 1 << 16;
+/// Units of [work](Budget::work) between checks of the deadline.
+const WORK_PER_CHECK: u64 = 1 << 16;
 
-/// How long something may take.
+/// A limit on the duration of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
-    /// So many steps of the search for each object, beside a few for each of its operations: no clock is
-    /// read, and the answer is the same on every machine. A step is an operation looked at; a search that goes well takes about one for each event. Engines that do
-    /// without a search are not limited.
+    /// Maximum number of search steps per object, plus a few for each of its operations. No clock
+    /// is read, so the result is the same on every machine. A step examines one operation; an easy
+    /// search takes about one step per event. Engines that need no search are not limited.
     Steps(u64),
-    /// So much time on the system's clock for all objects together.
+    /// Maximum wall-clock time for all objects together.
     Time(Duration),
 }
 
 impl Limit {
-    /// So many quarters of it.
+    /// Returns `quarters / 4` of this limit.
     pub(crate) fn quarters(self, quarters: u32) -> Self {
         match self {
             Limit::Steps(steps) => Limit::Steps(steps / 4 * u64::from(quarters)),
@@ -45,17 +45,17 @@ impl Limit {
     }
 }
 
-/// What was not enough.
+/// The limit that stopped a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Resource {
-    /// The search did all the steps that it was allowed.
+    /// The search used up this number of steps.
     Steps(u64),
     /// The deadline passed.
     Time(Duration),
-    /// The engines may not hold more bytes than this.
+    /// The engines needed more than this number of bytes.
     Memory(usize),
-    /// The only engine that was allowed cannot decide operations such as these.
+    /// The only permitted engine does not support these operations.
     Engine(Engine),
 }
 
@@ -65,7 +65,7 @@ impl fmt::Display for Resource {
             Resource::Steps(limit) => write!(f, "{limit} steps"),
             Resource::Time(limit) => write!(f, "{} s of time", limit.as_secs_f64()),
             Resource::Memory(limit) => write!(f, "{} MiB of memory", limit >> 20),
-            Resource::Engine(engine) => write!(f, "what the engine {engine} can do"),
+            Resource::Engine(engine) => write!(f, "the capabilities of the {engine} engine"),
         }
     }
 }
@@ -81,21 +81,21 @@ impl Resource {
     }
 }
 
-/// The account of one check.
+/// The step, time and memory budget of one check.
 #[derive(Debug)]
 pub struct Budget {
     limit: Limit,
-    /// Steps beside those of the limit.
+    /// Steps allowed on top of `limit`.
     extra: u64,
-    /// How many steps there may be, whatever the limit.
-    most: u64,
-    /// When time is over; `None` if it is not limited.
+    /// Cap on the number of steps, regardless of `limit`.
+    step_cap: u64,
+    /// The deadline, or `None` if time is not limited.
     deadline: Option<Instant>,
     steps: AtomicU64,
     memory: Arc<Memory>,
 }
 
-/// How much memory the engines hold.
+/// Memory accounting shared by all engines, in bytes.
 #[derive(Debug)]
 struct Memory {
     limit: usize,
@@ -111,33 +111,34 @@ impl Budget {
         };
         let (held, peak) = (AtomicUsize::new(0), AtomicUsize::new(0));
         let memory = Arc::new(Memory { limit: memory, held, peak });
-        Budget { limit, extra: 0, most: u64::MAX, deadline, steps: AtomicU64::new(0), memory }
+        Budget { limit, extra: 0, step_cap: u64::MAX, deadline, steps: AtomicU64::new(0), memory }
     }
 
-    /// An account for an object with so many operations: with steps of its own, so that it does not
-    /// matter which object comes first, but with the same deadline and the same memory.
+    /// Returns the budget for an object with `operations` operations. It shares the deadline and
+    /// the memory pool, but counts its own steps, so that the order in which objects are checked
+    /// does not matter.
     pub(crate) fn for_object(&self, operations: usize) -> Self {
         let (extra, memory) = (STEPS_PER_CALL * operations as u64, Arc::clone(&self.memory));
         let &Budget { limit, deadline, .. } = self;
-        Budget { limit, extra, most: u64::MAX, deadline, steps: AtomicU64::new(0), memory }
+        Budget { limit, extra, step_cap: u64::MAX, deadline, steps: AtomicU64::new(0), memory }
     }
 
-    /// An account of its own with so many steps, for something that may be worth a try.
-    pub(crate) fn short(&self, steps: u64) -> Self {
-        Budget { most: steps, extra: self.extra, ..self.for_object(0) }
+    /// Returns a separate budget capped at `steps` steps, for a speculative attempt.
+    pub(crate) fn capped(&self, steps: u64) -> Self {
+        Budget { step_cap: steps, extra: self.extra, ..self.for_object(0) }
     }
 
-    /// What one engine does on this account; what it holds is given back when the meter drops.
+    /// Returns a meter for one engine. Its memory is released when it is dropped.
     pub(crate) fn meter(&self) -> Meter<'_> {
-        Meter { budget: self, unwatched: 0, steps: 0, held: 0, spare: 0 }
+        Meter { budget: self, until_check: 0, steps: 0, held: 0, spare: 0 }
     }
 
-    /// The most bytes that were held at one time.
+    /// Returns the peak memory use in bytes.
     pub(crate) fn peak(&self) -> usize {
         self.memory.peak.load(Ordering::Relaxed)
     }
 
-    /// What is not enough once the budget is over.
+    /// Returns the resource to report when the budget has run out.
     pub(crate) fn exhausted(&self) -> Resource {
         match self.limit {
             Limit::Steps(steps) => Resource::Steps(steps),
@@ -145,10 +146,10 @@ impl Budget {
         }
     }
 
-    /// Whether all steps are done, or the deadline has passed.
+    /// Returns `true` if all steps are used up or the deadline has passed.
     pub(crate) fn is_over(&self) -> bool {
         let is_late = || self.deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        self.steps.load(Ordering::Relaxed) >= self.most_steps() || is_late()
+        self.steps.load(Ordering::Relaxed) >= self.max_steps() || is_late()
     }
 
     /// Returns a budget without a deadline or a memory limit.
@@ -188,8 +189,8 @@ impl Budget {
     pub(crate) fn work(&self, units: usize) -> Result<(), Resource> {
         let Some(deadline) = self.deadline else { return Ok(()) };
         let before = self.steps.fetch_add(units as u64, Ordering::Relaxed);
-        let looks = |done: u64| done.saturating_sub(self.extra) / WORK_PER_LOOK;
-        let is_due = looks(before) < looks(before + units as u64);
+        let checks = |done: u64| done.saturating_sub(self.extra) / WORK_PER_CHECK;
+        let is_due = checks(before) < checks(before + units as u64);
         if is_due && Instant::now() >= deadline { Err(self.exhausted()) } else { Ok(()) }
     }
 
@@ -207,26 +208,26 @@ impl Budget {
         if bytes <= self.memory() { Ok(()) } else { Err(Resource::Memory(self.memory())) }
     }
 
-    /// How many steps are worth doing before the next look; at least one.
-    fn steps_until_look(&self) -> u32 {
-        let left = self.most_steps().saturating_sub(self.steps.load(Ordering::Relaxed));
-        left.clamp(1, u64::from(STEPS_PER_LOOK)) as u32
+    /// Returns the number of steps allowed before the next budget check, which is at least one.
+    fn steps_until_check(&self) -> u32 {
+        let left = self.max_steps().saturating_sub(self.steps.load(Ordering::Relaxed));
+        left.clamp(1, u64::from(STEPS_PER_CHECK)) as u32
     }
 
-    fn most_steps(&self) -> u64 {
+    fn max_steps(&self) -> u64 {
         match self.limit {
-            Limit::Steps(limit) => limit.saturating_add(self.extra).min(self.most),
-            Limit::Time(_) => self.most,
+            Limit::Steps(limit) => limit.saturating_add(self.extra).min(self.step_cap),
+            Limit::Time(_) => self.step_cap,
         }
     }
 
-    /// How many steps were done.
+    /// Returns the number of steps used.
     #[cfg(test)]
     pub(crate) fn spent(&self) -> u64 {
         self.steps.load(Ordering::Relaxed)
     }
 
-    /// Counts work that is as much as so many steps of a search.
+    /// Charges `steps` search steps to the budget.
     pub(crate) fn spend(&self, steps: usize) {
         self.steps.fetch_add(steps as u64, Ordering::Relaxed);
     }
@@ -236,24 +237,25 @@ impl Budget {
 #[derive(Debug)]
 pub(crate) struct Meter<'a> {
     budget: &'a Budget,
-    /// How many more steps may pass until the next look.
-    unwatched: u32,
-    /// Steps that the budget does not know of yet.
+    /// Steps remaining until the next budget check.
+    until_check: u32,
+    /// Steps not yet charged to the budget.
     steps: u32,
-    /// Drawn from the account, and how much of that is not used yet.
+    /// Bytes reserved from the pool, and how many of them are still unused.
     held: usize,
     spare: usize,
 }
 
-/// How much memory a meter draws at a time, while there is enough.
-const BYTES_AT_ONCE: usize = 1 << 12;
+/// Extra bytes that a meter reserves at a time, while the pool has enough.
+const RESERVATION_BYTES: usize = 1 << 12;
 
 impl Meter<'_> {
-    /// Looks at the clock from time to time, in what takes no search.
+    /// Checks the deadline periodically. For algorithms without a search, to which the step limit
+    /// does not apply.
     ///
     /// # Errors
     ///
-    /// [`Resource::Time`] once the deadline has passed; the first tick looks at the clock.
+    /// [`Resource::Time`] once the deadline has passed. The first tick always checks the clock.
     pub(crate) fn tick(&mut self) -> Result<(), Resource> {
         match self.budget.limit {
             Limit::Time(_) => self.step(),
@@ -261,42 +263,42 @@ impl Meter<'_> {
         }
     }
 
-    /// Counts a step of a search.
+    /// Counts one search step.
     ///
     /// # Errors
     ///
-    /// [`Resource::Steps`] or [`Resource::Time`] once the budget is over.
+    /// [`Resource::Steps`] or [`Resource::Time`] once the budget has run out.
     pub(crate) fn step(&mut self) -> Result<(), Resource> {
-        if self.unwatched == 0 {
+        if self.until_check == 0 {
             self.budget.spend(std::mem::take(&mut self.steps) as usize);
             if self.budget.is_over() {
                 return Err(self.budget.exhausted());
             }
-            self.unwatched = self.budget.steps_until_look();
+            self.until_check = self.budget.steps_until_check();
         }
-        self.unwatched -= 1;
+        self.until_check -= 1;
         self.steps += 1;
         Ok(())
     }
 
-    /// Draws memory that is about to be allocated.
+    /// Reserves `bytes` of memory that the caller is about to allocate.
     ///
     /// # Errors
     ///
-    /// [`Resource::Memory`] if the account does not cover it.
-    pub(crate) fn draw(&mut self, bytes: usize) -> Result<(), Resource> {
+    /// [`Resource::Memory`] if that would exceed the memory limit.
+    pub(crate) fn reserve(&mut self, bytes: usize) -> Result<(), Resource> {
         if let Some(spare) = self.spare.checked_sub(bytes) {
             self.spare = spare;
             return Ok(());
         }
-        // Near the limit only what is needed.
-        let more = bytes.saturating_add(BYTES_AT_ONCE);
-        if self.budget.memory.hold(more) {
+        // Reserve extra if possible. Near the limit, reserve only what is needed.
+        let more = bytes.saturating_add(RESERVATION_BYTES);
+        if self.budget.memory.try_reserve(more) {
             (self.held, self.spare) = (self.held + more, self.spare + more - bytes);
             return Ok(());
         }
         let missing = bytes - self.spare;
-        if !self.budget.memory.hold(missing) {
+        if !self.budget.memory.try_reserve(missing) {
             return Err(Resource::Memory(self.budget.memory.limit));
         }
         (self.held, self.spare) = (self.held + missing, 0);
@@ -305,8 +307,8 @@ impl Meter<'_> {
 }
 
 impl Memory {
-    /// Holds so many bytes more, if there are so many.
-    fn hold(&self, bytes: usize) -> bool {
+    /// Reserves `bytes` more. Returns `false` if that would exceed the limit.
+    fn try_reserve(&self, bytes: usize) -> bool {
         let before = self.held.fetch_add(bytes, Ordering::Relaxed);
         let held = before.checked_add(bytes).filter(|held| *held <= self.limit);
         match held {
@@ -329,25 +331,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_is_one_account_and_comes_back() {
+    fn memory_is_shared_and_released_on_drop() {
         let budget = Budget::new(Limit::Steps(1), 100);
         let mut first = budget.meter();
-        assert_eq!(first.draw(60), Ok(()));
-        assert_eq!(budget.for_object(1).meter().draw(60), Err(Resource::Memory(100)));
+        assert_eq!(first.reserve(60), Ok(()));
+        assert_eq!(budget.for_object(1).meter().reserve(60), Err(Resource::Memory(100)));
         drop(first);
-        assert_eq!(budget.for_object(1).meter().draw(60), Ok(()));
+        assert_eq!(budget.for_object(1).meter().reserve(60), Ok(()));
         assert_eq!(budget.peak(), 60);
     }
 
-    /// A meter draws more than it needs, but never so that others go without.
+    /// A meter reserves in batches, but that must not make any of the memory limit unusable.
     #[test]
     fn all_memory_can_be_used() {
-        let budget = Budget::new(Limit::Steps(1), 10 * BYTES_AT_ONCE);
+        let budget = Budget::new(Limit::Steps(1), 10 * RESERVATION_BYTES);
         let mut meter = budget.meter();
-        let draws = (0..).take_while(|_| meter.draw(100).is_ok()).count();
-        assert_eq!(draws, 10 * BYTES_AT_ONCE / 100);
+        let reservations = (0..).take_while(|_| meter.reserve(100).is_ok()).count();
+        assert_eq!(reservations, 10 * RESERVATION_BYTES / 100);
         drop(meter);
-        assert_eq!(budget.meter().draw(10 * BYTES_AT_ONCE), Ok(()));
+        assert_eq!(budget.meter().reserve(10 * RESERVATION_BYTES), Ok(()));
     }
 
     #[test]
@@ -366,7 +368,7 @@ mod tests {
         });
         assert_eq!(done.sum::<usize>(), 5000);
         assert_eq!(budget.meter().step(), Err(Resource::Steps(5000)));
-        assert_eq!(budget.meter().tick(), Ok(()), "what takes no search goes on");
-        assert_eq!(budget.for_object(0).meter().step(), Ok(()), "another object has its own");
+        assert_eq!(budget.meter().tick(), Ok(()), "ticks ignore the step limit");
+        assert_eq!(budget.for_object(0).meter().step(), Ok(()), "each object has its own steps");
     }
 }

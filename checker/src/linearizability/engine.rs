@@ -1,7 +1,8 @@
-//! Engines by name, what an engine is asked, and what it says; and the choice among them.
+//! Engine names, their input and output types, and engine selection.
 //!
-//! The general engine can decide everything. The faster ones need structure that a specification
-//! knows of ([`Specification::ENGINES`]) and that each of them verifies in the operations at hand.
+//! The general engine supports every history. The faster engines need structure that the
+//! specification declares ([`Specification::ENGINES`]), and that each engine verifies on the actual
+//! operations.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,26 +12,26 @@ use serde::{Deserialize, Serialize};
 use super::{Budget, Resource, general};
 use crate::model::{Call, Specification};
 
-/// A way to decide a part. The general engine can decide every part; the others only those whose
-/// operations have the structure they need, which they verify and never assume.
+/// An algorithm for checking one object. The general engine supports every history. The others
+/// verify that the operations have the structure that they need, and decline otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Engine {
-    /// Unique values: clusters of operations that must stand together, and no search.
+    /// For unique values: groups operations into contiguous clusters, without a search.
     Zones,
-    /// One data type, one greedy algorithm: sets, counters, queues, stacks, locks.
+    /// A greedy algorithm per data type: sets, counters, queues, stacks and locks.
     Elements,
-    /// Registers with repeated values: a search over what is pending.
+    /// For registers with repeated values: searches over the pending operations.
     Lazy,
-    /// Any model: a search over what is pending, with memory.
+    /// For any model: a memoised search over the pending operations.
     General,
 }
 
 impl Engine {
-    /// Every engine.
+    /// All engines.
     pub const ALL: [Engine; 4] = [Engine::Zones, Engine::Elements, Engine::Lazy, Engine::General];
 
-    /// The name, as it is typed and printed.
+    /// Returns the name used on the command line and in reports.
     pub fn as_str(self) -> &'static str {
         match self {
             Engine::Zones => "zones",
@@ -47,9 +48,9 @@ impl fmt::Display for Engine {
     }
 }
 
-/// A name that is no engine's.
+/// The error returned when parsing an unknown engine name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no engine `{0}`; there are zones, elements, lazy and general")]
+#[error("unknown engine `{0}`; expected zones, elements, lazy or general")]
 pub struct UnknownEngine(String);
 
 impl FromStr for Engine {
@@ -61,61 +62,61 @@ impl FromStr for Engine {
     }
 }
 
-/// Operations to be put in order, from a state on.
+/// The input of an engine: the operations to linearize, and the starting state.
 #[derive(Debug)]
 pub struct Problem<'a, S: Specification> {
     /// The specification.
     pub(crate) specification: &'a S,
     /// The state before the first operation.
     pub(crate) start: &'a S::State,
-    /// The operations, by invocation.
+    /// The operations, in invocation order.
     pub(crate) calls: &'a [Call<S::Operation>],
 }
 
-/// What an engine says of a problem; operations are indices into its calls.
+/// The result of an engine. Operations are identified by their index in the problem's calls.
 #[derive(Debug)]
 pub enum Outcome<State> {
-    /// This order is legal.
+    /// The operations are linearizable in this order.
     Linearizable(Vec<u32>),
-    /// No order leads past the return of `stuck`, the first such return that the budget let the
-    /// engine find, and right before it the object can be in these states; none are given where
-    /// the engine does not know all of them.
+    /// No valid order gets past the completion of `stuck`. This is the earliest such completion
+    /// that the engine found within its budget.
     Violation {
-        /// The operation that cannot be placed.
+        /// The operation that cannot be linearized.
         stuck: u32,
-        /// The states before it.
+        /// The possible states just before its completion. Empty if the engine does not know all of
+        /// them.
         states: Vec<State>,
     },
-    /// Nobody knows; the furthest return that was reached is that of `reached`.
+    /// The engine hit a limit before it could decide.
     Exhausted {
-        /// What was not enough.
+        /// The limit that was hit.
         resource: Resource,
-        /// The operation that returned last before the end, if any did.
+        /// The operation with the furthest completion that the search reached, if any.
         reached: Option<u32>,
     },
 }
 
 impl<State> Outcome<State> {
-    /// The same of states under another name.
-    pub(crate) fn map_states<Other>(self, rename: impl Fn(State) -> Other) -> Outcome<Other> {
+    /// Converts the states of a violation with `convert`.
+    pub(crate) fn map_states<Other>(self, convert: impl Fn(State) -> Other) -> Outcome<Other> {
         match self {
             Outcome::Linearizable(order) => Outcome::Linearizable(order),
             Outcome::Violation { stuck, states } => {
-                Outcome::Violation { stuck, states: states.into_iter().map(rename).collect() }
+                Outcome::Violation { stuck, states: states.into_iter().map(convert).collect() }
             }
             Outcome::Exhausted { resource, reached } => Outcome::Exhausted { resource, reached },
         }
     }
 }
 
-/// An outcome, with the engine that it came from.
+/// An outcome, and the engine that produced it.
 #[derive(Debug)]
 pub(crate) struct Decision<State> {
     pub(crate) engine: Engine,
     pub(crate) outcome: Outcome<State>,
 }
 
-/// Decides a problem with the fastest engine that can.
+/// Checks a problem with the fastest engine that supports it.
 pub(crate) fn decide<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,
@@ -124,8 +125,7 @@ pub(crate) fn decide<S: Specification>(
     fast.unwrap_or_else(|| general::decide(problem, budget, false))
 }
 
-/// Decides without leaving out what makes no difference to the verdict, so that the states of a
-/// violation are complete.
+/// Checks a problem without pruning, so that a violation lists every possible state.
 pub(crate) fn decide_fully<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,
@@ -133,21 +133,22 @@ pub(crate) fn decide_fully<S: Specification>(
     general::decide(problem, budget, true)
 }
 
-/// Decides all operations of one object with the engine that is asked for, or with the fastest that
-/// can.
+/// Checks all operations on one object with the `requested` engine, or else with the fastest one
+/// that supports them.
 pub(crate) fn decide_part<S: Specification>(
     specification: &S,
     calls: &[Call<S::Operation>],
-    asked: Option<Engine>,
+    requested: Option<Engine>,
     budget: &Budget,
 ) -> Decision<S::State> {
     let problem = Problem { specification, start: &specification.init(), calls };
-    let fast = S::ENGINES.iter().filter(|&&engine| asked.is_none_or(|asked| asked == engine));
+    let fast =
+        S::ENGINES.iter().filter(|&&engine| requested.is_none_or(|requested| requested == engine));
     let decided = fast.copied().find_map(|engine| {
         let outcome = S::decide_with(engine, &problem, budget)?;
         Some(Decision { engine, outcome })
     });
-    match (decided, asked) {
+    match (decided, requested) {
         (Some(decision), _) => decision,
         (None, None | Some(Engine::General)) => {
             Decision { engine: Engine::General, outcome: decide_focused(&problem, budget) }
@@ -159,8 +160,8 @@ pub(crate) fn decide_part<S: Specification>(
     }
 }
 
-/// The general engine on as few states as the operations need, so that those of a violation are
-/// not all there are, and none are given.
+/// Runs the general engine on the smallest state space that the operations need. The states of a
+/// violation would be incomplete, so none are returned.
 fn decide_focused<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,

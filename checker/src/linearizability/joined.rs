@@ -1,11 +1,11 @@
-//! All objects of a history as one: what a check without partition decides.
+//! Combines all objects of a history into one, for a check without partitioning.
 //!
-//! Linearizability is local (Herlihy & Wing, TOPLAS 1990, theorem 1), so that deciding the objects
-//! together finds nothing that deciding each alone does not. It shows what a search makes of states
-//! that have parts which the model cannot name, and it is the oracle for the split.
+//! Linearizability is local (Herlihy & Wing, TOPLAS 1990, theorem 1), so checking the objects
+//! together finds nothing that checking them separately does not. This mode shows how the search
+//! handles composite states that the model cannot split, and serves as the oracle for partitioning.
 //!
-//! It is no mode to be fast in. So the states and operations of a model are numbers here, and all
-//! models share one compiled search instead of having another one each.
+//! Speed is not a goal here. States and operations are interned as integers, so that all models
+//! share one compiled search.
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -15,19 +15,19 @@ use indexmap::IndexSet;
 use crate::history::{History, Value};
 use crate::model::{Call, Part, Specification};
 
-/// The specification of several objects.
+/// The combined specification of several objects.
 #[derive(Debug)]
 pub(super) struct Joined<'a> {
-    objects: Vec<Named<'a>>,
+    objects: Vec<KeyedObject<'a>>,
 }
 
 /// An object with its key.
-type Named<'a> = (Option<&'a Value>, Arc<dyn Object<'a> + 'a>);
+type KeyedObject<'a> = (Option<&'a Value>, Arc<dyn Object<'a> + 'a>);
 
-/// An operation: the number of its object, and its own number there.
-type On = (u32, u32);
+/// An operation, as the index of its object and its ID within that object.
+type ObjectOp = (u32, u32);
 
-/// One object. Equal states have equal numbers, and so have equal operations.
+/// One object with interned states and operations: equal ones have equal IDs.
 trait Object<'a>: Debug + Send + Sync {
     fn init(&self) -> u32;
     fn step(&self, state: u32, operation: u32) -> Option<u32>;
@@ -36,23 +36,23 @@ trait Object<'a>: Debug + Send + Sync {
     fn size(&self, state: u32) -> usize;
     fn describe(&self, history: &History, state: u32) -> String;
     fn unneeded(&self, calls: &[Call<u32>]) -> Vec<bool>;
-    /// The object for these operations alone, if it needs fewer states then.
+    /// Returns a version of the object specialised to `calls`, if that needs fewer states.
     fn focus(&self, calls: &[Call<u32>]) -> Option<Arc<dyn Object<'a> + 'a>>;
 }
 
-/// The object of a part.
+/// An [`Object`] backed by the specification of one part.
 #[derive(Debug)]
-struct Numbered<'a, S: Specification> {
+struct Interned<'a, S: Specification> {
     plain: &'a S,
     focused: Option<S>,
     operations: Arc<IndexSet<S::Operation>>,
-    /// The states so far.
+    /// The states interned so far.
     states: Mutex<IndexSet<S::State>>,
 }
 
-impl<'a, S: Specification> Numbered<'a, S> {
+impl<'a, S: Specification> Interned<'a, S> {
     fn new(plain: &'a S, focused: Option<S>, operations: Arc<IndexSet<S::Operation>>) -> Self {
-        Numbered { plain, focused, operations, states: Mutex::default() }
+        Interned { plain, focused, operations, states: Mutex::default() }
     }
 
     fn specification(&self) -> &S {
@@ -71,7 +71,7 @@ impl<'a, S: Specification> Numbered<'a, S> {
         self.states().insert_full(state).0 as u32
     }
 
-    /// The calls with their operations instead of numbers.
+    /// Returns `calls` with their operation IDs replaced by the operations.
     fn plain_calls(&self, calls: &[Call<u32>]) -> Vec<Call<S::Operation>> {
         let plain = |call: &Call<u32>| {
             let operation = self.operations[call.operation as usize].clone();
@@ -81,7 +81,7 @@ impl<'a, S: Specification> Numbered<'a, S> {
     }
 }
 
-impl<'a, S: Specification> Object<'a> for Numbered<'a, S> {
+impl<'a, S: Specification> Object<'a> for Interned<'a, S> {
     fn init(&self) -> u32 {
         self.number(self.specification().init())
     }
@@ -114,14 +114,14 @@ impl<'a, S: Specification> Object<'a> for Numbered<'a, S> {
 
     fn focus(&self, calls: &[Call<u32>]) -> Option<Arc<dyn Object<'a> + 'a>> {
         let focused = self.plain.focus(&self.plain_calls(calls))?;
-        Some(Arc::new(Numbered::new(self.plain, Some(focused), self.operations.clone())))
+        Some(Arc::new(Interned::new(self.plain, Some(focused), self.operations.clone())))
     }
 }
 
-/// The objects as one part.
+/// Combines `parts` into a single part.
 pub(super) fn join<S: Specification>(parts: &[Part<S>]) -> Part<Joined<'_>> {
-    let mut calls: Vec<Call<On>> = Vec::new();
-    let mut objects: Vec<Named<'_>> = Vec::new();
+    let mut calls: Vec<Call<ObjectOp>> = Vec::new();
+    let mut objects: Vec<KeyedObject<'_>> = Vec::new();
     for (number, Part { key, specification, calls: own, .. }) in parts.iter().enumerate() {
         let mut operations = IndexSet::new();
         calls.extend(own.iter().map(|call| {
@@ -129,20 +129,20 @@ pub(super) fn join<S: Specification>(parts: &[Part<S>]) -> Part<Joined<'_>> {
             let operation = (number as u32, operation);
             Call { id: call.id, operation, call: call.call, ret: call.ret }
         }));
-        let object = Numbered::new(specification, None, Arc::new(operations));
+        let object = Interned::new(specification, None, Arc::new(operations));
         objects.push((key.as_ref(), Arc::new(object)));
     }
     sort(&mut calls);
     Part { key: None, specification: Joined { objects }, calls, failed: Vec::new() }
 }
 
-fn sort(calls: &mut [Call<On>]) {
+fn sort(calls: &mut [Call<ObjectOp>]) {
     calls.sort_unstable_by_key(|call| call.call);
 }
 
-/// Where a violation of the joined part stands among the parts: the number of the part whose
-/// operation cannot be placed, and that operation's number there. By locality the operations before
-/// that return are linearizable object by object, and so it is this object's violation.
+/// Maps the stuck operation of the joined part to the index of its original part, and its index
+/// within that part. By locality, every object is linearizable before that return, so the violation
+/// belongs to this object.
 pub(super) fn locate<S: Specification>(
     parts: &[Part<S>],
     joined: &Part<Joined<'_>>,
@@ -153,10 +153,10 @@ pub(super) fn locate<S: Specification>(
     (number as usize, calls.partition_point(|call| call.call < rank) as u32)
 }
 
-/// The calls of one object, and where each stands among all.
-fn of(calls: &[Call<On>], number: usize) -> (Vec<Call<u32>>, Vec<usize>) {
-    let own = |(_, call): &(usize, &Call<On>)| call.operation.0 as usize == number;
-    let plain = |(index, call): (usize, &Call<On>)| {
+/// Returns the calls on object `number`, and their indices in `calls`.
+fn calls_of_object(calls: &[Call<ObjectOp>], number: usize) -> (Vec<Call<u32>>, Vec<usize>) {
+    let own = |(_, call): &(usize, &Call<ObjectOp>)| call.operation.0 as usize == number;
+    let plain = |(index, call): (usize, &Call<ObjectOp>)| {
         let operation = call.operation.1;
         (Call { id: call.id, operation, call: call.call, ret: call.ret }, index)
     };
@@ -164,14 +164,14 @@ fn of(calls: &[Call<On>], number: usize) -> (Vec<Call<u32>>, Vec<usize>) {
 }
 
 impl<'a> Specification for Joined<'a> {
-    type Operation = On;
+    type Operation = ObjectOp;
     type State = Vec<u32>;
 
     fn init(&self) -> Vec<u32> {
         self.objects.iter().map(|(_, object)| object.init()).collect()
     }
 
-    fn step(&self, state: &Vec<u32>, &(number, operation): &On) -> Option<Vec<u32>> {
+    fn step(&self, state: &Vec<u32>, &(number, operation): &ObjectOp) -> Option<Vec<u32>> {
         let index = number as usize;
         let next = self.objects[index].1.step(state[index], operation)?;
         let mut state = state.clone();
@@ -179,17 +179,18 @@ impl<'a> Specification for Joined<'a> {
         Some(state)
     }
 
-    fn places(&self, &(number, _): &On) -> Option<Vec<u64>> {
+    fn places(&self, &(number, _): &ObjectOp) -> Option<Vec<u64>> {
         Some(vec![u64::from(number)])
     }
 
-    fn is_read(&self, &(number, operation): &On) -> bool {
+    fn is_read(&self, &(number, operation): &ObjectOp) -> bool {
         self.objects[number as usize].1.is_read(operation)
     }
 
-    fn focus(&self, calls: &[Call<On>]) -> Option<Self> {
-        let focused =
-            |(number, (_, object)): (usize, &Named<'a>)| object.focus(&of(calls, number).0);
+    fn focus(&self, calls: &[Call<ObjectOp>]) -> Option<Self> {
+        let focused = |(number, (_, object)): (usize, &KeyedObject<'a>)| {
+            object.focus(&calls_of_object(calls, number).0)
+        };
         let focused: Vec<_> = self.objects.iter().enumerate().map(focused).collect();
         focused.iter().any(Option::is_some).then(|| {
             let both = self.objects.iter().zip(focused);
@@ -203,10 +204,10 @@ impl<'a> Specification for Joined<'a> {
         self.objects.iter().zip(state).map(|((_, object), &state)| object.lost(state)).sum()
     }
 
-    fn unneeded(&self, calls: &[Call<On>]) -> Vec<bool> {
+    fn unneeded(&self, calls: &[Call<ObjectOp>]) -> Vec<bool> {
         let mut unneeded = vec![false; calls.len()];
         for (number, (_, object)) in self.objects.iter().enumerate() {
-            let (own, indices) = of(calls, number);
+            let (own, indices) = calls_of_object(calls, number);
             for (index, is_unneeded) in indices.into_iter().zip(object.unneeded(&own)) {
                 unneeded[index] = is_unneeded;
             }
@@ -221,7 +222,7 @@ impl<'a> Specification for Joined<'a> {
     }
 
     fn describe(&self, history: &History, state: &Vec<u32>) -> String {
-        let one = |((key, object), &state): (&Named<'a>, &u32)| {
+        let one = |((key, object), &state): (&KeyedObject<'a>, &u32)| {
             let described = object.describe(history, state);
             match key {
                 Some(key) => format!("{} = {described}", crate::explain::key_name(key)),

@@ -1,15 +1,19 @@
-//! Linearizability: is there one order of the operations that is legal for the model and agrees
-//! with real time (Herlihy & Wing, TOPLAS 1990)?
+//! Linearizability checking: finds an order of the operations that is valid for the model and
+//! respects real time (Herlihy & Wing, TOPLAS 1990).
 //!
-//! [`check`] splits the history into independent parts (unless it is told not to), decides each with an engine, and turns the
-//! outcomes into a [`Verdict`]. A violation in one part is a violation, whatever the others did.
+//! [`check`] splits the history into independent parts (unless partitioning is disabled), checks
+//! each with an engine, and combines the outcomes into a [`Verdict`]. A violation in any part makes
+//! the whole history a violation.
+//!
+//! The engines call an indeterminate operation *crashed*, and the position of an event among all
+//! events its *rank*.
 
 pub mod brute;
 mod budget;
 mod elements;
 mod engine;
+mod fast_path;
 mod general;
-mod glance;
 mod joined;
 mod lazy;
 mod verdict;
@@ -35,38 +39,38 @@ pub(crate) use elements::{
     decide_mutex, decide_owner_lock, decide_set, order_priority_queue, order_queue, order_stack,
 };
 pub(crate) use engine::{Decision, Outcome, Problem, decide, decide_fully};
-pub(crate) use general::{Standing, standings};
+pub(crate) use general::{Reachable, configurations};
 pub(crate) use lazy::decide as decide_lazily;
 pub(crate) use witness::verify;
 pub(crate) use zones::{decide_kv, decide_register};
 
-/// Decides whether a history is linearizable. The verdict does not depend on how many threads
-/// work on it, except that what hits a bound may hit it elsewhere.
+/// Checks whether a history is linearizable. The verdict does not depend on the number of threads,
+/// except that a limit may be hit at a different point.
 ///
 /// # Errors
 ///
-/// [`ModelError`] if the model cannot read the history.
+/// [`ModelError`] if the model cannot decode the history.
 pub fn check(history: &History, model: &Model, options: &Options) -> Result<Verdict, ModelError> {
     Ok(examine(history, model, options)?.verdict)
 }
 
-/// Does the same and also says how the verdict was found.
+/// Like [`check`], but also returns statistics about the engines that were used.
 ///
 /// # Errors
 ///
-/// [`ModelError`] if the model cannot read the history.
+/// [`ModelError`] if the model cannot decode the history.
 pub fn examine(
     history: &History,
     model: &Model,
     options: &Options,
 ) -> Result<Examined, ModelError> {
-    if let Some(examined) = glance::examine(history, model, options) {
+    if let Some(examined) = fast_path::examine(history, model, options) {
         return Ok(examined);
     }
     model.decode(history, Check { history, model: &model.to_string(), options })
 }
 
-/// The same for parts of a history that were decoded already, by a model of this name.
+/// Like [`examine`], for parts that were already decoded by the model named `model`.
 pub(crate) fn examine_parts<S: Specification>(
     history: &History,
     model: &str,
@@ -96,25 +100,25 @@ impl Visitor for Check<'_> {
             *engines.entry(decision.engine).or_default() += 1;
         }
         let outcomes = decisions.into_iter().map(|decision| decision.outcome).collect();
-        let verdict = self.judge(&parts, outcomes);
+        let verdict = self.combine(&parts, outcomes);
         Examined { verdict, parts: parts.len(), engines, memory: budget.peak() }
     }
 }
 
 impl Check<'_> {
-    /// Joins the outcomes of all parts.
-    fn judge<S: Specification>(
+    /// Combines the outcomes of all parts into a verdict.
+    fn combine<S: Specification>(
         &self,
         parts: &[Part<S>],
         mut outcomes: Vec<Outcome<S::State>>,
     ) -> Verdict {
-        // The violation that shows first is the one to explain, whichever thread found it.
-        let shows = |number: usize| match &outcomes[number] {
+        // Explain the earliest violation in the history, regardless of which thread found it.
+        let violation_rank = |number: usize| match &outcomes[number] {
             Outcome::Violation { stuck, .. } => Some(parts[number].calls[*stuck as usize].ret),
             _ => None,
         };
         let mut violated: Vec<(u32, usize)> =
-            (0..parts.len()).filter_map(|number| Some((shows(number)?, number))).collect();
+            (0..parts.len()).filter_map(|number| Some((violation_rank(number)?, number))).collect();
         violated.sort_unstable();
         if let Some(&(_, first)) = violated.first()
             && let Outcome::Violation { stuck, states } = outcomes.swap_remove(first)
@@ -141,7 +145,8 @@ impl Check<'_> {
         Verdict::Invalid(Box::new(explain(&subject, stuck, states, others, limit, memory)))
     }
 
-    /// Decides all parts as one object; a violation is still explained by the object that shows it.
+    /// Checks all parts as one object. A violation is still explained in terms of the object that
+    /// has it.
     fn examine_joined<S: Specification>(&self, parts: &[Part<S>], budget: &Budget) -> Examined {
         let joined = joined::join(parts);
         let Decision { engine, outcome } =
@@ -151,14 +156,14 @@ impl Check<'_> {
                 let (number, stuck) = joined::locate(parts, &joined, stuck);
                 self.explain(&parts[number], stuck, &[], &[])
             }
-            _ => self.judge(std::slice::from_ref(&joined), vec![outcome]),
+            _ => self.combine(std::slice::from_ref(&joined), vec![outcome]),
         };
         let engines = BTreeMap::from([(engine, 1)]);
         Examined { verdict, parts: 1, engines, memory: budget.peak() }
     }
 
-    /// Decides all parts, in parallel where that is enabled, the largest first, so that none is left to run alone at the
-    /// end. The outcomes are in the order of the parts.
+    /// Checks all parts, in parallel if that is enabled. The largest start first, so that no large
+    /// part runs alone at the end. The results are in the order of `parts`.
     fn decide_all<S: Specification>(
         &self,
         parts: &[Part<S>],
@@ -167,9 +172,9 @@ impl Check<'_> {
         let numbers = largest_first(&parts.iter().map(|part| part.calls.len()).collect::<Vec<_>>());
         let decisions = threads::map(&numbers, |&number: &usize| {
             let part: &Part<S> = &parts[number];
-            let asked = self.options.engine;
+            let requested = self.options.engine;
             let budget = &budget.for_object(part.calls.len());
-            engine::decide_part(&part.specification, &part.calls, asked, budget)
+            engine::decide_part(&part.specification, &part.calls, requested, budget)
         });
         let mut ordered: Vec<Option<Decision<S::State>>> = parts.iter().map(|_| None).collect();
         for (number, decision) in numbers.into_iter().zip(decisions) {
@@ -179,14 +184,14 @@ impl Check<'_> {
     }
 }
 
-/// The places of these sizes, the largest first.
+/// Returns the indices of `sizes`, largest size first.
 fn largest_first(sizes: &[usize]) -> Vec<usize> {
-    let mut places: Vec<usize> = (0..sizes.len()).collect();
-    places.sort_by_key(|&place| Reverse(sizes[place]));
-    places
+    let mut indices: Vec<usize> = (0..sizes.len()).collect();
+    indices.sort_by_key(|&index| Reverse(sizes[index]));
+    indices
 }
 
-/// The witness of a history all of whose parts are linearizable.
+/// Builds the witness for a history whose parts are all linearizable.
 fn witness<S: Specification>(
     history: &History,
     parts: &[Part<S>],

@@ -1,4 +1,4 @@
-//! What may be asked of a check, and what it answers.
+//! Options and results of a linearizability check.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,26 +11,27 @@ use crate::explain::Explanation;
 use crate::history::{History, Place};
 use crate::model::{Part, Specification};
 
-/// What a check may spend, and how it is to be made.
+/// Limits and settings for a linearizability check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// How long the verdict may take. Objects that are not decided by then are unknown.
+    /// The step or time limit of the search. Objects that hit it are undecided.
     pub limit: Limit,
-    /// Bytes that all engines together may hold, beside the history itself.
+    /// Memory limit for all engines together, in bytes. The history itself does not count.
     pub memory: usize,
-    /// How long the explanation of a violation may take; after that, the smallest sub-history found
-    /// so far stands.
+    /// The step or time limit for explaining a violation. When it is hit, the smallest
+    /// counterexample found so far is reported.
     pub explanation_limit: Limit,
-    /// The only engine to use, where it is not to be chosen part by part. What it cannot decide is
-    /// unknown.
+    /// The only engine to use, or `None` to choose one per part. Parts that this engine does not
+    /// support are undecided.
     pub engine: Option<Engine>,
-    /// Whether each key is decided by itself. Without, the keys of a history are one object with
-    /// many states, which only the general engine decides; the verdict is the same, by locality.
+    /// Whether to check each key separately. If `false`, all keys form one object, which only the
+    /// general engine supports. The verdict is the same, because linearizability is local.
     pub partition: bool,
 }
 
 impl Default for Options {
-    /// Two million steps, 2 GiB, a million steps for the explanation, and each key by itself.
+    /// Allows two million steps, 2 GiB and one million steps for the explanation, and checks each
+    /// key separately.
     fn default() -> Self {
         Options {
             limit: Limit::Steps(2_000_000),
@@ -43,7 +44,8 @@ impl Default for Options {
 }
 
 impl Options {
-    /// By the system's clock: so much time for the verdict, and ten seconds for the explanation.
+    /// Returns options with wall-clock limits: `time` for the search, and ten seconds for the
+    /// explanation.
     pub fn within(time: Duration) -> Self {
         Options {
             limit: Limit::Time(time),
@@ -53,56 +55,57 @@ impl Options {
     }
 }
 
-/// What came out of a check.
+/// The result of a linearizability check.
 ///
-/// As data it is one object: `verdict` is `valid`, `violation` or `unknown`, beside the fields of
-/// the [`Witness`], the [`Explanation`] or the [`Bound`].
+/// It serializes as one object, whose field `verdict` is `valid`, `violation` or `unknown`, next to
+/// the fields of the [`Witness`], the [`Explanation`] or the [`Bound`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", rename_all = "lowercase")]
 pub enum Verdict {
-    /// One order explains the history; here it is.
+    /// The history is linearizable, as the witness shows.
     Valid(Witness),
-    /// No order does; this is why.
+    /// The history is not linearizable, for the reason in the explanation.
     #[serde(rename = "violation")]
     Invalid(Box<Explanation>),
-    /// A bound was hit before the answer was found.
+    /// The check hit a limit before it could decide.
     Unknown(Bound),
 }
 
-/// A verdict, and how it was found.
+/// A verdict, with statistics about the check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Examined {
     /// The verdict.
     pub verdict: Verdict,
-    /// How many objects the history was split into.
+    /// Number of objects that the history was split into.
     pub parts: usize,
-    /// How many of them each engine decided, or tried to; only those that were used.
+    /// Number of objects that each engine checked. Unused engines are omitted.
     pub engines: BTreeMap<Engine, usize>,
-    /// The most bytes that all engines together held at one time, beside the history itself.
+    /// Peak memory use of all engines together, in bytes, excluding the history itself.
     pub memory: usize,
 }
 
-/// Where a check ended without an answer.
+/// The limit that an undecided check hit, and how far the check got.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bound {
-    /// What was not enough.
+    /// The limit that was hit.
     pub resource: Resource,
-    /// The object of the first undecided part; `None` if the history has only one.
+    /// The key of the first undecided part, or `None` if the history has a single object.
     pub key: Option<String>,
-    /// How many operations that part has.
+    /// Number of operations in that part.
     pub operations: usize,
-    /// How many of them were invoked before the furthest completion that some order explains.
+    /// Number of those operations that were invoked before the furthest completion that the search
+    /// reached.
     pub reached: usize,
-    /// Where that completion stands; `None` if nothing was explained.
+    /// Location of that completion, or `None` if the search reached none.
     pub place: Option<Place>,
-    /// How many parts are undecided.
+    /// Number of undecided parts.
     pub undecided: usize,
-    /// How many parts there are.
+    /// Total number of parts.
     pub parts: usize,
 }
 
 impl Bound {
-    /// The bound that was hit first in the order of the parts, if one was hit.
+    /// Returns the bound of the first undecided part, if there is one.
     pub(super) fn of<S: Specification>(
         history: &History,
         parts: &[Part<S>],
@@ -134,7 +137,7 @@ impl fmt::Display for Bound {
         if let Some(key) = &self.key {
             write!(f, " on key {key}")?;
         }
-        write!(f, ": {} of {} operations explained", self.reached, self.operations)?;
+        write!(f, ": reached {} of {} operations", self.reached, self.operations)?;
         if let Some(place) = self.place {
             write!(f, ", up to {place}")?;
         }

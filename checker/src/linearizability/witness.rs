@@ -1,4 +1,5 @@
-//! Witnesses: the order that explains a history, and the verifier that believes nothing else.
+//! Witnesses (valid orders of a history), and a verifier that checks them independently of the
+//! search.
 
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -6,10 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::history::{History, NEVER, OpId};
 use crate::model::{Model, ModelError, Part, Specification, Visitor};
 
-/// One legal order of the operations of a history.
+/// A valid order of the operations of a history.
 ///
-/// It holds every operation that happened, those of unknown outcome that it needs, and no failed
-/// one.
+/// It contains every ok operation, the indeterminate operations that it needs, and no failed ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Witness {
     /// The operations, first to last.
@@ -17,8 +17,8 @@ pub struct Witness {
 }
 
 impl Witness {
-    /// The operations with the ranks at which they may take effect: each at the later of its own
-    /// invocation and the instant of its predecessor, which is always before its completion.
+    /// Returns each operation with its linearization point, as a rank. That is the later of its own
+    /// invocation and its predecessor's point, and is always before its completion.
     pub fn points(&self, history: &History) -> Vec<(OpId, u32)> {
         let mut now = 0;
         let point = |&id: &OpId| {
@@ -28,8 +28,8 @@ impl Witness {
         self.order.iter().map(point).collect()
     }
 
-    /// Joins the orders of independent parts into one of the whole history: every part's operations
-    /// take effect at their [points](Self::points), and by those the parts are merged.
+    /// Merges the orders of independent parts into one order of the whole history, by sorting on
+    /// their [linearization points](Self::points).
     pub(super) fn merge(history: &History, mut parts: Vec<Vec<OpId>>) -> Witness {
         if parts.len() <= 1 {
             return Witness { order: parts.pop().unwrap_or_default() };
@@ -43,61 +43,61 @@ impl Witness {
                 }
             }
         };
-        // Counting sort, which keeps a part in its own order where several operations take effect
-        // at one point.
-        let mut places = vec![0; history.ranks() as usize + 1];
-        each(&mut |point, _| places[point as usize + 1] += 1);
+        // Counting sort is stable, so operations with the same point keep their order within a
+        // part.
+        let mut offsets = vec![0; history.ranks() as usize + 1];
+        each(&mut |point, _| offsets[point as usize + 1] += 1);
         let mut total = 0;
-        for place in &mut places {
-            total += *place;
-            *place = total;
+        for offset in &mut offsets {
+            total += *offset;
+            *offset = total;
         }
         let mut order = vec![OpId(0); total as usize];
         each(&mut |point, id| {
-            order[places[point as usize] as usize] = id;
-            places[point as usize] += 1;
+            order[offsets[point as usize] as usize] = id;
+            offsets[point as usize] += 1;
         });
         Witness { order }
     }
 }
 
-/// Why an order explains nothing.
+/// The reason why the verifier rejected a witness.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CertificateError {
-    /// The model cannot read the history.
+    /// The model cannot decode the history.
     #[error(transparent)]
     Model(#[from] ModelError),
-    /// An operation that comes twice, certainly did not happen, or is not of this history.
-    #[error("operation {} has no place in the order, or has it twice", .0.0)]
+    /// The order contains an operation that is duplicated, failed, or not part of this history.
+    #[error("operation {} does not belong in the order, or appears twice", .0.0)]
     NotToBePlaced(OpId),
-    /// An operation that happened and is not in the order.
-    #[error("operation {} happened, but it is not in the order", .0.0)]
+    /// An ok operation is missing from the order.
+    #[error("operation {} succeeded, but is missing from the order", .0.0)]
     Missing(OpId),
-    /// Two operations against real time.
-    #[error("operation {} stands before {}, but was over before that began", second.0, first.0)]
+    /// The order of two operations contradicts real time.
+    #[error("operation {} is ordered after {}, but completed before that was invoked", second.0, first.0)]
     AgainstTime {
-        /// The operation that stands first and began later.
+        /// The operation that comes first in the order, but was invoked after `second` completed.
         first: OpId,
-        /// The operation that stands later and was over.
+        /// The operation that comes later in the order.
         second: OpId,
     },
-    /// A result that is impossible where the operation stands.
-    #[error("operation {} is impossible where it stands: the state is {state}", operation.0)]
+    /// An operation's result is impossible at its position in the order.
+    #[error("operation {} is impossible at its position: the state is {state}", operation.0)]
     Illegal {
-        /// The operation.
+        /// ID of the operation.
         operation: OpId,
-        /// The state before it.
+        /// The state before the operation.
         state: String,
     },
 }
 
-/// Verifies a witness without trusting the search that found it: the order respects real time, leaves out
-/// nothing that happened, and replays step by step.
+/// Verifies a witness without trusting the search that found it. The order must respect real time,
+/// contain every ok operation, and replay on the model step by step.
 ///
 /// # Errors
 ///
-/// [`CertificateError`] saying what is wrong with the order.
+/// [`CertificateError`] describing what is wrong with the order.
 pub fn certify(
     history: &History,
     model: &Model,
@@ -133,27 +133,27 @@ impl Visitor for Replay<'_> {
     }
 }
 
-/// Verifies an order of operations that happened or may have, each given with the ranks of its
-/// invocation and completion. `step` takes them one by one; its error is the state in which the
-/// operation is impossible.
+/// Verifies `order` against `calls`, the ok and indeterminate operations with their invocation and
+/// completion ranks. `step` applies one operation, or returns a description of the state in which
+/// it is impossible.
 pub(crate) fn verify(
     order: &[OpId],
     calls: impl Iterator<Item = (OpId, u32, u32)>,
     mut step: impl FnMut(OpId) -> Result<(), String>,
 ) -> Result<(), CertificateError> {
-    let mut unplaced: FxHashMap<OpId, (u32, u32)> =
+    let mut remaining: FxHashMap<OpId, (u32, u32)> =
         calls.map(|(id, call, ret)| (id, (call, ret))).collect();
     let mut latest: Option<(u32, OpId)> = None;
     for &id in order {
-        let (call, ret) = unplaced.remove(&id).ok_or(CertificateError::NotToBePlaced(id))?;
-        if let Some((begun, first)) = latest
-            && ret < begun
+        let (call, ret) = remaining.remove(&id).ok_or(CertificateError::NotToBePlaced(id))?;
+        if let Some((latest_call, first)) = latest
+            && ret < latest_call
         {
             return Err(CertificateError::AgainstTime { first, second: id });
         }
         latest = latest.max(Some((call, id)));
         step(id).map_err(|state| CertificateError::Illegal { operation: id, state })?;
     }
-    let missing = unplaced.into_iter().filter(|(_, (_, ret))| *ret != NEVER);
+    let missing = remaining.into_iter().filter(|(_, (_, ret))| *ret != NEVER);
     missing.map(|(id, _)| id).min().map_or(Ok(()), |id| Err(CertificateError::Missing(id)))
 }

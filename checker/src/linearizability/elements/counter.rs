@@ -1,25 +1,26 @@
-//! A counter to which everybody adds the same: so only how often matters.
+//! Engine for a counter whose additions all have the same amount, so that only their number
+//! matters.
 //!
-//! Walk along the events and raise the counter only where a completion demands it: that of an
-//! addition that has not been used, or of a read of more than there is. Additions are used by
-//! deadline; at each height on the way, the reads that wait for it are served. Additions of
-//! different amounts are another matter: to tell whether some of them make up what was read is the
-//! problem of subset sums. Additions that tell the sum are left to a search, which they guide.
+//! The engine scans the events, and increments the counter only when a completion requires it: that
+//! of an addition that has not been applied, or of a read of a higher value. Additions are applied
+//! in order of completion, and pending reads are linearized when the counter reaches their value.
+//! Different amounts are not supported, because matching a read would be the subset-sum problem.
+//! Additions that return the sum are left to the general search, which their results guide.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use rustc_hash::FxHashMap;
 
-use super::line::line;
-use super::within;
+use super::run_engine;
+use super::timeline::timeline;
 use crate::history::NEVER;
 use crate::linearizability::{Budget, Outcome, Problem};
 use crate::model::{Call, Counter, CounterOperation, Sum};
 
 use CounterOperation::{Add, AddAndTell, Read};
 
-/// Decides a counter; `None` if different amounts are added, or additions tell the sum.
+/// Checks a counter. Returns `None` if the amounts differ, or if additions return the sum.
 pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<Outcome<Sum>> {
     let calls = problem.calls;
     if calls.iter().any(|call| matches!(call.operation, AddAndTell { .. })) {
@@ -39,60 +40,62 @@ pub(crate) fn decide(problem: &Problem<'_, Counter>, budget: &Budget) -> Option<
         let height = usize::try_from(above / step).ok();
         height.filter(|&height| height <= calls.len() && above % step == 0)
     };
-    // Two events, a place in the order, and at worst a place in the heap or among the readers.
+    // Per operation: two events, an entry in the order, and at most one entry in the heap or among
+    // the waiting reads.
     let bytes = calls.len() * (3 * size_of::<u32>() + size_of::<(u32, u32)>());
-    within(budget, bytes, |meter| {
-        let mut walk = Walk { done: vec![false; calls.len()], ..Walk::default() };
-        for event in line(calls) {
+    run_engine(budget, bytes, |meter| {
+        let mut scan = Scan { done: vec![false; calls.len()], ..Scan::default() };
+        for event in timeline(calls) {
             meter.tick()?;
             let index = event.call();
             let call = &calls[index as usize];
             match (call.operation, event.is_return()) {
-                (_, true) if walk.done[index as usize] => {}
-                (Add(0), false) => walk.place(index),
+                (_, true) if scan.done[index as usize] => {}
+                (Add(0), false) => scan.place(index),
                 (Add(_) | AddAndTell { .. }, false) => {
-                    walk.pending.push(Reverse((call.ret, index)));
+                    scan.pending.push(Reverse((call.ret, index)));
                 }
                 (Read(_), false) if call.ret == NEVER => {}
                 (Read(value), false) => match height(value) {
-                    Some(height) if height == walk.height => walk.place(index),
-                    Some(height) => walk.waiting.entry(height).or_default().push(index),
+                    Some(height) if height == scan.height => scan.place(index),
+                    Some(height) => scan.waiting.entry(height).or_default().push(index),
                     None => {}
                 },
                 (_, true) => {
-                    // If it is below or impossible, nothing that is raised serves it.
-                    while !walk.done[index as usize] {
-                        if !walk.raise() {
+                    // If the value read is too low or unreachable, no increment satisfies it, and
+                    // this runs out of additions.
+                    while !scan.done[index as usize] {
+                        if !scan.increment() {
                             return Ok(Some(Err(index)));
                         }
                     }
                 }
             }
         }
-        Ok(Some(Ok(walk.order)))
+        Ok(Some(Ok(scan.order)))
     })
 }
 
-/// Where the walk is.
+/// State of the scan.
 #[derive(Default)]
-struct Walk {
-    /// How many additions have been used.
+struct Scan {
+    /// Number of additions applied.
     height: usize,
-    /// Additions that can be used, by completion.
+    /// Pending additions, earliest completion first.
     pending: BinaryHeap<Reverse<(u32, u32)>>,
-    /// Reads that wait for a height.
+    /// Pending reads, by the number of additions that they need.
     waiting: FxHashMap<usize, Vec<u32>>,
     done: Vec<bool>,
     order: Vec<u32>,
 }
 
-impl Walk {
+impl Scan {
     fn place(&mut self, index: u32) {
         self.done[index as usize] = true;
         self.order.push(index);
     }
 
-    fn raise(&mut self) -> bool {
+    fn increment(&mut self) -> bool {
         let Some(Reverse((_, index))) = self.pending.pop() else { return false };
         self.height += 1;
         self.place(index);

@@ -1,35 +1,37 @@
-//! How many spans cover each point of a row, where spans only go away.
+//! Counts the spans that cover each point of a range, as spans are removed.
 //!
-//! A segment tree over the points. A node knows how many spans have gone that covered all points
-//! below it, and the least that a point below is still covered, so a span that goes touches a
-//! logarithmic number of nodes, and the next point that nothing covers is as far away.
+//! This is a segment tree over the points. Each node stores the minimum coverage in its subtree,
+//! and the number of removed spans that covered the whole subtree. Removing a span and finding the
+//! next uncovered point both take logarithmic time.
 
 use std::ops::Range;
 
-/// Points by number, with how often each is covered.
+/// The number of spans that cover each point.
 #[derive(Debug)]
 pub(super) struct Coverage {
-    /// A power of two: node 1 is the root, and from here on nodes are points.
+    /// Number of leaves, a power of two. Node 1 is the root, and nodes from `width` on are the
+    /// points.
     width: usize,
-    /// The least that a point below is covered, but for what has gone further up.
-    least: Vec<u32>,
-    /// Spans that have gone and covered exactly the points below.
-    gone: Vec<u32>,
+    /// Minimum coverage in each subtree, ignoring removals recorded at its ancestors.
+    min_coverage: Vec<u32>,
+    /// Number of removed spans recorded at each node, each of which covered the node's whole
+    /// subtree.
+    removed: Vec<u32>,
 }
 
 impl Coverage {
-    /// Points covered so often.
+    /// Creates a tree in which point `i` is covered `counts[i]` times.
     pub(super) fn new(counts: &[u32]) -> Self {
         let width = counts.len().next_power_of_two();
-        let mut least = vec![u32::MAX; 2 * width];
-        least[width..width + counts.len()].copy_from_slice(counts);
+        let mut min_coverage = vec![u32::MAX; 2 * width];
+        min_coverage[width..width + counts.len()].copy_from_slice(counts);
         for node in (1..width).rev() {
-            least[node] = least[2 * node].min(least[2 * node + 1]);
+            min_coverage[node] = min_coverage[2 * node].min(min_coverage[2 * node + 1]);
         }
-        Coverage { width, least, gone: vec![0; width] }
+        Coverage { width, min_coverage, removed: vec![0; width] }
     }
 
-    /// Takes away a span that covers these points.
+    /// Removes a span that covers `points`.
     pub(super) fn uncover(&mut self, points: Range<usize>) {
         if points.is_empty() {
             return;
@@ -51,44 +53,45 @@ impl Coverage {
     }
 
     fn lower(&mut self, node: usize) {
-        self.least[node] -= 1;
-        if let Some(gone) = self.gone.get_mut(node) {
-            *gone += 1;
+        self.min_coverage[node] -= 1;
+        if let Some(removed) = self.removed.get_mut(node) {
+            *removed += 1;
         }
     }
 
     fn update_above(&mut self, mut node: usize) {
         while node > 1 {
             node /= 2;
-            let least = self.least[2 * node].min(self.least[2 * node + 1]);
-            self.least[node] = least - self.gone[node];
+            let min_coverage = self.min_coverage[2 * node].min(self.min_coverage[2 * node + 1]);
+            self.min_coverage[node] = min_coverage - self.removed[node];
         }
     }
 
-    /// The first point from this one on that nothing covers.
+    /// Returns the first uncovered point at or after `from`.
     pub(super) fn next_free(&self, from: usize) -> Option<usize> {
         if from >= self.width {
             return None;
         }
         let mut node = from + self.width;
-        // What has gone above the node: a point is free if its least says no more than that.
+        // Sum the removals recorded at ancestors. A subtree has an uncovered point if its minimum
+        // equals that sum.
         let above = |node: usize| std::iter::successors(Some(node / 2), |node| Some(node / 2));
-        let mut gone: u32 =
-            above(node).take_while(|&node| node > 0).map(|node| self.gone[node]).sum();
-        while self.least[node] != gone {
+        let mut removed: u32 =
+            above(node).take_while(|&node| node > 0).map(|node| self.removed[node]).sum();
+        while self.min_coverage[node] != removed {
             while node % 2 == 1 {
                 node /= 2;
                 if node == 0 {
                     return None;
                 }
-                gone -= self.gone[node];
+                removed -= self.removed[node];
             }
             node += 1;
         }
         while node < self.width {
-            gone += self.gone[node];
+            removed += self.removed[node];
             node *= 2;
-            node += usize::from(self.least[node] != gone);
+            node += usize::from(self.min_coverage[node] != removed);
         }
         Some(node - self.width)
     }
@@ -101,7 +104,7 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     #[test]
-    fn what_is_free_is_what_counting_finds_free() {
+    fn next_free_agrees_with_naive_counting() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for points in 0..70 {
             let mut span = |_| {
@@ -113,8 +116,8 @@ mod tests {
             let count = |spans: &[Range<usize>], point| spans.iter().filter(covers(point)).count();
             let counts: Vec<u32> = (0..points).map(|point| count(&spans, point) as u32).collect();
             let mut coverage = Coverage::new(&counts);
-            for gone in 0..=spans.len() {
-                let left = &spans[gone..];
+            for removed in 0..=spans.len() {
+                let left = &spans[removed..];
                 for from in 0..=points {
                     let free = (from..points).find(|&point| count(left, point) == 0);
                     assert_eq!(coverage.next_free(from), free, "{left:?} from {from}");

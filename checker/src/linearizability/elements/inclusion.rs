@@ -1,30 +1,31 @@
-//! A set that only grows: what reads return must include one another, and that orders everything.
+//! Engine for a grow-only set. The results of reads must form a chain under inclusion, which
+//! determines the order.
 //!
-//! Sort the reads by size; each must include the one before. Between two of them come the additions
-//! of what the later one has and the earlier one has not, one for each element. Further additions
-//! of an element change nothing, and only must not come before the first. What no read returned is
-//! added after all of them. What remains is to see whether that order agrees with real time: it
-//! does if the latest invocation up to each operation lies before its completion.
+//! Reads are sorted by size, and each must include the previous one. Between two reads goes one
+//! addition for each element that only the later read has. Further additions of an element change
+//! nothing, and only need to follow the first. Elements that no read returned are added after all
+//! reads. Finally, the order respects real time if, for each operation, the latest invocation up to
+//! it precedes its completion.
 
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::within;
+use super::run_engine;
 use crate::history::{NEVER, ValueId};
 use crate::linearizability::{Budget, Outcome, Problem};
 use crate::model::{GrowOnlySet, GrowOnlySetOperation};
 
 use GrowOnlySetOperation::{Add, Read};
 
-/// Decides a grow-only set, whatever it returned.
+/// Checks a grow-only set. Supports every history.
 pub(crate) fn decide(
     problem: &Problem<'_, GrowOnlySet>,
     budget: &Budget,
 ) -> Option<Outcome<Arc<[ValueId]>>> {
-    // For each call its place in an order, with what that is sorted by, and an element.
+    // Per operation: an entry in the order, its sort key, and an element.
     let bytes = problem.calls.len() * 16 * size_of::<u32>();
-    within(budget, bytes, |meter| {
+    run_engine(budget, bytes, |meter| {
         if let Some(order) = order(problem, NEVER) {
             return Ok(Some(Ok(order)));
         }
@@ -32,8 +33,8 @@ pub(crate) fn decide(
             problem.calls.iter().zip(0..).map(|(call, index)| (call.ret, index)).collect();
         returns.retain(|&(ret, _)| ret != NEVER);
         returns.sort_unstable();
-        // Up to the completions before `first` there is an order, up to that of `last` there is
-        // none.
+        // Binary search. The history is linearizable before the completion at index `first`, and
+        // not linearizable up to the one at `last`.
         let (mut first, mut last) = (0, returns.len() - 1);
         while first < last {
             meter.tick()?;
@@ -47,15 +48,16 @@ pub(crate) fn decide(
     })
 }
 
-/// What is known of an element.
+/// Summary of the additions of one element.
 struct Element {
-    /// The first addition that was invoked.
+    /// Index of the addition that was invoked first.
     first: u32,
-    /// Whether any addition was completed.
+    /// Whether any addition completed.
     is_certain: bool,
 }
 
-/// An order of what was invoked before the rank `end`; what completes later need not happen.
+/// Returns a valid order of the operations invoked before the rank `end`, if there is one.
+/// Operations that complete later are treated as indeterminate.
 fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
     let calls = &problem.calls[..problem.calls.partition_point(|call| call.call < end)];
     let ret = |index: u32| match calls[index as usize].ret {
@@ -63,9 +65,9 @@ fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
         _ => NEVER,
     };
     let (mut steps, mut levels) = chain(problem, calls.len(), |index| ret(index) != NEVER)?;
-    let beyond = steps.last().map_or(0, |&(level, ..)| level) + 1;
+    let unread_level = steps.last().map_or(0, |&(level, ..)| level) + 1;
     let mut elements: FxHashMap<ValueId, Element> = FxHashMap::default();
-    let mut further: Vec<(u32, ValueId)> = Vec::new();
+    let mut repeated_adds: Vec<(u32, ValueId)> = Vec::new();
     for (call, index) in calls.iter().zip(0..) {
         let Add(value) = call.operation else { continue };
         let is_certain = ret(index) != NEVER;
@@ -76,13 +78,13 @@ fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
         });
         element.is_certain |= is_certain;
         if !is_first && is_certain {
-            further.push((index, value));
+            repeated_adds.push((index, value));
         }
     }
     for (value, element) in &elements {
         let level = levels.remove(value);
         if (level.is_some() || element.is_certain) && problem.start.binary_search(value).is_err() {
-            steps.push((level.unwrap_or(beyond), false, element.first));
+            steps.push((level.unwrap_or(unread_level), false, element.first));
         }
     }
     if !levels.is_empty() {
@@ -97,22 +99,22 @@ fn order(problem: &Problem<'_, GrowOnlySet>, end: u32) -> Option<Vec<u32>> {
         point_of[index as usize] = now;
         points.push((now, index));
     }
-    points.extend(further.into_iter().map(|(index, value)| {
+    points.extend(repeated_adds.into_iter().map(|(index, value)| {
         let first = point_of[elements[&value].first as usize];
         (first.max(calls[index as usize].call), index)
     }));
-    // Stable: what takes effect at the same instant stays in the order of the steps.
+    // The sort must be stable, so that operations at the same point keep the order of `steps`.
     points.sort_by_key(|&(point, _)| point);
     let in_time = points.iter().all(|&(point, index)| point < ret(index));
     in_time.then(|| points.into_iter().map(|(_, index)| index).collect())
 }
 
-/// A level of the chain, whether it is a read (reads come after the additions of their level), and
-/// the operation: the key to sort by.
+/// Sort key of an operation: its level in the chain, whether it is a read (reads follow the
+/// additions of their level), and its index.
 type Step = (u32, bool, u32);
 
-/// The completed reads by inclusion, and at which level each element is there for the first time;
-/// `None` if they do not include one another.
+/// Returns the completed reads ordered by inclusion, and the level at which each element first
+/// appears. Returns `None` if the reads do not form a chain.
 fn chain(
     problem: &Problem<'_, GrowOnlySet>,
     calls: usize,
@@ -133,10 +135,10 @@ fn chain(
     for (elements, index) in reads {
         if elements != all {
             level += 1;
-            let mut is_new = |element| {
+            let mut record_level = |element| {
                 levels.insert(element, level);
             };
-            if !grows(all, elements, &mut is_new) {
+            if !is_superset(all, elements, &mut record_level) {
                 return None;
             }
             all = elements;
@@ -146,9 +148,9 @@ fn chain(
     Some((steps, levels))
 }
 
-/// Tells what the later set has beyond the earlier one; `false` if it does not include that, or
-/// has an element twice. Both are sorted.
-fn grows(earlier: &[ValueId], later: &[ValueId], tell: &mut impl FnMut(ValueId)) -> bool {
+/// Calls `on_new` for each element that `later` has and `earlier` lacks. Returns `false` if `later`
+/// is not a superset of `earlier`, or has a duplicate. Both must be sorted.
+fn is_superset(earlier: &[ValueId], later: &[ValueId], on_new: &mut impl FnMut(ValueId)) -> bool {
     let mut earlier = earlier.iter().peekable();
     let mut last = None;
     for element in later {
@@ -159,7 +161,7 @@ fn grows(earlier: &[ValueId], later: &[ValueId], tell: &mut impl FnMut(ValueId))
             Some(&common) if common == element => {
                 earlier.next();
             }
-            _ => tell(*element),
+            _ => on_new(*element),
         }
     }
     earlier.next().is_none()

@@ -1,21 +1,21 @@
-//! A lock that knows its holder: who was granted it holds it surely until he begins to let go.
+//! Engine for a lock that tracks its owner.
 //!
-//! From the completion of an `acquire` to the invocation of the `release` that follows, its process
-//! holds the lock whatever the order; those spans must not overlap, and then the order in which
-//! they begin is one that explains everything. A crashed `acquire` is the last that its process
-//! does and need not have happened. This is the theory of zones (Gibbons & Korach, SIAM J. Comput.
-//! 1997) where every value has one reader.
+//! From the completion of an `acquire` to the invocation of the next `release`, the process holds
+//! the lock in every order. These spans must not overlap, and if they do not, ordering them by
+//! start gives a valid order. A crashed `acquire` is the last operation of its process, and need
+//! not have taken effect. This is the theory of zones (Gibbons & Korach, SIAM J. Comput. 1997) with
+//! one reader per value.
 
 use rustc_hash::FxHashMap;
 
-use super::line::line;
-use super::within;
+use super::run_engine;
+use super::timeline::timeline;
 use crate::linearizability::{Budget, Outcome, Problem};
 use crate::model::{OwnerLock, OwnerLockOperation};
 
 use OwnerLockOperation::{Acquire, Release, Renew};
 
-/// Decides a lock; `None` if some process does several things at a time.
+/// Checks a lock with owners. Returns `None` if an owner has concurrent operations.
 pub(crate) fn decide(
     problem: &Problem<'_, OwnerLock>,
     budget: &Budget,
@@ -28,14 +28,14 @@ pub(crate) fn decide(
             return None;
         }
     }
-    // Two events, and a place in the order.
+    // Per operation: two events and an entry in the order.
     let bytes = calls.len() * (2 * size_of::<u32>() + size_of::<u32>());
-    within(budget, bytes, |meter| {
+    run_engine(budget, bytes, |meter| {
         let mut order = Vec::with_capacity(calls.len());
         let mut done = vec![false; calls.len()];
-        // Who holds the lock whatever the order.
+        // The process that holds the lock in every possible order.
         let mut holder = *problem.start;
-        for event in line(calls) {
+        for event in timeline(calls) {
             meter.tick()?;
             let index = event.call();
             match (calls[index as usize].operation, event.is_return()) {

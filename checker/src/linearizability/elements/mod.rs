@@ -1,30 +1,30 @@
-//! Engines that know one data type each, and no search.
+//! Specialised engines that each check one data type without a search.
 //!
-//! Linearizability is NP-complete in general, but not for the objects that tests use most. Each of
-//! these engines walks along the events once or a few times:
+//! Checking linearizability is NP-complete in general, but not for the most commonly tested
+//! objects. Each of these engines scans the events once or a few times:
 //!
-//! | object | idea | time |
+//! | object | method | time |
 //! |---|---|---|
-//! | mutex, set element | two states, changed as late as can be, earliest deadline first ([`toggle`]) | n log n |
-//! | counter of equal steps | raised as late as can be, earliest deadline first ([`counter`]) | n log n |
-//! | queue | two lines of events that release each other ([`queue`]) | n |
-//! | stack | what stands at the bottom covers everything above it ([`stack`]) | n log n |
-//! | priority queue | from the most urgent down, each at the first free instant ([`priority`]) | n log n |
-//! | lock with owner, lease | nobody surely holds what somebody else is granted ([`lock`]) | n |
-//! | fencing tokens | the order is that of the tokens ([`token`]) | n log n |
-//! | grow-only set | the order is that of inclusion ([`inclusion`]) | n log n + what is read |
+//! | mutex, set element | flip between two states as late as possible, earliest deadline first ([`toggle`]) | n log n |
+//! | counter with equal increments | increment as late as possible, earliest deadline first ([`counter`]) | n log n |
+//! | queue | scan the puts and the takes in lockstep ([`queue`]) | n |
+//! | stack | repeatedly find an item that can be at the bottom ([`stack`]) | n log n |
+//! | priority queue | take each item at its first possible instant, highest priority first ([`priority`]) | n log n |
+//! | lock with owner, lease | check that the spans of definite ownership do not overlap ([`lock`]) | n |
+//! | fencing tokens | order by token ([`token`]) | n log n |
+//! | grow-only set | order reads by inclusion ([`inclusion`]) | n log n + size of all reads |
 //!
-//! Every one of them is held to trying out all orders, on random histories of few operations.
+//! Each engine is tested against the brute-force oracle on small random histories.
 
 mod counter;
 mod coverage;
 mod inclusion;
 mod items;
-mod line;
 mod lock;
 mod priority;
 mod queue;
 mod stack;
+mod timeline;
 mod toggle;
 mod token;
 
@@ -41,17 +41,18 @@ pub(crate) use stack::order as order_stack;
 pub(crate) use toggle::{decide_mutex, decide_set};
 pub(crate) use token::decide as decide_fencing_token;
 
-/// What an engine finds: an order of the calls, or the call at whose return none is left.
+/// An engine's result: a valid order, or the operation whose completion no valid order gets past.
 type Answer = Result<Vec<u32>, u32>;
 
-/// Lets an engine that holds so many bytes find its answer, if it has one.
-fn within<State>(
+/// Reserves `bytes` of memory, runs the engine `find`, and converts its result. Returns `None` if
+/// the engine declines.
+fn run_engine<State>(
     budget: &Budget,
     bytes: usize,
     find: impl FnOnce(&mut Meter<'_>) -> Result<Option<Answer>, Resource>,
 ) -> Option<Outcome<State>> {
     let mut meter = budget.meter();
-    let found = meter.tick().and_then(|()| meter.draw(bytes)).and_then(|()| find(&mut meter));
+    let found = meter.tick().and_then(|()| meter.reserve(bytes)).and_then(|()| find(&mut meter));
     match found {
         Ok(Some(Ok(order))) => Some(Outcome::Linearizable(order)),
         Ok(Some(Err(stuck))) => Some(Outcome::Violation { stuck, states: Vec::new() }),
@@ -70,18 +71,18 @@ mod tests {
     use crate::structures::{Structure, structure};
     use crate::thorough::cases;
 
-    /// Random histories of each structure.
+    /// Number of random histories per data structure.
     const CASES: u64 = cases(100_000);
 
-    /// Holds the engine to the definition, and counts what it decides: declined, violations, and
-    /// linearizable ones.
-    struct Held<'a> {
+    /// Visitor that checks the engine against the oracle, and counts the results: declined,
+    /// violation, linearizable.
+    struct CompareWithOracle<'a> {
         seed: u64,
         context: &'a str,
         counts: &'a mut [u64; 3],
     }
 
-    impl Visitor for Held<'_> {
+    impl Visitor for CompareWithOracle<'_> {
         type Output = ();
 
         fn visit<S: Specification>(self, parts: Vec<Part<S>>) {
@@ -91,7 +92,7 @@ mod tests {
                 let start = &start(part, self.seed);
                 let problem = Problem { specification, start, calls };
                 let context = format!("{} from {start:?}: {calls:#?}", self.context);
-                let explained = |calls: &[Call<S::Operation>]| {
+                let is_linearizable = |calls: &[Call<S::Operation>]| {
                     brute::linearizable_from(specification, start, calls).expect("few operations")
                 };
                 let verdict = match S::decide_with(Engine::Elements, &problem, &budget) {
@@ -100,11 +101,11 @@ mod tests {
                         let rank = calls[stuck as usize].ret;
                         assert_ne!(rank, NEVER, "{context}");
                         assert!(
-                            !explained(&prefix(part, rank)),
+                            !is_linearizable(&prefix(part, rank)),
                             "{context} is not stuck at {stuck}"
                         );
                         let before = prefix(part, rank - 1);
-                        assert!(explained(&before), "{context} is stuck before {stuck}");
+                        assert!(is_linearizable(&before), "{context} is stuck before {stuck}");
                         1
                     }
                     Some(Outcome::Linearizable(order)) => {
@@ -118,7 +119,8 @@ mod tests {
         }
     }
 
-    /// A state to start from: mostly the initial one, else one that some operations lead to.
+    /// Returns a starting state: usually the initial state, and sometimes one reached by a subset
+    /// of the operations.
     fn start<S: Specification>(part: &Part<S>, seed: u64) -> S::State {
         let init = part.specification.init();
         if !seed.is_multiple_of(8) {
@@ -131,16 +133,17 @@ mod tests {
         })
     }
 
-    /// The part as it was when the completion with this rank had just happened.
+    /// Returns the prefix of `part` that ends with the event at `rank`.
     fn prefix<S: Specification>(part: &Part<S>, rank: u32) -> Vec<Call<S::Operation>> {
-        let begun = part.calls.iter().filter(|call| call.call < rank).cloned();
-        let cut =
-            begun.map(|call| Call { ret: if call.ret > rank { NEVER } else { call.ret }, ..call });
+        let invoked = part.calls.iter().filter(|call| call.call < rank).cloned();
+        let cut = invoked
+            .map(|call| Call { ret: if call.ret > rank { NEVER } else { call.ret }, ..call });
         let is_read = |call: &Call<_>| part.specification.is_read(&call.operation);
         cut.filter(|call| call.ret != NEVER || !is_read(call)).collect()
     }
 
-    /// The order is legal, in real time, and leaves out nothing that happened.
+    /// Asserts that `order` is valid for the model, respects real time and contains every completed
+    /// operation.
     fn check_order<S: Specification>(
         part: &Part<S>,
         start: &S::State,
@@ -148,57 +151,66 @@ mod tests {
         context: &str,
     ) {
         let mut state = start.clone();
-        let mut left: BTreeSet<u32> = (0..part.calls.len() as u32).collect();
+        let mut remaining: BTreeSet<u32> = (0..part.calls.len() as u32).collect();
         for index in order {
-            assert!(left.remove(index), "{context}: {order:?}");
+            assert!(remaining.remove(index), "{context}: {order:?}");
             let call = &part.calls[*index as usize];
-            let in_time = left.iter().all(|&other| call.call < part.calls[other as usize].ret);
+            let in_time = remaining.iter().all(|&other| call.call < part.calls[other as usize].ret);
             assert!(in_time, "{context}: {order:?}");
             let next = part.specification.step(&state, &call.operation);
             state = next.unwrap_or_else(|| panic!("{context}: {order:?}"));
         }
-        assert!(left.iter().all(|&other| part.calls[other as usize].ret == NEVER), "{context}");
+        assert!(
+            remaining.iter().all(|&other| part.calls[other as usize].ret == NEVER),
+            "{context}"
+        );
     }
 
-    /// Holds the engine for a structure to the definition; of a hundred objects it may decline at
-    /// most so many.
-    fn agrees(of: Structure, declines: u64) {
+    /// Checks the engine for one data structure against the oracle. It may decline at most
+    /// `max_declined_percent` objects per hundred that it decides.
+    fn assert_agrees_with_oracle(of: Structure, max_declined_percent: u64) {
         let mut counts = [0u64; 3];
         for seed in 0..CASES {
             let (history, name) = structure(of, seed, brute::LIMIT);
             let model: Model = name.parse().expect(name);
             let context = &format!("seed {seed} as {name}");
-            model.decode(&history, Held { seed, context, counts: &mut counts }).expect(context);
+            model
+                .decode(&history, CompareWithOracle { seed, context, counts: &mut counts })
+                .expect(context);
         }
         println!("{of:?}: {counts:?}");
         let [declined, violations, linearizable] = counts;
         assert!(violations.min(linearizable) > CASES / 10, "{of:?}: {counts:?}");
-        assert!(100 * declined <= declines * (violations + linearizable), "{of:?}: {counts:?}");
+        assert!(
+            100 * declined <= max_declined_percent * (violations + linearizable),
+            "{of:?}: {counts:?}"
+        );
     }
 
     #[test]
     fn locks_agree_with_the_definition() {
-        agrees(Structure::Mutex, 0);
-        agrees(Structure::OwnerLock, 0);
-        agrees(Structure::FencingToken, 0);
+        assert_agrees_with_oracle(Structure::Mutex, 0);
+        assert_agrees_with_oracle(Structure::OwnerLock, 0);
+        assert_agrees_with_oracle(Structure::FencingToken, 0);
     }
 
     #[test]
     fn sets_agree_with_the_definition() {
-        agrees(Structure::Set, 10);
-        agrees(Structure::GrowOnlySet, 0);
+        assert_agrees_with_oracle(Structure::Set, 10);
+        assert_agrees_with_oracle(Structure::GrowOnlySet, 0);
     }
 
     #[test]
     fn counters_agree_with_the_definition() {
-        // Half of them tell their sums to those who add, which is for a search.
-        agrees(Structure::Counter, 75);
+        // In half of the histories, additions return the sum, which this engine leaves to the
+        // search.
+        assert_agrees_with_oracle(Structure::Counter, 75);
     }
 
     #[test]
     fn containers_agree_with_the_definition() {
         for of in [Structure::Queue, Structure::Stack, Structure::PriorityQueue] {
-            agrees(of, 12);
+            assert_agrees_with_oracle(of, 12);
         }
     }
 }

@@ -1,67 +1,70 @@
-//! Priority queues: the most urgent first.
+//! Engine for priority queues.
 //!
-//! Go through the items from the most urgent down. An item can be taken out at an instant at which
-//! nothing more urgent is there; it is there from the completion of its putting in to the first
-//! such instant, and what that adds to the time in which something more urgent is there for the
-//! less urgent ones is unavoidable. An item for which there is no such instant proves that there is
-//! no order. Who found the queue empty is the least urgent of all.
+//! Items are processed from the highest priority down. An item can be taken at any instant at which
+//! no higher-priority item is present. It must be present from the completion of its put to the
+//! first such instant, and blocks lower-priority takes for that time. If an item has no such
+//! instant, there is no valid order. A take that found the queue empty counts as having the lowest
+//! priority.
 //!
-//! The instants in which something more urgent is there only grow, so the next free one is found
-//! with a union-find structure. That items can be judged by urgency one after the other is due to
-//! Lee & Mathur, "Efficient decrease-and-conquer linearizability monitoring", OOPSLA 2025.
+//! The set of blocked instants only grows, so a union-find structure finds the next free one.
+//! Processing items one at a time by priority is due to Lee & Mathur, "Efficient
+//! decrease-and-conquer linearizability monitoring", OOPSLA 2025.
 
 use super::items::{Items, NONE};
 use crate::history::NEVER;
 use crate::model::Priority;
 
-/// Tells an order of the operations on these items; `false` if there is none.
-pub(crate) fn order(priority: Priority, items: &Items<i64>, mut tell: impl FnMut(u32)) -> bool {
-    let mut urgency: Vec<u32> = (0..items.list.len() as u32).collect();
+/// Passes the operations on `items` to `emit` in a valid order. Returns `false` if there is none.
+pub(crate) fn order(priority: Priority, items: &Items<i64>, mut emit: impl FnMut(u32)) -> bool {
+    let mut by_priority: Vec<u32> = (0..items.list.len() as u32).collect();
     let value = |index: u32| items.list[index as usize].value;
-    urgency.sort_unstable_by(|&one, &other| priority.compare(value(one), value(other)));
-    let Some(plan) = Plan::new(items, &urgency) else { return false };
+    by_priority.sort_unstable_by(|&one, &other| priority.compare(value(one), value(other)));
+    let Some(plan) = Plan::new(items, &by_priority) else { return false };
     let mut empties = items.empties.iter().zip(&plan.empty_at).peekable();
     for instant in 0..items.places {
         let mut next = plan.taken_at[instant as usize];
         while next != NONE {
             let item = &items.list[next as usize];
             if item.put_ret > instant {
-                tell(item.put);
+                emit(item.put);
             }
-            tell(item.take);
-            next = plan.less_urgent[next as usize];
+            emit(item.take);
+            next = plan.next_taken[next as usize];
         }
         while let Some((empty, _)) = empties.next_if(|&(_, &at)| at == instant) {
-            tell(empty.index);
+            emit(empty.index);
         }
         if let Some(&item) = plan.put_at.get(instant as usize + 1)
             && item != NONE
         {
-            tell(items.list[item as usize].put);
+            emit(items.list[item as usize].put);
         }
     }
     true
 }
 
-/// When what happens. An instant is named after the place right before it.
+/// The instant assigned to each operation. Instant `i` lies just after timeline position `i`.
 struct Plan {
-    /// The most urgent item that is taken out at an instant, and after each item the next one.
+    /// Linked lists of the items taken at each instant, highest priority first: the heads, and each
+    /// item's successor.
     taken_at: Vec<u32>,
-    less_urgent: Vec<u32>,
-    /// The item that is put in right before a place, if it is there at all from then on.
+    next_taken: Vec<u32>,
+    /// For each position, the item that is put just before it. Omits items that are put and taken
+    /// at the same instant.
     put_at: Vec<u32>,
-    /// At which instants the queue was found empty.
+    /// The instant of each take that found the queue empty.
     empty_at: Vec<u32>,
 }
 
 impl Plan {
-    /// The first instant for everything, the most urgent first; `None` if something has none.
-    fn new(items: &Items<i64>, urgency: &[u32]) -> Option<Self> {
+    /// Assigns each take its earliest instant, highest priority first. Returns `None` if a take has
+    /// none.
+    fn new(items: &Items<i64>, by_priority: &[u32]) -> Option<Self> {
         let places = items.places as usize;
         let mut free = Instants::new(items.places);
         let mut taken = vec![NEVER; items.list.len()];
         let mut put_at = vec![NONE; places];
-        for &index in urgency {
+        for &index in by_priority {
             let item = &items.list[index as usize];
             let instant = free.next(item.take_call);
             if instant >= item.take_ret && item.take_ret != NEVER {
@@ -81,20 +84,21 @@ impl Plan {
             }
             empty_at.push(instant);
         }
-        let (mut taken_at, mut less_urgent) = (vec![NONE; places], vec![NONE; items.list.len()]);
-        for &index in urgency.iter().rev() {
+        let (mut taken_at, mut next_taken) = (vec![NONE; places], vec![NONE; items.list.len()]);
+        for &index in by_priority.iter().rev() {
             if let Some(first) = taken_at.get_mut(taken[index as usize] as usize) {
-                less_urgent[index as usize] = std::mem::replace(first, index);
+                next_taken[index as usize] = std::mem::replace(first, index);
             }
         }
-        Some(Plan { taken_at, less_urgent, put_at, empty_at })
+        Some(Plan { taken_at, next_taken, put_at, empty_at })
     }
 }
 
-/// Instants that become occupied one by one (Tarjan, "Efficiency of a good but not linear set union
-/// algorithm", J. ACM 1975).
+/// Union-find over instants, for finding the next unoccupied one (Tarjan, "Efficiency of a good but
+/// not linear set union algorithm", J. ACM 1975).
 struct Instants {
-    /// A later instant that may be free; itself if it is. The last one is after everything.
+    /// For each instant, itself if it is free, or else a later instant that may be. The last entry
+    /// is a sentinel.
     next: Vec<u32>,
 }
 
@@ -103,7 +107,7 @@ impl Instants {
         Instants { next: (0..=places).collect() }
     }
 
-    /// The first free instant from this one on; [`NEVER`] if there is none.
+    /// Returns the first free instant at or after `instant`, or [`NEVER`] if there is none.
     fn next(&mut self, instant: u32) -> u32 {
         let end = self.next.len() as u32 - 1;
         if instant >= end {
@@ -124,7 +128,7 @@ impl Instants {
         instant
     }
 
-    /// Occupies the instants from one on up to another, which stays as it is.
+    /// Marks the instants in `from..until` as occupied.
     fn occupy(&mut self, from: u32, until: u32) {
         let end = self.next.len() as u32 - 1;
         let mut instant = self.find(from);

@@ -1,36 +1,37 @@
-//! Queues: first in, first out.
+//! Engine for FIFO queues.
 //!
-//! Items come out in the order in which they went in, so there is one order of items for both. It
-//! exists unless there are two items of which one was put in before the other began to be, and
-//! taken out after it; and is found by walking along two lines of events at once, that of putting
-//! in and that of taking out (Lee & Mathur, "Efficient decrease-and-conquer linearizability
-//! monitoring", OOPSLA 2025). Each walk stops at the completion of an item that is not in the order
-//! yet; an item that both have seen begin is next.
+//! Items are taken in the order in which they were put, so one order of items serves for both. It
+//! exists unless one item was put strictly before another but taken strictly after it. The engine
+//! finds it by scanning the put events and the take events in lockstep (Lee & Mathur, "Efficient
+//! decrease-and-conquer linearizability monitoring", OOPSLA 2025). Each scan stops at the
+//! completion of an item that is not yet in the order. An item is appended once both scans have
+//! passed its invocation.
 //!
-//! Who found the queue empty needs an instant at which nothing was surely there. What was put in by
-//! then is taken out by then, and the rest comes after; so such instants cut the items into
-//! sections that follow each other.
+//! A take that found the queue empty needs an instant at which no item was definitely present.
+//! Items put before that instant are also taken before it, and the rest come later. Such instants
+//! (*cuts*) therefore split the items into consecutive sections.
 
 use super::items::{Item, Items, NONE};
 
-/// Tells an order of the operations on these items; `false` if there is none.
-pub(crate) fn order<T>(items: &Items<T>, mut tell: impl FnMut(u32)) -> bool {
+/// Passes the operations on `items` to `emit` in a valid order. Returns `false` if there is none.
+pub(crate) fn order<T>(items: &Items<T>, mut emit: impl FnMut(u32)) -> bool {
     let Some(cuts) = cuts(items) else { return false };
     let Some(order) = order_of_items(items, &sections(items, &cuts)) else { return false };
     let mut order = &order[..];
     for (instant, empty) in cuts {
         let here = order.partition_point(|&index| items.list[index as usize].put_ret <= instant);
         let (section, rest) = order.split_at(here);
-        interleave(items, section, &mut tell);
-        tell(empty);
+        interleave(items, section, &mut emit);
+        emit(empty);
         order = rest;
     }
-    interleave(items, order, &mut tell);
+    interleave(items, order, &mut emit);
     true
 }
 
-/// For each who found the queue empty, the first instant at which it can have been, right after
-/// some place; `None` if there is none for somebody.
+/// Returns the earliest possible instant and the index of each take that found the queue empty. An
+/// instant lies just after the timeline position with its number. Returns `None` if a take has no
+/// such instant.
 fn cuts<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     let mut cuts = Vec::with_capacity(items.empties.len());
     if items.empties.is_empty() {
@@ -38,7 +39,8 @@ fn cuts<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     }
     let by_put_ret = items.by(|item| item.put_ret);
     let mut arrivals = by_put_ret.iter().map(|&index| &items.list[index as usize]).peekable();
-    // Until when something is there of what was put in so far, and the instant in question.
+    // `until` is the time until which an item put so far is definitely present, and `instant` is
+    // the candidate.
     let (mut until, mut instant) = (0, 0);
     for empty in &items.empties {
         instant = empty.call.max(instant);
@@ -54,25 +56,26 @@ fn cuts<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     Some(cuts)
 }
 
-/// How many cuts each item comes after.
+/// Returns the number of cuts that precede each item.
 fn sections<T>(items: &Items<T>, cuts: &[(u32, u32)]) -> Vec<u32> {
     let section = |item: &Item<T>| cuts.partition_point(|&(instant, _)| instant < item.put_ret);
     items.list.iter().map(|item| section(item) as u32).collect()
 }
 
-/// One line of events: where each item begins and where it completes, by section and place.
-struct Walk<'a, T> {
+/// A scan over the puts or over the takes: their invocations and completions, sorted by section and
+/// position.
+struct Scan<'a, T> {
     items: &'a Items<T>,
     sections: &'a [u32],
     begin: fn(&Item<T>) -> u32,
     end: fn(&Item<T>) -> u32,
     begins: Vec<u32>,
     ends: Vec<u32>,
-    begun: usize,
-    ended: usize,
+    next_begin: usize,
+    next_end: usize,
 }
 
-impl<'a, T> Walk<'a, T> {
+impl<'a, T> Scan<'a, T> {
     fn new(
         items: &'a Items<T>,
         sections: &'a [u32],
@@ -82,67 +85,69 @@ impl<'a, T> Walk<'a, T> {
         let by = |place: fn(&Item<T>) -> u32| {
             let mut order = items.by(place);
             if !items.empties.is_empty() {
-                // Stable: within a section it is the place that counts.
+                // The sort must be stable, so that each section stays ordered by position.
                 order.sort_by_key(|&index| sections[index as usize]);
             }
             order
         };
         let (begins, ends) = (by(begin), by(end));
-        Walk { items, sections, begin, end, begins, ends, begun: 0, ended: 0 }
+        Scan { items, sections, begin, end, begins, ends, next_begin: 0, next_end: 0 }
     }
 
     fn key(&self, index: u32, place: fn(&Item<T>) -> u32) -> (u32, u32) {
         (self.sections[index as usize], place(&self.items.list[index as usize]))
     }
 
-    /// Sees items begin up to the completion of one that both walks have not seen yet, which is
-    /// what `seen` counts. `false` if there is nothing new.
+    /// Advances over invocations up to the completion of the first item that is not yet in `order`.
+    /// `seen` counts the scans that have passed each item's invocation. Returns `false` if it made
+    /// no progress.
     fn advance(&mut self, seen: &mut [u8], order: &mut Vec<u32>) -> bool {
-        let before = self.begun;
+        let before = self.next_begin;
         let is_done = |index: &u32| seen[*index as usize] == 2;
-        self.ended += self.ends[self.ended..].iter().take_while(|index| is_done(index)).count();
-        let stop = self.ends.get(self.ended).map(|&index| self.key(index, self.end));
-        while let Some(&index) = self.begins.get(self.begun)
-            // Both are the same only at the end of all.
+        self.next_end +=
+            self.ends[self.next_end..].iter().take_while(|index| is_done(index)).count();
+        let stop = self.ends.get(self.next_end).map(|&index| self.key(index, self.end));
+        while let Some(&index) = self.begins.get(self.next_begin)
+            // The two keys are equal only if both positions are `NEVER`.
             && stop.is_some_and(|stop| self.key(index, self.begin) <= stop)
         {
             seen[index as usize] += 1;
             if seen[index as usize] == 2 {
                 order.push(index);
             }
-            self.begun += 1;
+            self.next_begin += 1;
         }
-        self.begun > before
+        self.next_begin > before
     }
 }
 
-/// The items in the order in which they go in and come out.
+/// Returns the order in which the items are put and taken, if there is one.
 fn order_of_items<T>(items: &Items<T>, sections: &[u32]) -> Option<Vec<u32>> {
-    let mut puts = Walk::new(items, sections, |item| item.put_call, |item| item.put_ret);
-    let mut takes = Walk::new(items, sections, |item| item.take_call, |item| item.take_ret);
+    let mut puts = Scan::new(items, sections, |item| item.put_call, |item| item.put_ret);
+    let mut takes = Scan::new(items, sections, |item| item.take_call, |item| item.take_ret);
     let mut seen = vec![0; items.list.len()];
     let mut order = Vec::with_capacity(items.list.len());
     while puts.advance(&mut seen, &mut order) | takes.advance(&mut seen, &mut order) {}
     (order.len() == items.list.len()).then_some(order)
 }
 
-/// Tells the operations on items in this order, each as early as can be.
-fn interleave<T>(items: &Items<T>, order: &[u32], tell: &mut impl FnMut(u32)) {
+/// Emits the puts and takes of the items in `order`, each as early as possible.
+fn interleave<T>(items: &Items<T>, order: &[u32], emit: &mut impl FnMut(u32)) {
     let item = |index: &u32| &items.list[*index as usize];
     let mut puts = order.iter().map(item).enumerate().peekable();
     let (mut put_at, mut taken_at) = (0, 0);
     for (number, next) in order.iter().map(item).enumerate() {
         taken_at = next.take_call.max(taken_at);
-        while let Some((_, newcomer)) = puts
-            .next_if(|(put, newcomer)| *put <= number || newcomer.put_call.max(put_at) <= taken_at)
+        while let Some((_, next_put)) = puts
+            .next_if(|(put, next_put)| *put <= number || next_put.put_call.max(put_at) <= taken_at)
         {
-            put_at = newcomer.put_call.max(put_at);
-            tell(newcomer.put);
+            put_at = next_put.put_call.max(put_at);
+            emit(next_put.put);
         }
         if next.take == NONE {
-            // By now everything has been put in, and what comes next stays there.
+            // All puts have been emitted, and the remaining items are never taken.
             return;
         }
-        tell(next.take);
+        emit(next.take);
     }
 }

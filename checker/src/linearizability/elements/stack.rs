@@ -1,75 +1,76 @@
-//! Stacks: last in, first out.
+//! Engine for stacks.
 //!
-//! Look at the spans for which items are surely there. Where they leave gaps, the stack may be empty,
-//! and what lies between two gaps is a matter of its own. Between two gaps something is always
-//! there, so something stands at the bottom all the time: an item whose putting in can come before
-//! that of all others, and whose taking out after. If several can, it makes no difference which of
-//! them does: what stood below all others may as well stand anywhere between. So put that item at
-//! the bottom, take its span away, and look at the gaps that appear. If no item can be the bottom,
-//! there is no order.
+//! Consider the spans during which items are definitely present. The stack may be empty in the gaps
+//! between spans, so each stretch between two gaps is an independent problem. Within a stretch the
+//! stack is never empty, so one item stays at the bottom throughout: an item that can be pushed
+//! before all others and popped after them. If several qualify, the choice does not matter, because
+//! the others then fit anywhere above it. The engine puts that item at the bottom, removes its
+//! span, and recurses on the new gaps. If no item qualifies, there is no valid order.
 //!
-//! An item that is never surely there can be put in and taken out at one instant, whatever there
-//! is. Who found the stack empty must have done so in one of the first gaps.
+//! An item that is never definitely present can be pushed and popped at a single instant, in any
+//! state. A pop that found the stack empty must lie in one of the top-level gaps.
 //!
-//! That the spans alone decide is due to Lee & Mathur, "Efficient decrease-and-conquer
-//! linearizability monitoring", OOPSLA 2025.
+//! The result that the spans alone decide linearizability is due to Lee & Mathur, "Efficient
+//! decrease-and-conquer linearizability monitoring", OOPSLA 2025.
 
 use super::coverage::Coverage;
 use super::items::{Empty, Items, NONE};
 use crate::history::NEVER;
 
-/// Tells an order of the operations on these items; `false` if there is none.
-pub(crate) fn order<T>(items: &Items<T>, tell: impl FnMut(u32)) -> bool {
+/// Passes the operations on `items` to `emit` in a valid order. Returns `false` if there is none.
+pub(crate) fn order<T>(items: &Items<T>, emit: impl FnMut(u32)) -> bool {
     let mut stack = Stack::new(items);
-    let mut timing = Timing::new(items, tell);
+    let mut emitter = Emitter::new(items, emit);
     for first in 0..stack.spans.len() {
         while !stack.seen[first] {
             let start = stack.spans[first].put_ret;
             while let Some((end, take)) = stack.pop_before(start) {
-                timing.take(end, take);
+                emitter.take(end, take);
             }
-            if stack.standing.is_empty() && !timing.found_empty_until(start) {
+            if stack.on_stack.is_empty() && !emitter.emit_empty_pops_until(start) {
                 return false;
             }
             match stack.push_bottom(first) {
-                Some(put) => timing.put(start, put),
+                Some(put) => emitter.put(start, put),
                 None => return false,
             }
         }
     }
     while let Some((end, take)) = stack.pop_before(NEVER) {
-        timing.take(end, take);
+        emitter.take(end, take);
     }
-    let is_empty = stack.standing.is_empty();
-    timing.finish(is_empty)
+    let is_empty = stack.on_stack.is_empty();
+    emitter.finish(is_empty)
 }
 
-/// An item that is surely there for some time.
+/// An item that is definitely present for some time.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     put_ret: u32,
     take_ret: u32,
     put: u32,
     take: u32,
-    /// The first end of a span after its beginning, and its own end, by number.
+    /// Indices into `Stack::ends`: the first span end after this span's start, and this span's own
+    /// end.
     from: u32,
     to: u32,
 }
 
-/// What is on the stack, and what will be.
+/// The simulated stack, and the spans that have yet to be pushed.
 struct Stack {
-    /// By the completion of their putting in.
+    /// All spans, ordered by the completion of their put.
     spans: Vec<Span>,
     seen: Vec<bool>,
-    /// The places at which spans end, and how many spans go on there.
+    /// The timeline positions at which spans end. `coverage` counts the spans that continue past
+    /// each of them.
     ends: Vec<u32>,
     coverage: Coverage,
-    /// Spans by the invocation of their putting in, with that; those that have begun are gone.
+    /// Spans whose put has not been invoked yet, as `(invocation, span)` in invocation order.
     arrivals: std::iter::Peekable<std::vec::IntoIter<(u32, u32)>>,
-    /// Spans that have begun to be put in and are not on the stack yet.
+    /// Spans whose put has been invoked, but that are not on the stack yet.
     pending: Vec<u32>,
-    /// Spans on the stack, with the place after which they can go.
-    standing: Vec<(u32, u32)>,
+    /// Spans on the stack, each with the position after which it can be popped.
+    on_stack: Vec<(u32, u32)>,
 }
 
 impl Stack {
@@ -104,18 +105,19 @@ impl Stack {
             ends,
             arrivals: arrivals.into_iter().peekable(),
             pending: Vec::new(),
-            standing: Vec::new(),
+            on_stack: Vec::new(),
         }
     }
 
-    /// Takes off the top if it goes before this place: where it goes, and the operation.
+    /// Pops the top item if it is due before position `place`. Returns its position and the index
+    /// of its take.
     fn pop_before(&mut self, place: u32) -> Option<(u32, u32)> {
-        let (span, end) = self.standing.pop_if(|&mut (_, end)| end < place)?;
+        let (span, end) = self.on_stack.pop_if(|&mut (_, end)| end < place)?;
         Some((end, self.spans[span as usize].take))
     }
 
-    /// Puts on what can stand below all that follows up to the next gap, beginning with the span
-    /// `first`: the operation, or `None` if nothing can.
+    /// Pushes an item that can stay at the bottom from the span `first` to the next gap. Returns
+    /// the index of its put, or `None` if no item qualifies.
     fn push_bottom(&mut self, first: usize) -> Option<u32> {
         let Span { put_ret: start, from, .. } = self.spans[first];
         while let Some((_, span)) = self.arrivals.next_if(|&(call, _)| call < start) {
@@ -135,12 +137,12 @@ impl Stack {
         self.pending.swap_remove(place);
         self.seen[bottom as usize] = true;
         self.coverage.uncover(span.from as usize..span.to as usize);
-        self.standing.push((bottom, end));
+        self.on_stack.push((bottom, end));
         Some(span.put)
     }
 }
 
-/// How many spans go on at each end.
+/// Returns the number of spans that continue past each span end.
 fn counts(spans: &[Span], ends: usize) -> Vec<u32> {
     let mut counts = vec![0_i32; ends + 1];
     for span in spans {
@@ -155,76 +157,77 @@ fn counts(spans: &[Span], ends: usize) -> Vec<u32> {
     running.collect()
 }
 
-/// Puts what happens outside the stack where it belongs: items that are gone at once, and those
-/// who found the stack empty.
-struct Timing<F> {
-    tell: F,
-    /// Where an item can come and go at once, with its two operations.
-    passing: std::iter::Peekable<std::vec::IntoIter<(u32, u32, u32)>>,
+/// Emits operations in order, inserting those that leave the stack unchanged: items that are pushed
+/// and popped at one instant, and pops that found the stack empty.
+struct Emitter<F> {
+    emit: F,
+    /// Items that are pushed and popped at one instant, as `(position, put, take)`.
+    transient: std::iter::Peekable<std::vec::IntoIter<(u32, u32, u32)>>,
     empties: std::iter::Peekable<std::vec::IntoIter<Empty>>,
-    /// The place after which the last item went.
+    /// The position after which the most recent item was popped.
     last_end: u32,
 }
 
-impl<F: FnMut(u32)> Timing<F> {
-    fn new<T>(items: &Items<T>, tell: F) -> Self {
-        let mut passing: Vec<_> = items
+impl<F: FnMut(u32)> Emitter<F> {
+    fn new<T>(items: &Items<T>, emit: F) -> Self {
+        let mut transient: Vec<_> = items
             .list
             .iter()
             .filter(|item| item.take_call < item.put_ret)
             .map(|item| (item.take_call, item.put, item.take))
             .collect();
-        passing.sort_unstable();
-        Timing {
-            tell,
-            passing: passing.into_iter().peekable(),
+        transient.sort_unstable();
+        Emitter {
+            emit,
+            transient: transient.into_iter().peekable(),
             empties: items.empties.clone().into_iter().peekable(),
             last_end: 0,
         }
     }
 
-    /// Lets pass what can come and go before this place.
-    fn pass_until(&mut self, place: u32) {
-        while let Some((_, put, take)) = self.passing.next_if(|&(at, ..)| at < place) {
-            (self.tell)(put);
-            (self.tell)(take);
+    /// Emits the items that can be pushed and popped at one instant before position `place`.
+    fn emit_transient_until(&mut self, place: u32) {
+        while let Some((_, put, take)) = self.transient.next_if(|&(at, ..)| at < place) {
+            (self.emit)(put);
+            (self.emit)(take);
         }
     }
 
-    /// Puts something on the stack right before this place.
+    /// Emits a push just before position `place`.
     fn put(&mut self, place: u32, put: u32) {
-        self.pass_until(place);
-        (self.tell)(put);
+        self.emit_transient_until(place);
+        (self.emit)(put);
     }
 
-    /// Takes something off the stack right after this place.
+    /// Emits a pop just after position `place`.
     fn take(&mut self, place: u32, take: u32) {
-        self.pass_until(place);
-        (self.tell)(take);
+        self.emit_transient_until(place);
+        (self.emit)(take);
         self.last_end = place;
     }
 
-    /// Lets those find the stack empty who can do so by this place, in a gap in which it is;
-    /// `false` if for somebody it is too late.
-    fn found_empty_until(&mut self, place: u32) -> bool {
+    /// Emits the empty pops invoked before position `place`. The stack must be empty. Returns
+    /// `false` if one of them completed before the stack became empty.
+    fn emit_empty_pops_until(&mut self, place: u32) -> bool {
         while let Some(empty) = self.empties.next_if(|empty| empty.call < place) {
             let instant = empty.call.max(self.last_end);
             if empty.ret <= instant {
                 return false;
             }
-            self.pass_until(instant + 1);
-            (self.tell)(empty.index);
+            self.emit_transient_until(instant + 1);
+            (self.emit)(empty.index);
         }
         true
     }
 
-    /// Tells the rest; `false` if somebody is left who found the stack empty, and it is not.
+    /// Emits the remaining operations. Returns `false` if a remaining empty pop cannot be
+    /// linearized.
     fn finish(mut self, is_empty: bool) -> bool {
         let all_found = match is_empty {
-            true => self.found_empty_until(NEVER),
+            true => self.emit_empty_pops_until(NEVER),
             false => self.empties.peek().is_none(),
         };
-        self.pass_until(NEVER);
+        self.emit_transient_until(NEVER);
         all_found
     }
 }

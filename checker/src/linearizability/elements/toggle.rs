@@ -1,69 +1,70 @@
-//! An object of two states that each operation either needs or flips: a mutex, an element of a set.
+//! Engine for two-state objects whose operations either observe or flip the state: a mutex, or one
+//! element of a set.
 //!
-//! Walk along the events and change the state only where a completion demands it. Which operation
-//! changes it then is a matter of deadlines: of those pending that can, the one that must complete
-//! first, crashed ones last; two that do the same may swap places. Whoever only needs a state is
-//! served whenever it comes about while he waits.
+//! The engine scans the events, and flips the state only when a completion requires it. It uses the
+//! pending flip with the earliest completion, and crashed ones last, which is safe because equal
+//! operations are interchangeable. A pending observer is linearized as soon as the state matches.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::line::line;
-use super::within;
+use super::run_engine;
+use super::timeline::timeline;
 use crate::history::NEVER;
 use crate::linearizability::{Budget, Outcome, Problem};
 use crate::model::{Call, Mutex, MutexOperation, Set, SetOperation};
 
-/// What an operation does to the state.
+/// An operation's effect on the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Act {
-    /// Finds it so.
-    Find(bool),
-    /// Finds it otherwise, and makes it so.
+enum Effect {
+    /// Observes this state.
+    Observe(bool),
+    /// Changes the opposite state to this one.
     Flip(bool),
 }
 
-/// Decides a mutex, whatever happened to it.
+/// Checks a mutex. Supports every history.
 pub(crate) fn decide_mutex(problem: &Problem<'_, Mutex>, budget: &Budget) -> Option<Outcome<bool>> {
-    let act = |call: &Call<MutexOperation>| match call.operation {
-        MutexOperation::Acquire => Act::Flip(true),
-        MutexOperation::Release => Act::Flip(false),
+    let effect = |call: &Call<MutexOperation>| match call.operation {
+        MutexOperation::Acquire => Effect::Flip(true),
+        MutexOperation::Release => Effect::Flip(false),
     };
-    decide(problem.calls, *problem.start, act, budget)
+    decide(problem.calls, *problem.start, effect, budget)
 }
 
-/// Decides an element of a set; `None` where somebody does not say whether he changed anything,
-/// unless he crashed: then it only matters if he did.
+/// Checks one element of a set. Returns `None` if a completed update does not report whether it
+/// changed the set. A crashed update need not report that, because it only matters if it did change
+/// the set.
 pub(crate) fn decide_set(problem: &Problem<'_, Set>, budget: &Budget) -> Option<Outcome<bool>> {
-    let silent = |call: &Call<SetOperation>| {
+    let is_ambiguous = |call: &Call<SetOperation>| {
         matches!(call.operation, SetOperation::Made(_)) && call.ret != NEVER
     };
-    if problem.calls.iter().any(silent) {
+    if problem.calls.iter().any(is_ambiguous) {
         return None;
     }
-    let act = |call: &Call<SetOperation>| match call.operation {
-        SetOperation::Found(there) => Act::Find(there),
-        SetOperation::Changed(there) | SetOperation::Made(there) => Act::Flip(there),
+    let effect = |call: &Call<SetOperation>| match call.operation {
+        SetOperation::Found(present) => Effect::Observe(present),
+        SetOperation::Changed(present) | SetOperation::Made(present) => Effect::Flip(present),
     };
-    decide(problem.calls, *problem.start, act, budget)
+    decide(problem.calls, *problem.start, effect, budget)
 }
 
 fn decide<O>(
     calls: &[Call<O>],
     start: bool,
-    act: impl Fn(&Call<O>) -> Act,
+    effect: impl Fn(&Call<O>) -> Effect,
     budget: &Budget,
 ) -> Option<Outcome<bool>> {
-    // Two events, a place in the order, and at worst a place in a heap.
+    // Per operation: two events, an entry in the order, and at most one heap entry.
     let bytes = calls.len() * (2 * size_of::<u32>() + size_of::<u32>() + size_of::<(u32, u32)>());
-    within(budget, bytes, |meter| {
+    run_engine(budget, bytes, |meter| {
         let mut toggle = Toggle::new(start, calls.len());
-        for event in line(calls) {
+        for event in timeline(calls) {
             meter.tick()?;
             let index = event.call();
             let call = &calls[index as usize];
             if !event.is_return() {
-                toggle.begin(index, act(call), call.ret);
+                toggle.begin(index, effect(call), call.ret);
             } else if !toggle.end(index) {
                 return Ok(Some(Err(index)));
             }
@@ -72,12 +73,12 @@ fn decide<O>(
     })
 }
 
-/// Where the walk is.
+/// State of the scan.
 struct Toggle {
     state: bool,
-    /// Pending operations that bring about the one state or the other, by completion.
+    /// Pending flips by target state, earliest completion first.
     flips: [BinaryHeap<Reverse<(u32, u32)>>; 2],
-    /// Pending operations that wait for the one state or the other.
+    /// Pending observers, by the state that they need.
     waiting: [Vec<u32>; 2],
     done: Vec<bool>,
     order: Vec<u32>,
@@ -99,19 +100,20 @@ impl Toggle {
         self.order.push(index);
     }
 
-    fn begin(&mut self, index: u32, act: Act, ret: u32) {
-        match act {
-            Act::Find(_) if ret == NEVER => {}
-            Act::Find(state) if state == self.state => self.place(index),
-            Act::Find(state) => self.waiting[usize::from(state)].push(index),
-            Act::Flip(to) => self.flips[usize::from(to)].push(Reverse((ret, index))),
+    fn begin(&mut self, index: u32, effect: Effect, ret: u32) {
+        match effect {
+            Effect::Observe(_) if ret == NEVER => {}
+            Effect::Observe(state) if state == self.state => self.place(index),
+            Effect::Observe(state) => self.waiting[usize::from(state)].push(index),
+            Effect::Flip(to) => self.flips[usize::from(to)].push(Reverse((ret, index))),
         }
     }
 
-    /// Sees to it that an operation that completes has taken effect; `false` if it cannot have.
+    /// Flips the state until the completing operation `index` has taken effect. Returns `false` if
+    /// that is impossible.
     fn end(&mut self, index: u32) -> bool {
-        // One flip serves whoever waits, and at most two come to the turn of a flip: nobody with an
-        // earlier deadline is left.
+        // An observer needs one flip, and a flip needs at most two, because no pending operation
+        // has an earlier deadline.
         while !self.done[index as usize] {
             if !self.flip() {
                 return false;

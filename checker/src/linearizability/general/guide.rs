@@ -1,24 +1,27 @@
-//! A likely order of the writes, taken from the results that show their values.
+//! Infers a likely order of the writes from the results that contain their values.
 //!
-//! Two concurrent appends to a list or a queue are both legal in either order, and only a much later result shows
-//! which came first. A search that guesses must undo everything in between. But tests usually write each value once,
-//! so the results give the order away: writes took effect in the order in which their values were first returned.
+//! Two concurrent appends to a list or a queue are valid in either order, and only a much later
+//! result reveals which came first. A search that guesses wrong must undo everything in between.
+//! But tests usually write each value once, so the results reveal the order: writes took effect in
+//! the order in which their values were first returned.
 //!
-//! Writes that one result lists form a *chain*, as a put and the appends after it do. A write that erases the state
-//! ends the current chain, and is also the place to hide the writes that no result shows.
+//! Writes listed in one result form a *chain*, such as a put and the appends after it. A write that
+//! erases the state ends the current chain. Writes that appear in no result can be linearized just
+//! before it.
 //!
-//! The guide only chooses what the search tries first. A wrong guide costs time, and never changes a verdict.
+//! The guide only chooses what the search tries first. A wrong guide costs time, but never changes
+//! a verdict.
 
 use std::collections::hash_map::Entry;
 
 use rustc_hash::FxHashMap;
 
-use super::facts::Facts;
-use super::steps::Numbered;
+use super::metadata::Metadata;
+use super::steps::InternedModel;
 use crate::history::NEVER;
 use crate::linearizability::Resource;
 
-/// No operation, and the rank of a write that no result shows.
+/// Sentinel for no operation, and the rank of a write that appears in no result.
 const NONE: u32 = u32::MAX;
 
 /// The order in which to try the operations of one object.
@@ -40,33 +43,39 @@ type Step<'a> = dyn FnMut(u32, u32) -> Result<Option<u32>, Resource> + 'a;
 impl Guide {
     /// Returns the guide, or `None` if no result shows a unique value, or if writes need no guide because their own
     /// results tell them apart.
-    pub(super) fn new(facts: &Facts, model: &dyn Numbered) -> Option<Self> {
-        let values = Values::of(facts, model);
-        let mut is_write = vec![false; facts.len()];
-        for &op in values.writers.values().filter(|&&op| values.is_unique(op, facts)) {
+    pub(super) fn new(metadata: &Metadata, model: &dyn InternedModel) -> Option<Self> {
+        let values = Values::of(metadata, model);
+        let mut is_write = vec![false; metadata.len()];
+        for &op in values.writers.values().filter(|&&op| values.is_unique(op, metadata)) {
             is_write[op as usize] = true;
         }
-        let ops = 0..facts.len() as u32;
-        let writes = ops.clone().filter(|&op| is_write[op as usize] && !facts.is_crashed(op));
+        let ops = 0..metadata.len() as u32;
+        let writes = ops.clone().filter(|&op| is_write[op as usize] && !metadata.is_crashed(op));
         let writes: Vec<u32> = writes.collect();
-        // A write that only echoes its own value says nothing about the order.
-        let answer = |op: u32| {
+        // A write that only echoes its own value reveals nothing about the order.
+        let other_results = |op: u32| {
             let values = &values;
-            values.results(op, facts).iter().filter(move |it| values.writers.get(it) != Some(&op))
+            values
+                .results(op, metadata)
+                .iter()
+                .filter(move |it| values.writers.get(it) != Some(&op))
         };
-        let different = writes.windows(2).filter(|it| answer(it[0]).ne(answer(it[1]))).count();
+        let different =
+            writes.windows(2).filter(|it| other_results(it[0]).ne(other_results(it[1]))).count();
         if 2 * different >= writes.len() {
             return None;
         }
-        let (mut ranks, mut predecessors) = (vec![NONE; facts.len()], vec![NONE; facts.len()]);
-        // The first write of each write's chain, which holds the chain's last invocation until the end.
+        let (mut ranks, mut predecessors) =
+            (vec![NONE; metadata.len()], vec![NONE; metadata.len()]);
+        // The first write in each write's chain. That write's entry in `last_calls` accumulates the
+        // value for the whole chain.
         let mut heads: Vec<u32> = ops.clone().collect();
-        let mut last_calls: Vec<u32> = ops.clone().map(|op| facts.call(op)).collect();
+        let mut last_calls: Vec<u32> = ops.clone().map(|op| metadata.call(op)).collect();
         let (mut rank, mut shows_a_write) = (0, false);
-        for op in ops.clone().filter(|&op| !is_write[op as usize] && !facts.is_crashed(op)) {
-            let shown = values.results(op, facts).iter().filter_map(|it| values.writers.get(it));
+        for op in ops.clone().filter(|&op| !is_write[op as usize] && !metadata.is_crashed(op)) {
+            let shown = values.results(op, metadata).iter().filter_map(|it| values.writers.get(it));
             let could_see = |&write: &u32| {
-                write != NONE && is_write[write as usize] && facts.call(write) < facts.ret(op)
+                write != NONE && is_write[write as usize] && metadata.call(write) < metadata.ret(op)
             };
             let mut predecessor = NONE;
             for write in shown.copied().filter(could_see) {
@@ -77,13 +86,13 @@ impl Guide {
                     (rank, shows_a_write) = (rank + 1, true);
                 }
                 let last_call = &mut last_calls[heads[index] as usize];
-                *last_call = facts.call(op).max(facts.call(write)).max(*last_call);
+                *last_call = metadata.call(op).max(metadata.call(write)).max(*last_call);
                 predecessor = write;
             }
             (ranks[op as usize], predecessors[op as usize]) = (rank, predecessor);
             rank += 1;
         }
-        let last_call = |op: u32| match facts.is_crashed(op) && ranks[op as usize] == NONE {
+        let last_call = |op: u32| match metadata.is_crashed(op) && ranks[op as usize] == NONE {
             true => NEVER,
             false => last_calls[heads[op as usize] as usize],
         };
@@ -101,19 +110,19 @@ impl Guide {
     /// lists the pending operations that have not taken effect, except reads.
     pub(super) fn choose(
         &self,
-        facts: &Facts,
+        metadata: &Metadata,
         returning: u32,
         open: &[u32],
         state: u32,
         step: &mut Step<'_>,
     ) -> Result<u32, Resource> {
-        let now = facts.ret(returning);
+        let now = metadata.ret(returning);
         let is_write = |op: u32| self.is_write[op as usize];
         let predecessor = |op: u32| Some(self.predecessors[op as usize]).filter(|&it| it != NONE);
         let continues_chain = |op: u32| is_write(op) && predecessor(op).is_some();
         let can_finish_chain = |op: u32| self.last_calls[op as usize] < now;
         let is_ready = |&op: &u32| {
-            predecessor(op).is_none_or(|it| facts.call(it) < now && !open.contains(&it))
+            predecessor(op).is_none_or(|it| metadata.call(it) < now && !open.contains(&it))
         };
 
         let mut needed = returning;
@@ -123,7 +132,8 @@ impl Guide {
         if continues_chain(needed) {
             return Ok(needed);
         }
-        // What ranks lower goes first, unless `needed` would erase it before all its observers are invoked.
+        // Prefer the lowest-ranked operation, unless `needed` would erase it before all its
+        // observers are invoked.
         let mut next = needed;
         for op in open.iter().copied().filter(is_ready) {
             if self.rank(op) < self.rank(next)
@@ -136,7 +146,8 @@ impl Guide {
         if !is_write(next) || continues_chain(next) {
             return Ok(next);
         }
-        // This is the last chance for the chains that `next` erases, above all the current one.
+        // This is the last chance to extend the chains that `next` erases. Try the current chain
+        // first.
         for is_current in [true, false] {
             for op in open.iter().copied().filter(|&op| op != next && is_write(op)).filter(is_ready)
             {
@@ -173,11 +184,11 @@ struct Values {
 }
 
 impl Values {
-    fn of(facts: &Facts, model: &dyn Numbered) -> Self {
+    fn of(metadata: &Metadata, model: &dyn InternedModel) -> Self {
         let (mut values, mut arguments) = (Values::default(), Vec::new());
-        for op in 0..facts.len() as u32 {
+        for op in 0..metadata.len() as u32 {
             // Classes are numbered in the order of their first operations.
-            let class = facts.class(op);
+            let class = metadata.class(op);
             if let Some(is_repeated) = values.is_repeated.get_mut(class as usize) {
                 *is_repeated = true;
                 continue;
@@ -197,12 +208,12 @@ impl Values {
     }
 
     /// Whether `writer`, an entry of `writers`, is the only operation with its value.
-    fn is_unique(&self, writer: u32, facts: &Facts) -> bool {
-        writer != NONE && !self.is_repeated[facts.class(writer) as usize]
+    fn is_unique(&self, writer: u32, metadata: &Metadata) -> bool {
+        writer != NONE && !self.is_repeated[metadata.class(writer) as usize]
     }
 
-    fn results(&self, op: u32, facts: &Facts) -> &[u64] {
-        let class = facts.class(op) as usize;
+    fn results(&self, op: u32, metadata: &Metadata) -> &[u64] {
+        let class = metadata.class(op) as usize;
         let start = class.checked_sub(1).map_or(0, |before| self.ends[before]);
         &self.results[start..self.ends[class]]
     }

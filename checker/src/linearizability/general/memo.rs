@@ -1,16 +1,15 @@
-//! The memo of the search: configurations that need not be looked at again.
+//! The search's memo table: configurations that need not be explored again.
 //!
-//! A configuration is a place in the line of events, a state, and which of the operations pending
-//! there have taken effect. Lowe (Concurrency & Computation 2017) remembers the set of all
-//! operations that ever took effect; here everything before the place is implied, so an entry has
-//! the size of the window, not of the history.
+//! A configuration is a position in the timeline, a state, and the set of pending operations that
+//! have taken effect. Lowe (Concurrency & Computation 2017) stores the set of all linearized
+//! operations. Here the position implies all completed ones, so an entry's size depends on the
+//! number of pending operations, not on the length of the history.
 //!
-//! Beyond equality there is dominance. Of two configurations that agree on the place, the state,
-//! and the completed mutators that took effect, one is at least as good if it has used no crashed
-//! operation that the other has not (it may still use it, and need not) and has answered every
-//! read that the other has (an answered read constrains nothing more): whatever the worse one can
-//! do, the better one can do with the same steps. Entries that agree are chained, and a newcomer
-//! is turned away if one of them is at least as good.
+//! The table also detects dominance. Take two configurations with the same position, state and set
+//! of linearized non-crashed mutators. One dominates the other if it has used a subset of the
+//! other's crashed operations (which are optional) and has linearized a superset of its reads
+//! (which then impose no constraint). It can then repeat every step of the other. Entries with the
+//! same key are chained, and a new configuration is rejected if one of them dominates it.
 
 use rustc_hash::FxHashSet;
 
@@ -18,53 +17,55 @@ use super::places::Groups;
 use crate::linearizability::budget::{Meter, Resource};
 
 const EMPTY: u32 = u32::MAX;
-const FIRST_SLOTS: usize = 64;
+const INITIAL_SLOTS: usize = 64;
 
-/// A configuration in two bit sets over the slots of the window.
+/// A configuration, with two bit sets over the slots of the window.
 #[derive(Debug)]
 pub(super) struct Configuration<'a> {
-    /// The place in the line of events.
+    /// The position in the timeline.
     pub(super) at: u32,
-    /// The state, by number.
+    /// ID of the state.
     pub(super) state: u32,
-    /// Completed mutators that took effect; must be equal.
+    /// Non-crashed mutators that have taken effect. Configurations are comparable only if these are
+    /// equal.
     pub(super) exact: &'a [u64],
-    /// Reads answered and crashed operations unused; more is better.
+    /// Linearized reads and unused crashed operations. A superset dominates.
     pub(super) good: &'a [u64],
 }
 
-/// What became of a configuration.
+/// The result of inserting a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Inserted {
-    /// It is remembered as the entry with this number.
+    /// The configuration was stored in the entry with this index.
     New(u32),
-    /// One at least as good is known; these are to blame for its failing.
+    /// An existing entry dominates the configuration. Holds the groups that caused that entry to
+    /// fail.
     Known(Groups),
 }
 
-/// Open addressing over entries of a fixed number of words in one flat array.
+/// An open-addressing hash table whose fixed-size entries are stored in one flat array.
 #[derive(Debug)]
 pub(super) struct Memo {
     words: usize,
     entries: Vec<u64>,
     slots: Vec<u32>,
-    /// How many slots are taken: entries less those that hang on a chain.
+    /// Number of occupied slots, which is the number of chains.
     taken: usize,
 }
 
 impl Memo {
-    /// A memo for bit sets of so many words.
+    /// Creates a table for bit sets of `words` words.
     pub(super) fn new(words: usize) -> Self {
-        Memo { words, entries: Vec::new(), slots: vec![EMPTY; FIRST_SLOTS], taken: 0 }
+        Memo { words, entries: Vec::new(), slots: vec![EMPTY; INITIAL_SLOTS], taken: 0 }
     }
 
-    /// An entry is place and state, the groups to blame and the next of its chain, and the two bit
-    /// sets.
+    /// Returns the number of words per entry: one for position and state, one for the blamed groups
+    /// and the chain link, and the two bit sets.
     fn stride(&self) -> usize {
         2 + 2 * self.words
     }
 
-    /// Remembers the configuration, unless one at least as good is known already.
+    /// Stores `configuration`, unless an existing entry dominates it.
     pub(super) fn insert(
         &mut self,
         configuration: &Configuration<'_>,
@@ -96,18 +97,18 @@ impl Memo {
         Ok(Inserted::New(entry))
     }
 
-    /// Notes who is to blame for an entry's failing, beside those noted before.
+    /// Adds `blame` to the groups that caused `entry` to fail.
     pub(super) fn blame(&mut self, entry: u32, blame: Groups) {
         let base = entry as usize * self.stride();
         self.entries[base + 1] |= u64::from(blame) << 32;
     }
 
-    /// The states of all entries at a place, in the order in which they were first met.
+    /// Returns the distinct states of all entries at position `at`, in insertion order.
     pub(super) fn states_at(&self, at: u32) -> Vec<u32> {
         let entries = self.entries.chunks_exact(self.stride());
         let here = entries.filter(|entry| (entry[0] >> 32) as u32 == at);
-        let mut met = FxHashSet::default();
-        here.map(|entry| entry[0] as u32).filter(|&state| met.insert(state)).collect()
+        let mut seen = FxHashSet::default();
+        here.map(|entry| entry[0] as u32).filter(|&state| seen.insert(state)).collect()
     }
 
     fn push(
@@ -119,9 +120,9 @@ impl Memo {
     ) -> Result<u32, Resource> {
         let stride = self.stride();
         if self.entries.len() + stride > self.entries.capacity() {
-            let more = self.entries.capacity().max(FIRST_SLOTS * stride);
-            meter.draw(more * size_of::<u64>())?;
-            self.entries.reserve_exact(more);
+            let additional = self.entries.capacity().max(INITIAL_SLOTS * stride);
+            meter.reserve(additional * size_of::<u64>())?;
+            self.entries.reserve_exact(additional);
         }
         let number = (self.entries.len() / stride) as u32;
         self.entries.push(head);
@@ -131,7 +132,7 @@ impl Memo {
         Ok(number)
     }
 
-    /// The slot of the chain for this key, or the free slot where it would begin.
+    /// Returns the slot of the chain with this key, or the empty slot where that chain would start.
     fn find(&self, head: u64, exact: &[u64]) -> usize {
         let mask = self.slots.len() - 1;
         let mut slot = hash(head, exact) as usize & mask;
@@ -151,7 +152,7 @@ impl Memo {
     }
 
     fn grow(&mut self, meter: &mut Meter<'_>) -> Result<(), Resource> {
-        meter.draw(self.slots.len() * size_of::<u32>())?;
+        meter.reserve(self.slots.len() * size_of::<u32>())?;
         let larger = vec![EMPTY; 2 * self.slots.len()];
         for entry in std::mem::replace(&mut self.slots, larger) {
             if entry != EMPTY {
@@ -165,12 +166,12 @@ impl Memo {
     }
 }
 
-/// Whether the first set has every bit of the second.
-fn includes(more: &[u64], fewer: &[u64]) -> bool {
-    more.iter().zip(fewer).all(|(more, fewer)| fewer & !more == 0)
+/// Returns `true` if the first bit set is a superset of the second.
+fn includes(superset: &[u64], subset: &[u64]) -> bool {
+    superset.iter().zip(subset).all(|(superset, subset)| subset & !superset == 0)
 }
 
-/// Multiply and fold, after wyhash; the high half carries the mixing into the low bits.
+/// Multiply-and-fold hash, as in wyhash. Folding in the high half mixes the low bits.
 fn hash(head: u64, exact: &[u64]) -> u64 {
     const FACTOR: u64 = 0x9E37_79B9_7F4A_7C15;
     let mix = |hash: u64, word: u64| {
@@ -186,7 +187,7 @@ mod tests {
     use crate::linearizability::budget::{Budget, Limit};
 
     #[test]
-    fn equal_and_worse_configurations_are_turned_away() {
+    fn equal_and_dominated_configurations_are_rejected() {
         let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 20);
         let mut meter = budget.meter();
         let mut memo = Memo::new(1);
@@ -208,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn growing_loses_nothing() {
+    fn resizing_keeps_all_entries() {
         let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 24);
         let mut meter = budget.meter();
         let mut memo = Memo::new(2);

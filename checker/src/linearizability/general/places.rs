@@ -1,42 +1,43 @@
-//! Which operations have to do with one another, and who is to blame for a dead end.
+//! Independence between operations, for partial-order reduction and backjumping.
 //!
-//! Operations that touch no common place of the state are independent: they may swap places
-//! without anybody noticing (Mazurkiewicz, "Trace theory", 1987). Two reductions follow.
+//! A *place* is a part of the state, such as one key. Operations that touch no common place are
+//! independent, so swapping them has no observable effect (Mazurkiewicz, "Trace theory", 1987).
+//! This allows two reductions.
 //!
-//! - *Only what is related.* Before a returning operation, only those pending operations need to
-//!   take effect that share a place with it, or with one that does, and so on; all others can as
-//!   well follow it (the persistent sets of Godefroid, "Partial-order methods for the verification
-//!   of concurrent systems", 1996). Pending reads relate as well: of two mutators at two places, a
-//!   read of both may need the one before the other.
-//! - *Back to who is to blame* (conflict-directed backjumping: Prosser, "Hybrid algorithms for the
-//!   constraint satisfaction problem", 1993). Operations fall into groups that never share a place.
-//!   If everything failed that was tried from a configuration, the groups of the operations that
-//!   could not be placed are to blame; a choice in another group would have changed nothing.
+//! - *Persistent sets* (Godefroid, "Partial-order methods for the verification of concurrent
+//!   systems", 1996). Only pending operations that share a place with the returning operation,
+//!   directly or transitively, need to be tried before it. All others can follow it. Pending reads
+//!   count too: a read of two places may constrain the order of a mutator on each.
+//! - *Conflict-directed backjumping* (Prosser, "Hybrid algorithms for the constraint satisfaction
+//!   problem", 1993). Operations are partitioned into groups that never share a place. If every
+//!   branch from a configuration fails, the failure is *blamed* on the groups of the operations
+//!   that could not be linearized. A different choice in any other group would not have helped.
 
 use rustc_hash::FxHashMap;
 
 use super::timeline::{Window, has, ones, set};
 use crate::model::{Call, Specification};
 
-/// A set of groups; beyond its bits, several groups count as one.
+/// A bit set of groups. If there are more groups than bits, several groups share a bit.
 pub(super) type Groups = u32;
 
-/// All groups there are.
+/// The set of all groups.
 pub(super) const ALL: Groups = Groups::MAX;
 
-/// The places that operations touch.
+/// The parts of the state that each operation touches.
 #[derive(Debug)]
 pub(super) struct Places {
-    /// The places of all operations, one after the other, and where those of each begin.
+    /// The places of all operations, concatenated, and the offset at which each operation's places
+    /// start.
     touched: Vec<u32>,
     first: Vec<u32>,
-    /// The group of each operation, as a set of one.
+    /// The group of each operation, as a one-element set.
     groups: Vec<Groups>,
 }
 
 impl Places {
-    /// The places of these operations, or `None` if one of them touches all, or none of them
-    /// shares nothing with others.
+    /// Collects the places of `calls`. Returns `None` if an operation touches the whole state, or
+    /// if there are fewer than two places.
     pub(super) fn new<S: Specification>(
         specification: &S,
         calls: &[Call<S::Operation>],
@@ -55,7 +56,8 @@ impl Places {
         (numbers.len() > 1).then_some(places)
     }
 
-    /// Joins the places that one operation touches, for each operation (union-find).
+    /// Returns each operation's group, using union-find to merge places that one operation touches
+    /// together.
     fn find_groups(&self, operations: usize, places: usize) -> Vec<Groups> {
         let mut parent: Vec<u32> = (0..places as u32).collect();
         let root = |parent: &mut [u32], mut place: u32| {
@@ -79,17 +81,18 @@ impl Places {
         (0..operations as u32).map(group).collect()
     }
 
-    /// The places of an operation.
+    /// Returns the places that `op` touches.
     fn of(&self, op: u32) -> &[u32] {
         &self.touched[self.first[op as usize] as usize..self.first[op as usize + 1] as usize]
     }
 
-    /// The group of an operation.
+    /// Returns the group of `op`.
     pub(super) fn group(&self, op: u32) -> Groups {
         self.groups[op as usize]
     }
 
-    /// The slots of the operations pending without effect that are related to this one.
+    /// Returns the slots of the pending, unlinearized operations that share a place with `op`,
+    /// directly or transitively.
     pub(super) fn related(&self, op: u32, window: &Window, mask: &[u64]) -> Vec<u64> {
         let mut related = vec![0; mask.len()];
         let mut places = self.of(op).to_vec();

@@ -1,26 +1,26 @@
-//! The depth-first search itself.
+//! The general engine's depth-first search.
 
-use super::Standing;
-use super::facts::Facts;
+use super::Reachable;
 use super::guide::Guide;
 use super::memo::{Configuration, Inserted, Memo};
+use super::metadata::Metadata;
 use super::places::{ALL, Groups};
-use super::steps::{Numbered, START, Steps};
+use super::steps::{InternedModel, START, TransitionCache};
 use super::timeline::{Event, Timeline, Window, has, ones, set};
 use crate::linearizability::Outcome;
 use crate::linearizability::budget::{Budget, Meter, Resource};
 
-/// Decides whether one legal order explains these operations; states are numbers.
+/// Checks whether the operations are linearizable. States in the result are interned IDs.
 pub(super) fn decide(
-    facts: &Facts,
-    states: &mut dyn Numbered,
+    metadata: &Metadata,
+    states: &mut dyn InternedModel,
     guide: Option<&Guide>,
     budget: &Budget,
 ) -> Outcome<u32> {
     if budget.is_over() {
         return Outcome::Exhausted { resource: budget.exhausted(), reached: None };
     }
-    let mut search = Search::new(facts, states, budget);
+    let mut search = Search::new(metadata, states, budget);
     search.guide = guide;
     match search.run() {
         Ok(true) => Outcome::Linearizable(search.order),
@@ -29,109 +29,111 @@ pub(super) fn decide(
     }
 }
 
-/// All ways to stand right before `rank`.
+/// Returns all configurations that are reachable just before `rank`.
 pub(super) fn ends(
-    facts: &Facts,
-    states: &mut dyn Numbered,
+    metadata: &Metadata,
+    states: &mut dyn InternedModel,
     rank: u32,
     budget: &Budget,
-) -> Result<Vec<Standing<u32>>, Resource> {
+) -> Result<Vec<Reachable<u32>>, Resource> {
     if budget.is_over() {
         return Err(budget.exhausted());
     }
-    let mut search = Search::new(facts, states, budget);
-    search.end = search.timeline.place(rank, facts);
+    let mut search = Search::new(metadata, states, budget);
+    search.end = search.timeline.position_of(rank, metadata);
     search.collect = true;
     search.run()?;
     Ok(search.ends)
 }
 
-/// No operation, no state, no frame.
+/// Sentinel for no operation, state or frame.
 const NONE: u32 = u32::MAX;
 
-/// A configuration on the way from the root to where the search is.
+/// A configuration on the current search path.
 #[derive(Debug)]
 struct Frame {
-    /// The place: a return of an operation that has not taken effect.
+    /// Timeline position of the return of an operation that has not taken effect yet.
     at: u32,
     returning: u32,
     state: u32,
-    /// How long the order was.
+    /// Length of the order when this frame was created.
     order: u32,
-    /// The operation that was linearized to get here without passing an event, and the state
-    /// before it; `NONE` if this is the first configuration at this place.
+    /// The operation that was linearized to reach this frame without advancing in the timeline, and
+    /// the state before it. `NONE` if this is the first configuration at this position.
     via: u32,
     before: u32,
-    /// Where its candidates begin on the shared stack.
+    /// Offset of this frame's candidates in the shared stack.
     candidates: u32,
     stage: Stage,
-    /// As it is known.
+    /// This configuration's entry in the memo table.
     entry: u32,
-    /// The groups that are to blame for what failed from here so far.
+    /// The groups that caused the branches from this frame to fail so far.
     blame: Groups,
-    /// Whether something was left out because an earlier configuration at this place covers it.
-    is_cut: bool,
+    /// Whether a branch was pruned because an earlier configuration at this position covers it.
+    is_pruned: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The returning operation itself comes first, unless the guide prefers another.
+    /// Try the returning operation first, unless the guide prefers another.
     Returning,
     /// The guide's choice was tried, but not the returning operation.
     Guided,
-    /// Then the others that are pending; they are not listed yet.
+    /// Try the other pending operations, which have not been listed yet.
     Unlisted,
-    /// They are listed on the stack of candidates.
+    /// The remaining operations to try are on the candidate stack.
     Listed,
 }
 
 struct Search<'a> {
-    facts: &'a Facts,
+    metadata: &'a Metadata,
     guide: Option<&'a Guide>,
     timeline: Timeline,
     window: Window,
-    steps: Steps<'a>,
+    steps: TransitionCache<'a>,
     memo: Memo,
     meter: Meter<'a>,
     frames: Vec<Frame>,
-    /// The bit sets of the frames, one after the other.
+    /// The frames' saved copies of `mask`, concatenated.
     masks: Vec<u64>,
     candidates: Vec<u32>,
-    /// Operations in the order in which they took effect, up to here.
+    /// The operations linearized so far, in order.
     order: Vec<u32>,
-    /// Which pending operations took effect, here.
+    /// Bit set of the pending operations that have taken effect.
     mask: Vec<u64>,
     state: u32,
-    /// The operation whose return is the furthest place reached, and that place.
+    /// The operation with the furthest return reached so far, and the position of that return.
     furthest: Option<u32>,
     furthest_at: u32,
-    /// Where the line ends.
+    /// The timeline position at which the search stops.
     end: usize,
-    /// Whether to look for every way to the end instead of one, and what was found there.
+    /// Whether to collect every configuration at `end` into `ends`, instead of stopping at the
+    /// first.
     collect: bool,
-    ends: Vec<Standing<u32>>,
+    ends: Vec<Reachable<u32>>,
     scratch: [Vec<u64>; 2],
     /// Scratch space for the pending operations that the guide chooses from.
     open: Vec<u32>,
-    /// Where in the order each operation stood last; empty unless operations have places.
-    habits: Vec<u32>,
+    /// Each operation's position in the order when it was last linearized. Empty unless operations
+    /// have places.
+    last_positions: Vec<u32>,
 }
 
 impl<'a> Search<'a> {
-    fn new(facts: &'a Facts, states: &'a mut dyn Numbered, budget: &'a Budget) -> Self {
-        let timeline = Timeline::new(facts);
+    fn new(metadata: &'a Metadata, states: &'a mut dyn InternedModel, budget: &'a Budget) -> Self {
+        let timeline = Timeline::new(metadata);
         let words = timeline.words();
         Search {
-            facts,
+            metadata,
             guide: None,
             window: Window::new(&timeline),
-            steps: Steps::new(facts, states),
+            steps: TransitionCache::new(metadata, states),
             memo: Memo::new(words),
             meter: budget.meter(),
             frames: Vec::new(),
             masks: Vec::new(),
             candidates: Vec::new(),
-            order: Vec::with_capacity(facts.len()),
+            order: Vec::with_capacity(metadata.len()),
             mask: vec![0; words],
             state: START,
             furthest: None,
@@ -141,15 +143,16 @@ impl<'a> Search<'a> {
             ends: Vec::new(),
             scratch: [vec![0; words], vec![0; words]],
             open: Vec::new(),
-            habits: vec![NONE; facts.places.as_ref().map_or(0, |_| facts.len())],
+            last_positions: vec![NONE; metadata.places.as_ref().map_or(0, |_| metadata.len())],
             timeline,
         }
     }
 
-    /// Searches for a way to the end of the line; `false` if there is none.
+    /// Searches for a valid order up to `end`. Returns `false` if there is none.
     fn run(&mut self) -> Result<bool, Resource> {
-        // What an event costs before anything is searched: itself, half a slot, facts and order.
-        self.meter.draw(self.timeline.len() * size_of::<[u32; 5]>())?;
+        // Fixed memory per event: the event itself, half a slot, and its share of `metadata` and
+        // `order`.
+        self.meter.reserve(self.timeline.len() * size_of::<[u32; 5]>())?;
         if self.advance(NONE, NONE)? {
             return Ok(true);
         }
@@ -166,26 +169,26 @@ impl<'a> Search<'a> {
         Ok(false)
     }
 
-    /// Passes all events that ask for nothing; `true` at the end of the line, otherwise there is a
-    /// new frame or the configuration is known.
+    /// Advances over events that need no decision. Returns `true` if the search is done. Otherwise
+    /// it has pushed a frame, or has reached a configuration that needs no exploration.
     fn advance(&mut self, mut via: u32, before: u32) -> Result<bool, Resource> {
         while self.window.at() < self.end {
             match self.timeline.event(self.window.at()) {
                 Event::Call(op) => {
-                    self.window.forward(&self.timeline, self.facts);
+                    self.window.forward(&self.timeline, self.metadata);
                     let slot = self.timeline.slot(op);
                     if has(&self.window.reads, slot) {
-                        self.answer(op)?;
+                        self.try_read(op)?;
                     }
                 }
                 Event::Return(op) => {
                     let slot = self.timeline.slot(op);
                     if !has(&self.mask, slot) {
-                        self.arrive(op, via, before)?;
+                        self.push_frame(op, via, before)?;
                         return Ok(false);
                     }
                     set(&mut self.mask, slot, false);
-                    self.window.forward(&self.timeline, self.facts);
+                    self.window.forward(&self.timeline, self.metadata);
                 }
             }
             via = NONE;
@@ -196,7 +199,7 @@ impl<'a> Search<'a> {
         Ok(!self.collect)
     }
 
-    /// Notes where the search stands.
+    /// Adds the current configuration to `ends`, unless it is already there.
     fn collect_end(&mut self) {
         let mut effective = Vec::new();
         for (word, &mask) in self.mask.iter().enumerate() {
@@ -204,25 +207,26 @@ impl<'a> Search<'a> {
             effective.extend(slots.map(|slot| self.window.owner(slot)));
         }
         effective.sort_unstable();
-        let is_known = |end: &Standing<u32>| end.state == self.state && end.effective == effective;
+        let is_known = |end: &Reachable<u32>| end.state == self.state && end.effective == effective;
         if !self.ends.iter().any(is_known) {
-            self.ends.push(Standing { state: self.state, effective, order: self.order.clone() });
+            self.ends.push(Reachable { state: self.state, effective, order: self.order.clone() });
         }
     }
 
-    /// Answers a pending read if it agrees with the state.
-    fn answer(&mut self, op: u32) -> Result<bool, Resource> {
-        let agrees = self.steps.step(self.state, op, &mut self.meter)?.is_some();
-        if agrees {
+    /// Linearizes the pending read `op` if it matches the current state, and returns whether it
+    /// did.
+    fn try_read(&mut self, op: u32) -> Result<bool, Resource> {
+        let is_match = self.steps.step(self.state, op, &mut self.meter)?.is_some();
+        if is_match {
             set(&mut self.mask, self.timeline.slot(op), true);
             self.order.push(op);
         }
-        Ok(agrees)
+        Ok(is_match)
     }
 
-    /// Makes the configuration here, before the return of an operation that has not taken effect,
-    /// a frame unless it is known.
-    fn arrive(&mut self, returning: u32, via: u32, before: u32) -> Result<(), Resource> {
+    /// Pushes a frame for the current configuration, just before the return of an unlinearized
+    /// operation, unless the memo table already covers it.
+    fn push_frame(&mut self, returning: u32, via: u32, before: u32) -> Result<(), Resource> {
         let at = self.window.at() as u32;
         let [exact, good] = &mut self.scratch;
         for word in 0..self.mask.len() {
@@ -253,7 +257,7 @@ impl<'a> Search<'a> {
         }
         if self.frames.len() == self.frames.capacity() {
             let frame = size_of::<Frame>() + self.mask.len() * size_of::<u64>();
-            self.meter.draw(self.frames.len().max(16) * frame)?;
+            self.meter.reserve(self.frames.len().max(16) * frame)?;
         }
         self.masks.extend_from_slice(&self.mask);
         self.frames.push(Frame {
@@ -267,33 +271,35 @@ impl<'a> Search<'a> {
             stage: Stage::Returning,
             entry,
             blame: self.group(returning),
-            is_cut: false,
+            is_pruned: false,
         });
         Ok(())
     }
 
-    /// Whether there is no way on from here. Where every state counts, also those beyond hope do.
+    /// Returns `true` if `returning` can never be linearized from the current state. Always `false`
+    /// if pruning is off.
     fn is_past(&self, returning: u32) -> bool {
-        self.facts.prune && self.steps.is_past(self.state, returning)
+        self.metadata.prune && self.steps.is_past(self.state, returning)
     }
 
-    /// The group of an operation; all if none are known.
+    /// Returns the group of `op`, or all groups if groups are unknown.
     fn group(&self, op: u32) -> Groups {
-        self.facts.places.as_ref().map_or(ALL, |places| places.group(op))
+        self.metadata.places.as_ref().map_or(ALL, |places| places.group(op))
     }
 
-    /// Gives up the last frame, and those before it that have nothing to do with why it failed.
+    /// Pops the top frame, and backjumps over the frames that are unrelated to its failure.
     fn pop(&mut self) {
         let Some(mut last) = self.frames.pop() else { return };
         let blame = last.blame;
         loop {
-            // What is left out counts only for the configuration that covers it.
-            self.memo.blame(last.entry, if last.is_cut { ALL } else { blame });
+            // If a branch was pruned, the blame is incomplete, so the memo entry must blame every
+            // group.
+            self.memo.blame(last.entry, if last.is_pruned { ALL } else { blame });
             self.candidates.truncate(last.candidates as usize);
             match self.frames.last_mut() {
                 Some(frame)
                     if self
-                        .facts
+                        .metadata
                         .places
                         .as_ref()
                         .is_some_and(|places| places.group(frame.returning) & blame == 0) => {}
@@ -304,14 +310,14 @@ impl<'a> Search<'a> {
                 None => break,
             }
             match self.frames.pop() {
-                Some(frame) => last = Frame { is_cut: false, ..frame },
+                Some(frame) => last = Frame { is_pruned: false, ..frame },
                 None => break,
             }
         }
         self.masks.truncate(self.frames.len() * self.mask.len());
     }
 
-    /// The operation to try next from the last frame.
+    /// Returns the next operation to try from the top frame.
     fn next_candidate(&mut self) -> Result<Option<u32>, Resource> {
         let Some(frame) = self.frames.last_mut() else { return Ok(None) };
         let op = frame.returning;
@@ -324,10 +330,10 @@ impl<'a> Search<'a> {
                 return Ok(Some(first));
             }
             self.set_stage(Stage::Unlisted);
-            if self.stood_before(op) || self.is_lost_after(op)? {
+            if self.had_predecessor(op) || self.hides_state(op)? {
                 self.restore();
                 self.list_candidates(true)?;
-            } else if self.is_worth_returning(op)? {
+            } else if self.should_try_returning(op)? {
                 return Ok(Some(op));
             }
         }
@@ -355,21 +361,21 @@ impl<'a> Search<'a> {
             self.open.extend(ones(open, word).map(|slot| self.window.owner(slot)));
         }
         let step = &mut |state, op| self.steps.step(state, op, &mut self.meter);
-        guide.choose(self.facts, returning, &self.open, self.state, step).map(Some)
+        guide.choose(self.metadata, returning, &self.open, self.state, step).map(Some)
     }
 
     /// Returns the likely position of `op` in the order, for sorting candidates.
     fn position(&self, op: u32) -> u32 {
         match self.guide {
             Some(guide) => guide.rank(op),
-            None => self.habits.get(op as usize).copied().unwrap_or(NONE),
+            None => self.last_positions.get(op as usize).copied().unwrap_or(NONE),
         }
     }
 
-    /// Goes back to the configuration of the last frame.
+    /// Restores the configuration of the top frame.
     fn restore(&mut self) {
         if let Some(frame) = self.frames.last() {
-            self.window.rewind(frame.at as usize, &self.timeline, self.facts);
+            self.window.rewind(frame.at as usize, &self.timeline, self.metadata);
             self.state = frame.state;
             self.order.truncate(frame.order as usize);
             let masks = self.masks.len() - self.mask.len();
@@ -377,48 +383,51 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether linearizing the returning operation now is possible and not covered elsewhere.
-    fn is_worth_returning(&mut self, op: u32) -> Result<bool, Resource> {
+    /// Returns `true` if the returning operation can be linearized now, and no other branch covers
+    /// that.
+    fn should_try_returning(&mut self, op: u32) -> Result<bool, Resource> {
         let Some(frame) = self.frames.last() else { return Ok(false) };
         let (state, via, before) = (frame.state, frame.via, frame.before);
         let Some(after) = self.steps.step(state, op, &mut self.meter)? else { return Ok(false) };
-        // An equivalent order elsewhere is no reason to leave the one that the guide chose.
+        // Follow the guide's order even if another branch covers an equivalent one.
         if via == NONE || self.guide.is_some() {
             return Ok(true);
         }
         let Some(without) = self.steps.step(before, op, &mut self.meter)? else { return Ok(true) };
-        let in_vain = self.facts.is_crashed(via) && without == after;
-        let is_covered = in_vain || self.steps.step(without, via, &mut self.meter)? == Some(after);
+        let is_redundant = self.metadata.is_crashed(via) && without == after;
+        let is_covered =
+            is_redundant || self.steps.step(without, via, &mut self.meter)? == Some(after);
         if is_covered {
-            self.cut();
+            self.mark_pruned();
         }
         Ok(!is_covered)
     }
 
-    /// Notes that something was left out from the last frame that an earlier one covers.
-    fn cut(&mut self) {
+    /// Records that a branch of the top frame was pruned because an earlier frame covers it.
+    fn mark_pruned(&mut self) {
         if let Some(frame) = self.frames.last_mut() {
-            frame.is_cut = true;
+            frame.is_pruned = true;
         }
     }
 
-    /// Puts the other pending operations that are possible here on the stack, the best last:
-    /// those that stood first when the search was here before, then those that lose least of the
-    /// state, that let the returning operation follow, and that return first. The returning
-    /// operation is one of them if it was not tried before.
+    /// Pushes the possible pending operations on the candidate stack, best last. They are ranked by
+    /// their likely position, then by how little of the state they make unobservable, then by
+    /// whether the returning operation can follow, and then by return time. The returning operation
+    /// is included if `with_returning` is set.
     fn list_candidates(&mut self, with_returning: bool) -> Result<(), Resource> {
         let Some(frame) = self.frames.last_mut() else { return Ok(()) };
         frame.stage = Stage::Listed;
         let (state, returning) = (frame.state, frame.returning);
         let mut ranked = Vec::new();
-        if with_returning && self.is_worth_returning(returning)? {
-            let lost = self.lost_after(state, returning)?;
+        if with_returning && self.should_try_returning(returning)? {
+            let lost = self.unobservable_after(state, returning)?;
             let position = if self.guide.is_some() { 0 } else { self.position(returning) };
             ranked.push((position, lost, false, 0, returning));
         }
-        let returning_class = self.facts.class(returning);
+        let returning_class = self.metadata.class(returning);
         for (class, ret, op, after) in self.possible()? {
-            // The returning operation is the first to return of its own class.
+            // Skip the returning operation's class, because that operation has the earliest
+            // deadline in it.
             if class != returning_class {
                 let follows = self.steps.step(after, returning, &mut self.meter)?.is_some();
                 let lost = self.steps.lost(after);
@@ -430,15 +439,15 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// The other pending operations that are possible in the last frame and have to do with the
-    /// returning one, each with its class, its return, and the state after it; of equal operations,
-    /// the one that must return first, and of crashed ones the first invoked.
+    /// Returns the other pending operations that are possible in the top frame and related to the
+    /// returning one, as `(class, return, operation, next state)`. Keeps one per class: the first
+    /// to return or, among crashed ones, the first invoked.
     fn possible(&mut self) -> Result<Vec<(u32, u32, u32, u32)>, Resource> {
         let Some(frame) = self.frames.last() else { return Ok(Vec::new()) };
         let (state, returning) = (frame.state, frame.returning);
         let (via, before) = (frame.via, frame.before);
         let mut possible = Vec::new();
-        let related = match &self.facts.places {
+        let related = match &self.metadata.places {
             Some(places) => places.related(returning, &self.window, &self.mask),
             None => self.window.pending.clone(),
         };
@@ -448,14 +457,14 @@ impl<'a> Search<'a> {
                 self.meter.step()?;
                 let op = self.window.owner(slot);
                 let Some(after) = self.steps.step(state, op, &mut self.meter)? else { continue };
-                let in_vain = via != NONE
-                    && self.facts.is_crashed(via)
+                let is_redundant = via != NONE
+                    && self.metadata.is_crashed(via)
                     && self.steps.step(before, op, &mut self.meter)? == Some(after);
-                if in_vain {
-                    self.cut();
+                if is_redundant {
+                    self.mark_pruned();
                 } else if op != returning {
-                    let ret = self.facts.ret(op);
-                    possible.push((self.facts.class(op), ret, op, after));
+                    let ret = self.metadata.ret(op);
+                    possible.push((self.metadata.class(op), ret, op, after));
                 }
             }
         }
@@ -464,55 +473,58 @@ impl<'a> Search<'a> {
         Ok(possible)
     }
 
-    /// How much of the state is lost after an operation, if it is possible.
-    fn lost_after(&mut self, state: u32, op: u32) -> Result<usize, Resource> {
+    /// Returns how much of the state is unobservable after `op`, or in `state` itself if `op` is
+    /// impossible.
+    fn unobservable_after(&mut self, state: u32, op: u32) -> Result<usize, Resource> {
         let after = self.steps.step(state, op, &mut self.meter)?.unwrap_or(state);
         Ok(self.steps.lost(after))
     }
 
-    /// Whether the returning operation loses some of the state, so that another should come first.
-    fn is_lost_after(&mut self, op: u32) -> Result<bool, Resource> {
+    /// Returns `true` if `op` makes more of the state unobservable, so that another operation
+    /// should be tried first.
+    fn hides_state(&mut self, op: u32) -> Result<bool, Resource> {
         let lost = self.steps.lost(self.state);
-        Ok(self.lost_after(self.state, op)? > lost)
+        Ok(self.unobservable_after(self.state, op)? > lost)
     }
 
-    /// Whether a pending operation stood before this one when both were placed last. The way back
-    /// from a dead end undoes what was not to blame; it is to be done again as it was.
-    fn stood_before(&self, returning: u32) -> bool {
-        let Some(places) = &self.facts.places else { return false };
+    /// Returns `true` if a related pending operation preceded `returning` when both were last
+    /// linearized. Backjumping also undoes choices that did not cause the failure, and those should
+    /// be repeated.
+    fn had_predecessor(&self, returning: u32) -> bool {
+        let Some(places) = &self.metadata.places else { return false };
         let related = places.related(returning, &self.window, &self.mask);
-        let limit = self.habits[returning as usize];
+        let limit = self.last_positions[returning as usize];
         let mut slots = related
             .into_iter()
             .enumerate()
             .flat_map(|(word, slots)| ones(slots & !self.window.reads[word], word));
-        slots.any(|slot| self.habits[self.window.owner(slot) as usize] < limit)
+        slots.any(|slot| self.last_positions[self.window.owner(slot) as usize] < limit)
     }
 
-    /// Lets an operation take effect in the configuration of the last frame and goes on from
-    /// there; `true` at the end of the line.
+    /// Linearizes `op` in the top frame's configuration, and advances. Returns `true` if the search
+    /// is done.
     fn linearize(&mut self, op: u32) -> Result<bool, Resource> {
         self.restore();
         let before = self.state;
         let Some(after) = self.steps.step(before, op, &mut self.meter)? else { return Ok(false) };
         self.state = after;
         set(&mut self.mask, self.timeline.slot(op), true);
-        if self.facts.places.is_some() {
-            self.habits[op as usize] = self.order.len() as u32;
+        if self.metadata.places.is_some() {
+            self.last_positions[op as usize] = self.order.len() as u32;
         }
         self.order.push(op);
-        let mut answered = false;
+        let mut satisfied_read = false;
         for word in 0..self.mask.len() {
             for slot in ones(self.window.reads[word] & !self.mask[word], word) {
-                answered |= self.answer(self.window.owner(slot))?;
+                satisfied_read |= self.try_read(self.window.owner(slot))?;
             }
         }
-        // What follows may only be compared with a world without this operation if it alone
-        // makes the difference: no read was answered by it.
-        if answered { self.advance(NONE, NONE) } else { self.advance(op, before) }
+        // The pruning rules compare with the state before `op`, which is only sound if `op`
+        // satisfied no read.
+        if satisfied_read { self.advance(NONE, NONE) } else { self.advance(op, before) }
     }
 
-    /// What to say after everything was tried.
+    /// Returns the outcome of a search in which every branch failed.
     fn violation(&self) -> Outcome<u32> {
         let Some(stuck) = self.furthest else { return Outcome::Linearizable(Vec::new()) };
         Outcome::Violation { stuck, states: self.memo.states_at(self.furthest_at) }

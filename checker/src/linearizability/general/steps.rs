@@ -1,70 +1,71 @@
-//! Interned states, and each step of the model at most once (after Knossos's `memo`): the search moves between
-//! numbers.
+//! Interns states and caches the model's transitions, like Knossos's `memo`, so that the search
+//! works only with integer IDs.
 
 use std::fmt::Debug;
 
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::facts::Facts;
+use super::metadata::Metadata;
 use crate::linearizability::Problem;
 use crate::linearizability::budget::{Meter, Resource};
 use crate::model::Specification;
 
 const IMPOSSIBLE: u32 = u32::MAX;
 
-/// Room for the states and steps of a short search, which would otherwise spend much of its time growing tables.
-const FIRST_CAPACITY: usize = 28;
+/// Initial capacity of the state and transition tables. Without it, a short search spends much of
+/// its time resizing them.
+const INITIAL_CAPACITY: usize = 28;
 
-/// The number of the state to start from.
+/// ID of the starting state.
 pub(super) const START: u32 = 0;
 
-/// A specification whose states and operations are numbers.
-pub(super) trait Numbered: Debug {
-    /// Forgets all states but the first.
+/// A specification whose states and operations are integer IDs.
+pub(super) trait InternedModel: Debug {
+    /// Forgets all states except the starting state.
     fn reset(&mut self);
-    /// The state after an operation of this class, if it is possible.
+    /// Returns the state after an operation of `class`, or `None` if the operation is impossible.
     fn step(&mut self, state: u32, class: u32) -> Option<u32>;
-    /// [`Specification::is_past`].
+    /// See [`Specification::is_past`].
     fn is_past(&self, state: u32, class: u32) -> bool;
-    /// [`Specification::lost`].
+    /// See [`Specification::lost`].
     fn lost(&self, state: u32) -> usize;
-    /// [`Specification::size`].
+    /// See [`Specification::size`].
     fn size(&self, state: u32) -> usize;
-    /// [`Specification::overwrites`].
+    /// See [`Specification::overwrites`].
     fn overwrites(&self, _class: u32) -> bool {
         false
     }
-    /// [`Specification::values`].
+    /// See [`Specification::values`].
     fn values(&self, _class: u32, _arguments: &mut Vec<u64>, _results: &mut Vec<u64>) {}
 }
 
-/// The states of a specification that were met, by number.
+/// A specification with a table of the states seen so far, indexed by ID.
 #[derive(Debug)]
 pub(super) struct States<'a, S: Specification> {
     specification: &'a S,
-    /// One operation of each class.
+    /// One representative operation per class.
     operations: &'a [&'a S::Operation],
     states: IndexSet<S::State, FxBuildHasher>,
 }
 
 impl<'a, S: Specification> States<'a, S> {
     pub(super) fn new(problem: &Problem<'a, S>, operations: &'a [&'a S::Operation]) -> Self {
-        let mut states = IndexSet::with_capacity_and_hasher(FIRST_CAPACITY, FxBuildHasher);
+        let mut states = IndexSet::with_capacity_and_hasher(INITIAL_CAPACITY, FxBuildHasher);
         states.insert(problem.start.clone());
         States { specification: problem.specification, operations, states }
     }
 
-    /// The state with this number.
+    /// Returns the state with the ID `number`.
     pub(super) fn get(&self, number: u32) -> S::State {
         self.states[number as usize].clone()
     }
 }
 
-impl<S: Specification> Numbered for States<'_, S> {
+impl<S: Specification> InternedModel for States<'_, S> {
     fn reset(&mut self) {
         self.states.truncate(1);
-        self.states.shrink_to(FIRST_CAPACITY);
+        self.states.shrink_to(INITIAL_CAPACITY);
     }
 
     fn step(&mut self, state: u32, class: u32) -> Option<u32> {
@@ -94,56 +95,56 @@ impl<S: Specification> Numbered for States<'_, S> {
     }
 }
 
-/// The steps that were taken.
+/// A cache of state transitions.
 #[derive(Debug)]
-pub(super) struct Steps<'a> {
-    facts: &'a Facts,
-    states: &'a mut dyn Numbered,
-    /// How many states there are.
+pub(super) struct TransitionCache<'a> {
+    metadata: &'a Metadata,
+    states: &'a mut dyn InternedModel,
+    /// Number of interned states.
     count: u32,
-    known: FxHashMap<(u32, u32), u32>,
+    cache: FxHashMap<(u32, u32), u32>,
 }
 
-impl<'a> Steps<'a> {
-    /// Resets `states`, and begins without any steps.
-    pub(super) fn new(facts: &'a Facts, states: &'a mut dyn Numbered) -> Self {
+impl<'a> TransitionCache<'a> {
+    /// Resets `states`, and creates an empty cache.
+    pub(super) fn new(metadata: &'a Metadata, states: &'a mut dyn InternedModel) -> Self {
         states.reset();
-        let known = FxHashMap::with_capacity_and_hasher(FIRST_CAPACITY, FxBuildHasher);
-        Steps { facts, states, count: START + 1, known }
+        let cache = FxHashMap::with_capacity_and_hasher(INITIAL_CAPACITY, FxBuildHasher);
+        TransitionCache { metadata, states, count: START + 1, cache }
     }
 
-    /// The state after an operation, if it is possible.
+    /// Returns the state after `op`, or `None` if `op` is impossible in `state`.
     pub(super) fn step(
         &mut self,
         state: u32,
         op: u32,
         meter: &mut Meter<'_>,
     ) -> Result<Option<u32>, Resource> {
-        let class = self.facts.class(op);
-        let next = match self.known.get(&(state, class)) {
+        let class = self.metadata.class(op);
+        let next = match self.cache.get(&(state, class)) {
             Some(&next) => next,
             None => {
                 let next = self.states.step(state, class).unwrap_or(IMPOSSIBLE);
                 if next != IMPOSSIBLE && next >= self.count {
-                    // The state, its hash and its index.
-                    meter.draw(self.states.size(next) + 2 * size_of::<usize>())?;
+                    // Reserve memory for the new state, its hash and its index.
+                    meter.reserve(self.states.size(next) + 2 * size_of::<usize>())?;
                     self.count = next + 1;
                 }
                 // A hash table entry of 12 bytes with its control byte, at its average load.
-                meter.draw(24)?;
-                self.known.insert((state, class), next);
+                meter.reserve(24)?;
+                self.cache.insert((state, class), next);
                 next
             }
         };
         Ok((next != IMPOSSIBLE).then_some(next))
     }
 
-    /// Whether the operation is impossible from this state on.
+    /// Returns `true` if `op` is impossible in `state` and in every state reachable from it.
     pub(super) fn is_past(&self, state: u32, op: u32) -> bool {
-        self.states.is_past(state, self.facts.class(op))
+        self.states.is_past(state, self.metadata.class(op))
     }
 
-    /// How much of a state is lost.
+    /// Returns how much of `state` no operation can observe.
     pub(super) fn lost(&self, state: u32) -> usize {
         self.states.lost(state)
     }

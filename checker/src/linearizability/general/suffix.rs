@@ -6,9 +6,9 @@
 //! every operation is legal and which only the anchor ends. Operations that returned before the anchor was invoked
 //! can only take effect in that state, and are left out. If even this has no legal order, the history has none.
 
-use super::facts::Facts;
+use super::metadata::Metadata;
 use super::search;
-use super::steps::{Numbered, START};
+use super::steps::{InternedModel, START};
 use crate::linearizability::{Budget, Outcome};
 
 /// The anchors to try, counted back from the operation in question. A later anchor is cheaper, but the wildcard state
@@ -20,21 +20,21 @@ const ANCHOR: u32 = u32::MAX - 1;
 
 /// Returns `true` if it finds that no order passes the return of `stuck`.
 pub(super) fn refutes(
-    facts: &Facts,
-    model: &mut dyn Numbered,
+    metadata: &Metadata,
+    model: &mut dyn InternedModel,
     stuck: u32,
     budget: &Budget,
 ) -> bool {
-    let earlier = (0..stuck).rev().filter(|&op| facts.ret(op) < facts.call(stuck));
+    let earlier = (0..stuck).rev().filter(|&op| metadata.ret(op) < metadata.call(stuck));
     let mut count = 0;
     for anchor in earlier {
-        let class = facts.class(anchor);
+        let class = metadata.class(anchor);
         if !model.overwrites(class) || model.step(START, class).is_none() {
             continue;
         }
         count += 1;
         if ANCHORS.contains(&count) {
-            let suffix = facts.between(anchor, ANCHOR, facts.ret(stuck));
+            let suffix = metadata.between(anchor, ANCHOR, metadata.ret(stuck));
             match search::decide(&suffix, &mut Wildcard { model, anchor: class }, None, budget) {
                 Outcome::Violation { .. } => return true,
                 Outcome::Linearizable(_) if ANCHORS.last() != Some(&count) => {}
@@ -45,15 +45,16 @@ pub(super) fn refutes(
     false
 }
 
-/// A model that starts in the wildcard state. The numbers of its own states are higher by one.
+/// A model that starts in the wildcard state. The state IDs of the wrapped model are shifted up by
+/// one.
 #[derive(Debug)]
 struct Wildcard<'a> {
-    model: &'a mut dyn Numbered,
+    model: &'a mut dyn InternedModel,
     /// The class of the anchor in `model`.
     anchor: u32,
 }
 
-impl Numbered for Wildcard<'_> {
+impl InternedModel for Wildcard<'_> {
     fn reset(&mut self) {
         self.model.reset();
     }

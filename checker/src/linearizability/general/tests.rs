@@ -131,11 +131,11 @@ fn a_guided_search_agrees_with_the_oracle() {
         for part in history.parts(&List::default(), true, &Arc::default()) {
             let (specification, calls) = (&part.specification, &part.calls[..]);
             let problem = Problem { specification, start: &specification.init(), calls };
-            let (facts, operations) = Facts::of(&problem, true);
+            let (metadata, operations) = Metadata::of(&problem, true);
             let states = &mut States::new(&problem, &operations);
-            let Some(guide) = Guide::new(&facts, states) else { continue };
+            let Some(guide) = Guide::new(&metadata, states) else { continue };
             let budget = &Budget::unlimited();
-            match search::decide(&facts, states, Some(&guide), budget) {
+            match search::decide(&metadata, states, Some(&guide), budget) {
                 Outcome::Linearizable(order) => {
                     let order = order.iter().map(|&op| calls[op as usize].id).collect();
                     let certified = history.certify(&List::default(), &Witness { order });
@@ -148,7 +148,7 @@ fn a_guided_search_agrees_with_the_oracle() {
                         Some(false),
                         "seed {seed}"
                     );
-                    let plain = search::decide(&facts, states, None, budget);
+                    let plain = search::decide(&metadata, states, None, budget);
                     let is_same =
                         matches!(plain, Outcome::Violation { stuck: it, .. } if it == stuck);
                     assert!(is_same, "seed {seed}: {stuck} is not {plain:?}");
@@ -171,10 +171,10 @@ impl Visitor for Refutations {
         let mut count = 0;
         for Part { specification, calls, .. } in &parts {
             let problem = Problem { specification, start: &specification.init(), calls };
-            let (facts, operations) = Facts::of(&problem, true);
+            let (metadata, operations) = Metadata::of(&problem, true);
             let states = &mut States::new(&problem, &operations);
-            let mut completed = (0..facts.len() as u32).filter(|&op| !facts.is_crashed(op));
-            if completed.any(|op| suffix::refutes(&facts, states, op, &Budget::unlimited())) {
+            let mut completed = (0..metadata.len() as u32).filter(|&op| !metadata.is_crashed(op));
+            if completed.any(|op| suffix::refutes(&metadata, states, op, &Budget::unlimited())) {
                 let verdict = brute::linearizable(specification, calls);
                 assert_eq!(verdict, Some(false), "seed {}: {specification:?} {calls:#?}", self.0);
                 count += 1;
@@ -185,7 +185,7 @@ impl Visitor for Refutations {
 }
 
 #[test]
-fn a_suffix_refutes_only_violations_of_own_models() {
+fn a_suffix_refutes_only_violations_of_custom_models() {
     let (mut lists, mut random) = (0, 0);
     for seed in 0..cases(6_000) {
         let parts = short_history(seed).parts(&List::default(), true, &Arc::default());

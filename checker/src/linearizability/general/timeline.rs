@@ -1,20 +1,20 @@
-//! The line of events, and the window of operations pending at one place of it.
+//! The timeline of events, and the window of operations that are pending at one position in it.
 
-use super::facts::Facts;
+use super::metadata::Metadata;
 
 const WORD: usize = u64::BITS as usize;
 
-/// What happens at one place.
+/// An event in the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
-    /// An operation begins.
+    /// The invocation of an operation.
     Call(u32),
-    /// An operation ends.
+    /// The completion of an operation.
     Return(u32),
 }
 
-/// The invocations and completions of the operations in question, by rank, and the slot of the
-/// window that each operation occupies while it is pending. Crashed operations keep theirs.
+/// Invocations and completions in rank order, and the window slot that each operation occupies
+/// while it is pending. Crashed operations never release their slots.
 #[derive(Debug)]
 pub(super) struct Timeline {
     events: Vec<Event>,
@@ -23,18 +23,18 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    pub(super) fn new(facts: &Facts) -> Self {
-        let mut points = Vec::with_capacity(2 * facts.len());
-        for op in (0..facts.len() as u32).filter(|op| !facts.skip[*op as usize]) {
-            points.push((facts.call(op), Event::Call(op)));
-            if !facts.is_crashed(op) {
-                points.push((facts.ret(op), Event::Return(op)));
+    pub(super) fn new(metadata: &Metadata) -> Self {
+        let mut points = Vec::with_capacity(2 * metadata.len());
+        for op in (0..metadata.len() as u32).filter(|op| !metadata.skip[*op as usize]) {
+            points.push((metadata.call(op), Event::Call(op)));
+            if !metadata.is_crashed(op) {
+                points.push((metadata.ret(op), Event::Return(op)));
             }
         }
         points.sort_unstable_by_key(|&(rank, _)| rank);
         let events: Vec<Event> = points.into_iter().map(|(_, event)| event).collect();
         let (mut free, mut used) = (Vec::new(), 0);
-        let mut slots = vec![0; facts.len()];
+        let mut slots = vec![0; metadata.len()];
         for &event in &events {
             match event {
                 Event::Call(op) => {
@@ -53,15 +53,15 @@ impl Timeline {
         self.events.len()
     }
 
-    /// The place of the first event at or after a rank.
-    pub(super) fn place(&self, rank: u32, facts: &Facts) -> usize {
+    /// Returns the position of the first event at or after `rank`.
+    pub(super) fn position_of(&self, rank: u32, metadata: &Metadata) -> usize {
         self.events.partition_point(|event| match *event {
-            Event::Call(op) => facts.call(op) < rank,
-            Event::Return(op) => facts.ret(op) < rank,
+            Event::Call(op) => metadata.call(op) < rank,
+            Event::Return(op) => metadata.ret(op) < rank,
         })
     }
 
-    /// How many words a bit set over the slots has.
+    /// Returns the number of words in a bit set over the slots.
     pub(super) fn words(&self) -> usize {
         self.words
     }
@@ -75,8 +75,8 @@ impl Timeline {
     }
 }
 
-/// Which operations are pending at a place. It moves along the line both ways, so that a search
-/// that goes back to where it was needs no copy.
+/// The operations that are pending at one timeline position. It can move in both directions, so
+/// backtracking needs no copies.
 #[derive(Debug)]
 pub(super) struct Window {
     at: usize,
@@ -96,41 +96,41 @@ impl Window {
         Window { at: 0, owner: vec![0; words * WORD], pending, reads, crashed }
     }
 
-    /// The place: everything before it has happened.
+    /// Returns the current position. All earlier events have been applied.
     pub(super) fn at(&self) -> usize {
         self.at
     }
 
-    /// The operation that occupies a slot in use.
+    /// Returns the operation that occupies `slot`.
     pub(super) fn owner(&self, slot: usize) -> u32 {
         self.owner[slot]
     }
 
-    /// Passes the next event.
-    pub(super) fn forward(&mut self, line: &Timeline, facts: &Facts) {
-        match line.event(self.at) {
-            Event::Call(op) => self.enter(line.slot(op), op, facts),
-            Event::Return(op) => self.leave(line.slot(op)),
+    /// Advances past the next event.
+    pub(super) fn forward(&mut self, timeline: &Timeline, metadata: &Metadata) {
+        match timeline.event(self.at) {
+            Event::Call(op) => self.enter(timeline.slot(op), op, metadata),
+            Event::Return(op) => self.leave(timeline.slot(op)),
         }
         self.at += 1;
     }
 
-    /// Goes back to an earlier place.
-    pub(super) fn rewind(&mut self, at: usize, line: &Timeline, facts: &Facts) {
+    /// Moves back to the earlier position `at`.
+    pub(super) fn rewind(&mut self, at: usize, timeline: &Timeline, metadata: &Metadata) {
         while self.at > at {
             self.at -= 1;
-            match line.event(self.at) {
-                Event::Call(op) => self.leave(line.slot(op)),
-                Event::Return(op) => self.enter(line.slot(op), op, facts),
+            match timeline.event(self.at) {
+                Event::Call(op) => self.leave(timeline.slot(op)),
+                Event::Return(op) => self.enter(timeline.slot(op), op, metadata),
             }
         }
     }
 
-    fn enter(&mut self, slot: usize, op: u32, facts: &Facts) {
+    fn enter(&mut self, slot: usize, op: u32, metadata: &Metadata) {
         self.owner[slot] = op;
         set(&mut self.pending, slot, true);
-        set(&mut self.reads, slot, facts.is_read(op));
-        set(&mut self.crashed, slot, facts.is_crashed(op));
+        set(&mut self.reads, slot, metadata.is_read(op));
+        set(&mut self.crashed, slot, metadata.is_crashed(op));
     }
 
     fn leave(&mut self, slot: usize) {
@@ -140,18 +140,18 @@ impl Window {
     }
 }
 
-/// Whether a bit is set.
+/// Returns `true` if `bit` is set.
 pub(super) fn has(bits: &[u64], bit: usize) -> bool {
     bits[bit / WORD] >> (bit % WORD) & 1 == 1
 }
 
-/// Sets a bit, or clears it.
+/// Sets or clears `bit`.
 pub(super) fn set(bits: &mut [u64], bit: usize, on: bool) {
     let word = &mut bits[bit / WORD];
     *word = *word & !(1 << (bit % WORD)) | u64::from(on) << (bit % WORD);
 }
 
-/// The bits set in one word, with the number of its first bit.
+/// Returns the indices of the set bits in `word`, which is word number `index` of a bit set.
 pub(super) fn ones(mut word: u64, index: usize) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         (word != 0).then(|| {

@@ -1,4 +1,4 @@
-//! What operations ask of a register, over values that are numbered within one part.
+//! Register operations over values that are numbered densely within one part.
 
 use rustc_hash::FxHashMap;
 
@@ -8,31 +8,32 @@ use crate::model::RegisterOperation;
 /// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Action {
-    /// Agrees with every value.
+    /// An operation that is valid for every value, and changes nothing.
     Nothing,
-    /// Agrees with this value.
+    /// A read that returned this value.
     Read(u32),
-    /// Agrees with every value but this.
+    /// A failed compare-and-set, which is valid for every value except this one.
     Mismatch(u32),
-    /// Sets the value.
+    /// A write of this value.
     Write(u32),
-    /// Replaces the first value by the second, another one.
+    /// A compare-and-set that replaces the first value with a different second value.
     Cas(u32, u32),
 }
 
 impl Action {
-    /// Whether the operation has nothing left to do once the register holds this value: a read that
-    /// agrees with it, or a write that would not change it.
-    pub(super) fn is_content_with(self, value: u32) -> bool {
+    /// Returns `true` if the operation can be linearized at `value` without changing it: a matching
+    /// read or mismatch, or a write of the same value.
+    pub(super) fn is_satisfied_by(self, value: u32) -> bool {
         match self {
             Action::Nothing => true,
-            Action::Read(agreed) | Action::Write(agreed) => agreed == value,
+            Action::Read(own) | Action::Write(own) => own == value,
             Action::Mismatch(other) => other != value,
             Action::Cas(..) => false,
         }
     }
 
-    /// The value after a mutator that takes effect at this value, if it can.
+    /// Returns the new value after applying a mutator to `value`. Returns `None` if it cannot apply
+    /// or is not a mutator.
     pub(super) fn apply(self, value: u32) -> Option<u32> {
         match self {
             Action::Write(new) => Some(new),
@@ -41,7 +42,7 @@ impl Action {
         }
     }
 
-    /// The value that a mutator leaves.
+    /// Returns the value that a mutator writes.
     pub(super) fn produces(self) -> Option<u32> {
         match self {
             Action::Write(new) | Action::Cas(_, new) => Some(new),
@@ -49,7 +50,7 @@ impl Action {
         }
     }
 
-    /// The values that it speaks of.
+    /// Returns the values that the operation refers to.
     pub(super) fn mentions(self) -> [Option<u32>; 2] {
         match self {
             Action::Nothing => [None, None],
@@ -60,7 +61,7 @@ impl Action {
         }
     }
 
-    /// The one value that the operation must find.
+    /// Returns the value that the register must hold, if the operation requires a specific one.
     pub(super) fn needs(self) -> Option<u32> {
         match self {
             Action::Read(value) | Action::Cas(value, _) => Some(value),
@@ -68,13 +69,13 @@ impl Action {
         }
     }
 
-    /// Whether the operation can take effect, or agrees, at this value.
+    /// Returns `true` if the operation is valid when the register holds `value`.
     pub(super) fn is_possible_at(self, value: u32) -> bool {
-        self.is_content_with(value) || self.apply(value).is_some()
+        self.is_satisfied_by(value) || self.apply(value).is_some()
     }
 }
 
-/// The values of one part, numbered from 0.
+/// Dense IDs for the values of one part, starting at 0.
 #[derive(Debug, Default)]
 pub(super) struct Values {
     numbers: FxHashMap<ValueId, u32>,
@@ -90,7 +91,8 @@ impl Values {
         self.numbers.len()
     }
 
-    /// What an operation does. A compare-and-set that sets what it found is a read.
+    /// Converts an operation to an action. A compare-and-set that writes its expected value becomes
+    /// a read.
     pub(super) fn action(&mut self, operation: RegisterOperation) -> Action {
         match operation {
             RegisterOperation::ReadUnknown => Action::Nothing,

@@ -1,67 +1,69 @@
-//! The memory of the search: per event, configurations none of which is at least as good as
+//! The search's memo table: for each event, a set of configurations of which none dominates
 //! another.
 //!
-//! Of two configurations with the same value at the same event, one is at least as good if
+//! Of two configurations with the same value at the same event, one dominates the other if
 //!
-//! - every pending operation that may return in the other may return in it: reads that are
-//!   satisfied, writes that have taken effect or could be absorbed, compare-and-sets that have taken
-//!   effect,
+//! - every pending operation that may return in the other may also return in it (satisfied reads,
+//!   writes that have taken effect or could be absorbed, and compare-and-sets that have taken
+//!   effect),
 //! - no pending write has taken effect in it that has not in the other, and
 //! - it has used no more crashed operations of any kind.
 //!
-//! Then it can copy every move of the other. A compare-and-set may return if and only if it has
-//! taken effect, so that the first two conditions make those equal, as they must be: an applied
-//! one is neither better nor worse than one still to apply.
+//! It can then repeat every move of the other. A compare-and-set may return if and only if it has
+//! taken effect, so the first two conditions force those to be equal. That is necessary, because an
+//! applied compare-and-set is neither better nor worse than an unapplied one.
 //!
-//! When a configuration turns out to lead nowhere, the search knows which of its shortcomings
-//! mattered on the way (conflict-directed learning, as in constraint solvers: Dechter, "Enhancement
-//! schemes for constraint processing", Artificial Intelligence 1990). All others might as well not
-//! be there, and so it is remembered without them and covers more.
+//! When a configuration turns out to be a dead end, the search knows which of its constraints
+//! caused the failure (conflict-directed learning, as in constraint solvers: Dechter, "Enhancement
+//! schemes for constraint processing", Artificial Intelligence 1990). The configuration is then
+//! stored without the other constraints, so that it dominates more configurations.
 
 use super::spent::is_within;
 use crate::linearizability::budget::{Meter, Resource};
 
 const NONE: u32 = u32::MAX;
 
-/// A configuration without its value: bit sets over slots, and counters.
+/// The sizes of a configuration's bit sets and counters, in words.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Widths {
-    /// Words of each bit set.
+    /// Number of words in each bit set.
     pub(super) slots: usize,
-    /// Words of the counters.
+    /// Number of words for the counters.
     pub(super) spent: usize,
 }
 
 impl Widths {
-    /// Words of a whole configuration: those that may return, those used up, counters.
+    /// Returns the number of words in a configuration: the *free* set, the *used* set and the
+    /// counters.
     pub(super) fn total(self) -> usize {
         2 * self.slots + self.spent
     }
 }
 
-/// A configuration that is known.
+/// Index of a stored configuration.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry(u32);
 
-/// What became of a configuration.
+/// The result of inserting a configuration.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Inserted {
-    /// It is known from now on.
+    /// The configuration was stored in this entry.
     New(Entry),
-    /// This one is at least as good.
+    /// This existing entry dominates the configuration.
     Covered(Entry),
 }
 
-/// The configurations met so far, chained by event.
+/// The visited configurations, in one linked list per event.
 #[derive(Debug)]
 pub(super) struct Antichains {
-    /// How many pairs of configurations were compared.
+    /// Number of entries examined so far, which counts as search effort.
     pub(super) compared: u64,
     widths: Widths,
     spare: Vec<u64>,
-    /// The first entry of each event.
+    /// Head of each event's list.
     first: Vec<u32>,
-    /// Value and next entry, then the configuration.
+    /// The entries, concatenated. Each is one word with the value and the next entry, followed by
+    /// the configuration.
     entries: Vec<u64>,
 }
 
@@ -76,7 +78,7 @@ impl Antichains {
         }
     }
 
-    /// Remembers a configuration, unless one at least as good is known at this event.
+    /// Stores a configuration, unless an entry for the event `at` dominates it.
     pub(super) fn insert(
         &mut self,
         at: usize,
@@ -93,10 +95,10 @@ impl Antichains {
             let head = self.entries[base];
             if head as u32 == value {
                 let known = &self.entries[base + 1..base + stride];
-                if self.is_as_good(known, configuration) {
+                if self.dominates(known, configuration) {
                     return Ok(Inserted::Covered(Entry(next)));
                 }
-                if self.is_as_good(configuration, known) {
+                if self.dominates(configuration, known) {
                     self.entries[base + 1..base + stride].copy_from_slice(configuration);
                     return Ok(Inserted::New(Entry(next)));
                 }
@@ -105,7 +107,7 @@ impl Antichains {
         }
         if self.entries.len() + stride > self.entries.capacity() {
             let more = self.entries.capacity().max(64 * stride);
-            meter.draw(more * size_of::<u64>())?;
+            meter.reserve(more * size_of::<u64>())?;
             self.entries.reserve_exact(more);
         }
         let entry = (self.entries.len() / stride) as u32;
@@ -115,17 +117,17 @@ impl Antichains {
         Ok(Inserted::New(Entry(entry)))
     }
 
-    /// A configuration that is known.
+    /// Returns the configuration stored in `entry`.
     pub(super) fn get(&self, entry: Entry) -> &[u64] {
         let stride = 1 + self.widths.total();
         let base = entry.0 as usize * stride;
         &self.entries[base + 1..base + stride]
     }
 
-    /// Notes that a configuration leads nowhere, and neither would a better one that is equal to it
-    /// in what is to `blame`.
+    /// Generalises the entry of a dead end by dropping all constraints except those in `blame`. Any
+    /// configuration that shares those constraints is a dead end too.
     pub(super) fn learn(&mut self, entry: Entry, configuration: &[u64], blame: &[u64]) {
-        // A better one may have taken its place.
+        // A dominating configuration may have replaced the entry.
         if self.get(entry) != configuration {
             return;
         }
@@ -138,7 +140,7 @@ impl Antichains {
         }
     }
 
-    fn is_as_good(&self, better: &[u64], worse: &[u64]) -> bool {
+    fn dominates(&self, better: &[u64], worse: &[u64]) -> bool {
         let slots = self.widths.slots;
         let includes = |more: &[u64], fewer: &[u64]| {
             more.iter().zip(fewer).all(|(more, fewer)| fewer & !more == 0)
@@ -155,7 +157,7 @@ mod tests {
     use crate::linearizability::budget::{Budget, Limit};
 
     #[test]
-    fn what_is_not_better_is_turned_away() {
+    fn dominated_configurations_are_rejected() {
         let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 20);
         let mut meter = budget.meter();
         let widths = Widths { slots: 1, spent: 1 };
@@ -168,9 +170,9 @@ mod tests {
         };
         assert!(insert(0, 0, 0b011, 0b001, 0b001_000));
         assert!(!insert(0, 0, 0b011, 0b001, 0b001_000), "the same");
-        assert!(!insert(0, 0, 0b001, 0b001, 0b001_000), "may return less");
-        assert!(!insert(0, 0, 0b011, 0b011, 0b001_000), "has used more");
-        assert!(!insert(0, 0, 0b011, 0b001, 0b010_000), "has spent more");
+        assert!(!insert(0, 0, 0b001, 0b001, 0b001_000), "fewer operations are free");
+        assert!(!insert(0, 0, 0b011, 0b011, 0b001_000), "more mutators are used");
+        assert!(!insert(0, 0, 0b011, 0b001, 0b010_000), "more crashed operations are used");
         assert!(insert(0, 0, 0b111, 0b001, 0b010_000), "neither");
         assert!(insert(0, 0, 0b111, 0b000, 0b000_000), "better");
         assert!(!insert(0, 0, 0b111, 0b000, 0b000_001), "worse than the better");

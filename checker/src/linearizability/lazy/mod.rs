@@ -1,36 +1,35 @@
-//! The lazy engine: registers with any values, written once or often, with compare-and-set and
-//! with operations of unknown outcome.
+//! The lazy engine, for registers with repeated values, compare-and-set and crashed (indeterminate)
+//! operations.
 //!
-//! Like the general engine it linearizes *just in time* (Lowe, "Testing for linearizability",
-//! Concurrency & Computation 2017): depth first along the events, and only where an operation
-//! returns that has no place yet must something happen. What a register adds is that most writes
-//! are never seen, and that those need no decision at all:
+//! Like the general engine, it linearizes *just in time* (Lowe, "Testing for linearizability",
+//! Concurrency & Computation 2017): it scans the events depth first, and branches only when an
+//! unlinearized operation returns. It also exploits the fact that most register writes are never
+//! observed, and so need no decision:
 //!
-//! - *Absorption.* A write that nobody must see can stand right before any other write that takes
-//!   effect while it is pending, or anywhere the register holds its value already. So a pending
-//!   write only notes that there was such a moment, and may return without ever having chosen one
+//! - *Absorption.* An unobserved write can be linearized just before any other write that takes
+//!   effect while it is pending, or whenever the register already holds its value. A pending write
+//!   therefore only records that such a moment existed, and may return without choosing one
 //!   ([`search`]).
-//! - *Need.* A write takes effect early only for somebody who needs its value at that very moment:
-//!   a read that waits for it, or a compare-and-set that expects it. Values that nobody needs any
-//!   more are known beforehand ([`plan`]).
-//! - *Dominance.* A configuration is a value, the pending operations that may return, and those
-//!   that are used up. Whoever may return more and has used less can do whatever another can, so
-//!   per event only an antichain is kept ([`antichain`]).
-//! - *Counting.* Operations that never return and do the same differ in nothing but when they may
-//!   begin; a configuration counts how many it used ([`spent`]).
+//! - *Need.* A write takes effect early only if a pending read or compare-and-set needs its value
+//!   at that moment. The last point at which each value is needed is precomputed ([`plan`]).
+//! - *Dominance.* A configuration consists of a value, the pending operations that may return, and
+//!   those that have been used. One in which more may return and fewer are used can repeat every
+//!   move of another, so only an antichain is kept per event ([`antichain`]).
+//! - *Counting.* Identical crashed operations differ only in their invocation time, so a
+//!   configuration just counts how many it has used ([`spent`]).
 //!
-//! The search itself only chooses which writes and compare-and-sets take effect, and before which
-//! return; everything else follows, and is filled in when a story was found ([`story`]).
+//! The search chooses only which writes and compare-and-sets take effect, and before which return.
+//! The rest of the order is derived once the search succeeds ([`full_order`]).
 
 mod action;
 mod antichain;
+mod full_order;
 mod moves;
 mod needs;
 mod plan;
 mod search;
-mod settle;
+mod solve;
 mod spent;
-mod story;
 #[cfg(test)]
 mod tests;
 mod window;
@@ -40,10 +39,10 @@ use crate::linearizability::{Budget, Outcome};
 use crate::model::{Call, RegisterOperation};
 
 use plan::Plan;
-use settle::{Exhausted, Patience, settle};
+use solve::{Exhausted, Tuning, solve};
 
-/// Decides whether one legal order explains these operations (by invocation) on a register that
-/// starts with this value; `None` if one of them is not an operation on a register.
+/// Checks whether `calls`, in invocation order, is linearizable on a register that initially holds
+/// `start`. Returns `None` if any of them is not a register operation.
 pub(crate) fn decide<O>(
     start: ValueId,
     calls: &[Call<O>],
@@ -55,7 +54,7 @@ pub(crate) fn decide<O>(
         Ok(plan) => plan?,
         Err(resource) => return Some(Outcome::Exhausted { resource, reached: None }),
     };
-    Some(settle(&plan, Patience::default(), budget).unwrap_or_else(
+    Some(solve(&plan, Tuning::default(), budget).unwrap_or_else(
         |Exhausted { resource, reached }| Outcome::Exhausted {
             resource,
             reached: plan.returning(reached),
@@ -63,15 +62,15 @@ pub(crate) fn decide<O>(
     ))
 }
 
-/// Bits of a word of a bit set.
+/// Number of bits in one word of a bit set.
 const WORD: usize = u64::BITS as usize;
 
-/// The word of a bit, and its place there.
+/// Returns the word index and the bit mask for `slot`.
 fn bit(slot: u32) -> (usize, u64) {
     (slot as usize / WORD, 1 << (slot as usize % WORD))
 }
 
-/// The bits set in one word of a bit set, by their number in the whole set.
+/// Returns the indices of the set bits in `word`, which is word number `index` of a bit set.
 fn ones(mut word: u64, index: usize) -> impl Iterator<Item = u32> {
     std::iter::from_fn(move || {
         let slot = (index * WORD) as u32 + word.trailing_zeros();

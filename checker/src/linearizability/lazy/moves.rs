@@ -1,64 +1,67 @@
-//! Which mutators may take effect at a return, and which configurations lead nowhere.
+//! Move generation: which mutators may take effect at a return, and which configurations are dead
+//! ends.
 //!
-//! Before the returning operation, or in its place if it is a read, may take effect:
+//! These mutators may take effect before the returning operation:
 //!
-//! - every compare-and-set that the value lets, if it completes: there may be no other chance;
-//! - a write of another value that somebody pending needs at once: the returning operation, a read
-//!   or failed compare-and-set that is not satisfied, a compare-and-set still to apply. Crashed
-//!   compare-and-sets pass such a need on, and take effect only for one;
-//! - a write of the value that the register holds, if that lets another write be absorbed before
-//!   a compare-and-set changes the value, for a compare-and-set absorbs nothing;
+//! - every non-crashed compare-and-set that matches the current value, because it may get no other
+//!   chance;
+//! - a write of a different value that a pending operation needs now: the returning operation, an
+//!   unsatisfied read or failed compare-and-set, or an unapplied compare-and-set. Crashed
+//!   compare-and-sets propagate such a need, and take effect only to meet one;
+//! - a write of the current value, if it lets another write be absorbed before a compare-and-set
+//!   changes the value (a compare-and-set absorbs nothing).
 //!
-//! and of operations that do the same only the first to return. Everything else can as well take
-//! effect later.
+//! Among identical operations, only the first to return is tried. All other mutators can equally
+//! take effect later.
 //!
-//! Writes are fewer still. A pending read and a pending write of its value that nobody else can
-//! ever find fit in before any other write at no cost: such an *interlude* comes first, and no
-//! other write does before it. Who could find what a write leaves is known beforehand: who begins
-//! after a mutator that began after the write returned, finds something else.
+//! Writes are restricted further. Suppose that a read and a write of its value are both pending,
+//! and that no other operation can ever observe that write. The pair then fits before any other
+//! write at no cost. Such an *interlude* is linearized first, before any other write. The possible
+//! observers of a write are precomputed: an operation cannot observe it if a complete mutator lies
+//! between them in real time.
 //!
-//! Whatever restricts the moves because of a shortcoming of the configuration, that something is
-//! not free, or used, or spent, is noted as being to blame if all moves fail. What restricts them
-//! for another reason, or adds to them, is not.
+//! If a constraint of the configuration rules out a move (an operation is not free, is used, or a
+//! counter is exhausted), that constraint is *blamed* in case all moves fail. Nothing is blamed for
+//! moves that are ruled out for other reasons, or added.
 
 use super::action::Action;
 use super::search::Search;
 use super::window::Pending;
 use super::{bit, ones};
 
-/// A mutator that could take effect now; the best first.
+/// A mutator that could take effect now. Better candidates compare lower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Candidate {
-    /// Whether it is not the returning operation itself.
+    /// Whether the candidate is an operation other than the returning one.
     is_other: bool,
-    /// Whether the returning operation cannot follow at once.
+    /// Whether the returning operation is impossible directly after the candidate.
     is_detour: bool,
     ret: u32,
     op: u32,
-    /// Whether it may return without taking effect, though it is no write.
+    /// Whether the candidate is a compare-and-set that may return without taking effect.
     is_optional: bool,
 }
 
 impl Search<'_> {
-    /// Whether it is a question what the operation that returns next has done.
-    pub(super) fn is_open(&mut self, op: u32) -> bool {
+    /// Returns `true` if the search must branch at the return of `op`.
+    pub(super) fn needs_decision(&mut self, op: u32) -> bool {
         if !self.is_free(op) {
             return true;
         }
-        let is_question = match self.plan.actions[op as usize] {
-            Action::Write(value) => self.may_be_found(op, value),
+        let is_choice = match self.plan.actions[op as usize] {
+            Action::Write(value) => self.may_be_observed(op, value),
             Action::Cas(..) => true,
             Action::Nothing | Action::Read(_) | Action::Mismatch(_) => false,
         };
-        if is_question && self.is_used(op) {
+        if is_choice && self.is_used(op) {
             let (word, bit) = bit(self.plan.places[op as usize]);
             self.blame_used(word, bit);
         }
-        is_question && !self.is_used(op)
+        is_choice && !self.is_used(op)
     }
 
-    /// Puts the operations that could take effect now on the stack, the best last: the returning
-    /// one, then those that let it follow at once, then by their returns.
+    /// Pushes the operations that could take effect now on the candidate stack, best last. The
+    /// returning operation is best, followed by those that enable it, and then by return time.
     pub(super) fn list_candidates(&mut self, returning: u32) {
         let interlude = self.interlude();
         let mut listed: Vec<Candidate> = Vec::new();
@@ -66,21 +69,21 @@ impl Search<'_> {
             let possible = self.window.writes(word) | self.window.of(self.value, word).cas;
             for slot in ones(possible, word) {
                 let op = self.window.owner(slot);
-                if !self.is_worth_taking(op, returning, interlude) {
+                if !self.should_try(op, returning, interlude) {
                     continue;
                 }
                 if self.is_used(op) {
                     self.blame_used(word, bit(slot).1);
                 } else {
-                    self.list(op, returning, &mut listed);
+                    self.add_candidate(op, returning, &mut listed);
                 }
             }
         }
         for kind in 0..self.plan.kinds.len() as u32 {
             let first = self.plan.kinds[kind as usize].members[0];
-            if self.window.begun(kind) > 0 && self.is_worth_taking(first, returning, interlude) {
+            if self.window.invoked(kind) > 0 && self.should_try(first, returning, interlude) {
                 match self.next_of_kind(kind) {
-                    Some(op) => self.list(op, returning, &mut listed),
+                    Some(op) => self.add_candidate(op, returning, &mut listed),
                     None => self.blame_spent(kind),
                 }
             }
@@ -89,16 +92,19 @@ impl Search<'_> {
         self.candidates.extend(listed.iter().rev().map(|candidate| candidate.op));
     }
 
-    /// Adds an operation to the candidates, unless one that does the same returns earlier.
-    fn list(&mut self, op: u32, returning: u32, listed: &mut Vec<Candidate>) {
+    /// Adds `op` to `listed`, unless an identical operation returns earlier.
+    fn add_candidate(&mut self, op: u32, returning: u32, listed: &mut Vec<Candidate>) {
         let action = self.plan.actions[op as usize];
-        // A compare-and-set that could do without spares no other one the trouble.
+        // An optional compare-and-set cannot stand in for a required one, so the two are listed
+        // separately.
         let is_optional =
             matches!(action, Action::Cas(..)) && !self.plan.is_crashed(op) && self.is_free(op);
-        let last = self.plan.actions[returning as usize];
+        let returning_action = self.plan.actions[returning as usize];
         let candidate = Candidate {
             is_other: op != returning,
-            is_detour: action.apply(self.value).is_none_or(|value| !last.is_possible_at(value)),
+            is_detour: action
+                .apply(self.value)
+                .is_none_or(|value| !returning_action.is_possible_at(value)),
             ret: self.plan.returns[op as usize],
             op,
             is_optional,
@@ -116,10 +122,10 @@ impl Search<'_> {
         *other = candidate.min(*other);
     }
 
-    /// Whether an operation such as this could take effect here, and need not wait.
-    fn is_worth_taking(&mut self, op: u32, returning: u32, interlude: Option<u32>) -> bool {
+    /// Returns `true` if `op` can take effect now, and cannot equally be deferred.
+    fn should_try(&mut self, op: u32, returning: u32, interlude: Option<u32>) -> bool {
         let action = self.plan.actions[op as usize];
-        let last = self.plan.actions[returning as usize];
+        let returning_action = self.plan.actions[returning as usize];
         let Some(value) = action.apply(self.value) else { return false };
         let is_write = matches!(action, Action::Write(_));
         if is_write && interlude.is_some_and(|interlude| interlude != op) {
@@ -127,46 +133,47 @@ impl Search<'_> {
         }
         match action {
             _ if op == returning => true,
-            // The returning operation can take the place of any other that does the same.
-            _ if action == last => false,
+            // The returning operation can stand in for any identical one.
+            _ if action == returning_action => false,
             Action::Write(_) if value == self.value => self.is_absorber_wanted(),
             Action::Cas(..) if !self.plan.is_crashed(op) => true,
-            _ => self.is_needed_now(value, last),
+            _ => self.is_needed_now(value, returning_action),
         }
     }
 
-    /// The slots of mutators that have not taken effect, in one word, and of everything else.
+    /// Returns one word of the complement of the *used* set.
     fn unused(&self, word: usize) -> u64 {
-        !self.here[self.plan.widths.slots + word]
+        !self.current[self.plan.widths.slots + word]
     }
 
-    /// The slots of operations that may not return yet, in one word, and those that nobody has.
+    /// Returns one word of the complement of the *free* set: operations that may not return yet,
+    /// and vacant slots.
     fn waiting(&self, word: usize) -> u64 {
-        !self.here[word]
+        !self.current[word]
     }
 
-    /// The next crashed operation of a kind that has begun and not taken effect.
+    /// Returns the next crashed operation of `kind` that has been invoked and has not taken effect.
     fn next_of_kind(&self, kind: u32) -> Option<u32> {
-        let spent = &self.here[2 * self.plan.widths.slots..];
-        let (begun, kind) = (self.window.begun(kind), &self.plan.kinds[kind as usize]);
+        let spent = &self.current[2 * self.plan.widths.slots..];
+        let (invoked, kind) = (self.window.invoked(kind), &self.plan.kinds[kind as usize]);
         let spent = kind.counter.get(spent);
-        (spent < begun).then(|| kind.members[spent as usize])
+        (spent < invoked).then(|| kind.members[spent as usize])
     }
 
-    /// Whether a crashed operation of these kinds has begun and not taken effect; if not, that is
-    /// noted.
+    /// Returns `true` if a crashed operation of one of `kinds` has been invoked and has not taken
+    /// effect. Otherwise blames the exhausted counters.
     fn has_unspent(&mut self, kinds: &[u32]) -> bool {
         let has_unspent = kinds.iter().any(|&kind| self.next_of_kind(kind).is_some());
         for &kind in kinds {
-            if !has_unspent && self.window.begun(kind) > 0 {
+            if !has_unspent && self.window.invoked(kind) > 0 {
                 self.blame_spent(kind);
             }
         }
         has_unspent
     }
 
-    /// A write that may take effect before any other at no cost: somebody pending waits for its
-    /// value, and nobody else could ever find it.
+    /// Finds a write that can precede all other writes at no cost: a pending read waits for its
+    /// value, and no other operation could ever observe it.
     fn interlude(&mut self) -> Option<u32> {
         let mut first: Option<(u32, u32)> = None;
         for word in 0..self.plan.widths.slots {
@@ -177,7 +184,7 @@ impl Search<'_> {
                 if value != self.value
                     && first.is_none_or(|first| this < first)
                     && self.first_waiting_read(value).is_some()
-                    && !self.may_be_found_later(op, value)
+                    && !self.may_be_observed_later(op, value)
                     && !self.has_cas_from(value)
                 {
                     first = Some(this);
@@ -194,39 +201,40 @@ impl Search<'_> {
         Some(op)
     }
 
-    /// The slot of a read of this value that waits for it.
+    /// Returns the slot of a pending, unsatisfied read of `value`.
     fn first_waiting_read(&self, value: u32) -> Option<u32> {
         let mut slots = (0..self.plan.widths.slots)
             .flat_map(|word| ones(self.window.of(value, word).reads & self.waiting(word), word));
         slots.next()
     }
 
-    /// Whether somebody could find what a write leaves that takes effect here: one who is pending,
-    /// or one who begins before it is certainly overwritten.
-    fn may_be_found(&mut self, op: u32, value: u32) -> bool {
+    /// Returns `true` if the write `op` could be observed if it took effect now, either by a
+    /// pending operation or by one invoked before the write is definitely overwritten.
+    fn may_be_observed(&mut self, op: u32, value: u32) -> bool {
         let is_awaited = |word| {
-            let finders = self.window.of(value, word).reads | self.window.mismatches(word);
-            finders & self.waiting(word) != 0
+            let observers = self.window.of(value, word).reads | self.window.mismatches(word);
+            observers & self.waiting(word) != 0
         };
-        self.may_be_found_later(op, value)
+        self.may_be_observed_later(op, value)
             || (0..self.plan.widths.slots).any(is_awaited)
             || self.has_cas_from(value)
     }
 
-    /// Whether somebody who is still to begin could find what a write leaves.
-    fn may_be_found_later(&self, op: u32, value: u32) -> bool {
+    /// Returns `true` if an operation that has not been invoked yet could observe the write `op`.
+    fn may_be_observed_later(&self, op: u32, value: u32) -> bool {
         let first = self.window.ahead(value).observer.min(self.window.next_mismatch());
         first < self.plan.overwritten[op as usize]
     }
 
-    /// Whether a write could be absorbed now that will have no chance when a compare-and-set
+    /// Returns `true` if a pending write could be absorbed now, but not after a compare-and-set
     /// changes the value.
     fn is_absorber_wanted(&mut self) -> bool {
         let waits = |word| self.window.writes(word) & self.waiting(word) != 0;
         (0..self.plan.widths.slots).any(waits) && self.has_cas_from(self.value)
     }
 
-    /// Whether a compare-and-set that expects this value is still to apply; if not, that is noted.
+    /// Returns `true` if an unapplied compare-and-set expects `value`. Otherwise blames the used
+    /// ones.
     fn has_cas_from(&mut self, value: u32) -> bool {
         let is_unused = |word| self.window.of(value, word).cas & self.unused(word) != 0;
         if (0..self.plan.widths.slots).any(is_unused) {
@@ -246,43 +254,44 @@ impl Search<'_> {
         }
     }
 
-    /// Whether somebody pending waits for this value, or for one that crashed compare-and-sets
-    /// make of it; if not, what is missing is noted.
-    fn is_needed_now(&mut self, value: u32, last: Action) -> bool {
+    /// Returns `true` if a pending operation waits for `value`, or for a value that crashed
+    /// compare-and-sets can derive from it. Otherwise blames the constraints that prevent this.
+    fn is_needed_now(&mut self, value: u32, returning_action: Action) -> bool {
         let plan = self.plan;
-        let mut made = vec![value];
+        let mut reachable = vec![value];
         let mut next = 0;
-        while let Some(&value) = made.get(next) {
-            if self.is_awaited(value, last) {
+        while let Some(&value) = reachable.get(next) {
+            if self.is_awaited(value, returning_action) {
                 return true;
             }
             next += 1;
             for &kind in &plan.crashed_cas[value as usize] {
                 let value = plan.kinds[kind as usize].action.produces();
                 if self.has_unspent(&[kind]) {
-                    made.extend(value.filter(|value| !made.contains(value)));
+                    reachable.extend(value.filter(|value| !reachable.contains(value)));
                 }
             }
         }
         false
     }
 
-    /// Whether the returning operation waits for a value, or another pending one.
-    fn is_awaited(&mut self, value: u32, last: Action) -> bool {
+    /// Returns `true` if the returning operation, whose action is `returning_action`, or another
+    /// pending operation waits for `value`.
+    fn is_awaited(&mut self, value: u32, returning_action: Action) -> bool {
         if value == self.value {
-            // To come back to it is of use only to be rid of a write on the way.
+            // Returning to the current value is useful only to absorb a write on the way.
             return self.is_absorber_wanted();
         }
-        let is_last = match last {
+        let is_wanted_by_returning = match returning_action {
             Action::Read(wanted) | Action::Cas(wanted, _) => wanted == value,
             Action::Mismatch(other) => other != value,
             Action::Nothing | Action::Write(_) => false,
         };
-        let is_awaited = is_last
+        let is_awaited = is_wanted_by_returning
             || (0..self.plan.widths.slots).any(|word| {
                 let Pending { reads, cas, .. } = self.window.of(value, word);
-                let finders = reads | self.window.mismatches(word);
-                finders & self.waiting(word) | cas & self.unused(word) != 0
+                let observers = reads | self.window.mismatches(word);
+                observers & self.waiting(word) | cas & self.unused(word) != 0
             });
         if !is_awaited {
             self.blame_all_cas_from(value);
@@ -290,18 +299,19 @@ impl Search<'_> {
         is_awaited
     }
 
-    /// Whether everybody who needs this value can still come by it. If not, that is noted.
-    pub(super) fn can_do_without(&mut self, value: Option<u32>) -> bool {
+    /// Returns `true` if every operation that needs `value` can still observe it. Otherwise records
+    /// the return that is bound to fail.
+    pub(super) fn is_still_obtainable(&mut self, value: Option<u32>) -> bool {
         let starved = match value {
             Some(value) if value != self.value => self.starved(value),
             _ => None,
         };
-        self.doomed = self.doomed.max(starved.unwrap_or(0));
+        self.failing_return = self.failing_return.max(starved.unwrap_or(0));
         starved.is_none()
     }
 
-    /// The return of an operation that needs a value and will never find it: the register does
-    /// not hold it, nobody pending leaves it, and nobody begins in time who will.
+    /// Returns the return rank of an operation that needs `value` but can never observe it, because
+    /// no pending or future mutator writes it in time. The register must not hold `value`.
     fn starved(&mut self, value: u32) -> Option<u32> {
         let plan = self.plan;
         let slots = 0..plan.widths.slots;

@@ -1,27 +1,26 @@
-//! Until when a value is needed.
+//! Computes the last point at which each value is needed.
 //!
-//! A value is needed by a read of it, by a compare-and-set that expects it, and by a
-//! compare-and-set that failed on another, each until it returns. A compare-and-set that never
-//! returns needs its value only for as long as the value that it would leave is needed. After that,
-//! a write of the value changes nothing that anybody sees: right after it could only come another
-//! write.
+//! A value is needed by a read of it, by a compare-and-set that expects it, and by a failed
+//! compare-and-set that expected a different value, each until it returns. A crashed
+//! compare-and-set needs its expected value only as long as its new value is needed. After that
+//! point, a write of the value is unobservable, because only another write could follow it.
 
 use std::collections::BinaryHeap;
 
 use super::action::Action;
 
-/// No rank: nobody ever needs it.
+/// Sentinel rank for a value that is never needed.
 pub(super) const UNNEEDED: u32 = 0;
 
-/// The rank of the last return, of one operation or another, that needs each value. Ranks of
-/// returns are above 0, for an invocation comes before.
+/// Returns, for each value, the rank of the last return that needs it. Return ranks are always
+/// above 0, because an invocation comes first.
 pub(super) fn last_needs(
     values: usize,
     completed: impl Iterator<Item = (Action, u32)>,
     crashed: impl Iterator<Item = Action>,
 ) -> Vec<u32> {
     let mut last = vec![UNNEEDED; values];
-    // The last mismatch, and the last with another value than that one.
+    // The last mismatch, and the rank of the last mismatch with a different value.
     let (mut latest, mut other): (Option<(u32, u32)>, u32) = (None, UNNEEDED);
     for (action, ret) in completed {
         match action {
@@ -46,19 +45,20 @@ pub(super) fn last_needs(
             *last = (*last).max(if value as u32 == mismatched { other } else { rank });
         }
     }
-    pass_on(&mut last, crashed);
+    propagate_needs(&mut last, crashed);
     last
 }
 
-/// A crashed compare-and-set needs its value for as long as somebody needs the one it leaves.
-fn pass_on(last: &mut [u32], crashed: impl Iterator<Item = Action>) {
+/// Propagates needs through crashed compare-and-sets: the expected value is needed as long as the
+/// new value is.
+fn propagate_needs(last: &mut [u32], crashed: impl Iterator<Item = Action>) {
     let mut expected_for: Vec<Vec<u32>> = vec![Vec::new(); last.len()];
     for action in crashed {
         if let Action::Cas(expected, new) = action {
             expected_for[new as usize].push(expected);
         }
     }
-    // The latest first, so that each value is passed on once.
+    // Process the latest need first, so that each value is propagated once.
     let mut open: BinaryHeap<(u32, u32)> = last.iter().copied().zip(0..).collect();
     while let Some((rank, new)) = open.pop() {
         for expected in std::mem::take(&mut expected_for[new as usize]) {
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn crashed_chains_pass_needs_on() {
+    fn needs_propagate_through_crashed_compare_and_sets() {
         let crashed = [Action::Cas(0, 1), Action::Cas(1, 2), Action::Cas(3, 0)];
         let completed = [(Action::Read(2), 5), (Action::Cas(0, 3), 2)];
         let needs = last_needs(4, completed.into_iter(), crashed.into_iter());

@@ -1,5 +1,5 @@
-//! What is known before the search: the line of events, where each operation stands in the bit
-//! sets while it is pending, and until when values are needed.
+//! Data that is precomputed for the search: the timeline, the slot of each pending operation in the
+//! bit sets, and how long each value is needed.
 
 use rustc_hash::FxHashMap;
 
@@ -12,87 +12,92 @@ use crate::history::{NEVER, ValueId};
 use crate::linearizability::budget::{Meter, Resource};
 use crate::model::{Call, RegisterOperation};
 
-/// What happens at one place of the line.
+/// An event in the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
-    /// An operation begins that completes; one that agrees with everything has no return.
+    /// The invocation of an operation that completes. An [`Action::Nothing`] has no matching return
+    /// event.
     Call(u32),
-    /// An operation ends.
+    /// The completion of an operation.
     Return(u32),
-    /// An operation of this kind begins that never ends.
+    /// The invocation of a crashed operation of this kind.
     Crash(u32),
-    /// From here on nobody needs what the crashed operations of this kind would leave.
+    /// The point after which no operation needs the value that crashed operations of this kind
+    /// write.
     Retire(u32),
 }
 
-/// Crashed operations that do the same.
+/// A group of crashed operations with the same action.
 #[derive(Debug)]
-pub(super) struct Kind {
+pub(super) struct CrashedKind {
     pub(super) action: Action,
-    /// By invocation.
+    /// The operations, in invocation order.
     pub(super) members: Vec<u32>,
     pub(super) counter: Counter,
 }
 
-/// What is still to begin of one value.
+/// Lookahead for one value, over the operations that have not been invoked yet.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ahead {
-    /// The first return among the completed operations to come that need it.
+pub(super) struct Lookahead {
+    /// The earliest return among the non-crashed operations that need the value.
     pub(super) need: u32,
-    /// The first invocation of an operation that needs it.
+    /// The next invocation of an operation that needs the value.
     pub(super) observer: u32,
-    /// The first invocation of a mutator that leaves it.
+    /// The next invocation of a mutator that writes the value.
     pub(super) source: u32,
 }
 
-impl Ahead {
-    const NOTHING: Ahead = Ahead { need: NEVER, observer: NEVER, source: NEVER };
+impl Lookahead {
+    const NOTHING: Lookahead = Lookahead { need: NEVER, observer: NEVER, source: NEVER };
 }
 
-/// One part, ready to be searched.
+/// The operations of one part, preprocessed for the search.
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) events: Vec<Event>,
-    /// What each operation does, by its index among the calls.
+    /// The action of each operation, by index.
     pub(super) actions: Vec<Action>,
-    /// When each operation begins and returns.
+    /// The invocation rank and the return rank of each operation.
     pub(super) calls: Vec<u32>,
     pub(super) returns: Vec<u32>,
-    /// The slot of a completed operation, the kind of a crashed one.
+    /// The slot of each non-crashed operation, or the kind of each crashed one.
     pub(super) places: Vec<u32>,
-    pub(super) kinds: Vec<Kind>,
-    /// Kinds of crashed mutators by the value that they leave, and of crashed compare-and-sets by
-    /// the value that they expect.
+    pub(super) kinds: Vec<CrashedKind>,
+    /// Kinds of crashed mutators by the value that they write, and kinds of crashed
+    /// compare-and-sets by the value that they expect.
     pub(super) crashed_sources: Vec<Vec<u32>>,
     pub(super) crashed_cas: Vec<Vec<u32>>,
-    /// What is ahead of each value at first, and of the values of each operation once it has begun.
-    pub(super) outlook: Vec<Ahead>,
-    pub(super) ahead: Vec<Ahead>,
-    /// The first invocation of a failed compare-and-set: at first, and after each of them.
+    /// The initial lookahead of each value, and for each operation the lookahead of its values once
+    /// it is invoked.
+    pub(super) initial_lookahead: Vec<Lookahead>,
+    pub(super) ahead: Vec<Lookahead>,
+    /// The first invocation of a failed compare-and-set.
     pub(super) mismatch: u32,
-    /// From when on nobody can have found what a write left: the first return among mutators that
-    /// began after it returned.
+    /// For each write, the rank from which it cannot be observed: the earliest return among the
+    /// mutators invoked after it returned.
     pub(super) overwritten: Vec<u32>,
-    /// The last return that needs a value.
+    /// For each value, the rank of the last return that needs it.
     pub(super) last_needs: Vec<u32>,
     pub(super) values: Values,
     pub(super) widths: Widths,
     pub(super) spare: Vec<u64>,
 }
 
-/// The number of the value that a register starts with.
+/// ID of the register's starting value.
 pub(super) const START: u32 = 0;
 
 impl Plan {
-    /// Prepares these operations (by invocation), or `None` if one is not of a register.
+    /// Preprocesses `calls`, which must be in invocation order. Returns `None` if any of them is
+    /// not a register operation.
     pub(super) fn new<O>(
         start: ValueId,
         calls: &[Call<O>],
         as_register: impl Fn(&O) -> Option<RegisterOperation>,
         meter: &mut Meter<'_>,
     ) -> Result<Option<Plan>, Resource> {
-        // Two events, at first with their ranks, an action, its ends, and what is ahead of it.
-        meter.draw(calls.len() * 96)?;
+        // Per operation: two events (temporarily with their ranks), an action, two ranks and a
+        // lookahead.
+        meter.reserve(calls.len() * 96)?;
         let mut values = Values::default();
         values.number(start);
         let mut actions = Vec::with_capacity(calls.len());
@@ -100,8 +105,8 @@ impl Plan {
             let Some(operation) = as_register(&call.operation) else { return Ok(None) };
             actions.push(values.action(operation));
         }
-        // Its number, what is ahead of it, when it is needed, and the crashed operations on it.
-        meter.draw(values.len() * 96)?;
+        // Per value: its ID, its lookahead, its last need and its lists of crashed operations.
+        meter.reserve(values.len() * 96)?;
         let returns: Vec<u32> = calls.iter().map(|call| call.ret).collect();
         let of = |is_crashed: bool| {
             let both = actions.iter().copied().zip(returns.iter().copied());
@@ -114,8 +119,8 @@ impl Plan {
             kinds: Vec::new(),
             crashed_sources: vec![Vec::new(); values.len()],
             crashed_cas: vec![Vec::new(); values.len()],
-            outlook: vec![Ahead::NOTHING; values.len()],
-            ahead: vec![Ahead::NOTHING; calls.len()],
+            initial_lookahead: vec![Lookahead::NOTHING; values.len()],
+            ahead: vec![Lookahead::NOTHING; calls.len()],
             mismatch: NEVER,
             overwritten: vec![NEVER; calls.len()],
             widths: Widths { slots: 0, spent: 0 },
@@ -126,25 +131,25 @@ impl Plan {
             last_needs,
             values,
         };
-        plan.sort_crashed(calls);
-        plan.look_ahead(calls);
-        plan.lay_out(calls);
-        plan.look_for_overwriting();
+        plan.group_crashed(calls);
+        plan.compute_lookahead(calls);
+        plan.build_timeline(calls);
+        plan.compute_overwritten();
         Ok(Some(plan))
     }
 
-    /// Whether a mutator that never returns could make a difference.
+    /// Returns `true` if the crashed mutator `op` could affect the verdict.
     fn is_needed<O>(&self, op: u32, calls: &[Call<O>]) -> bool {
         let action = self.actions[op as usize];
         action.produces().is_some_and(|value| self.last_need(value) > calls[op as usize].call)
     }
 
-    /// The last return that needs a value.
+    /// Returns the rank of the last return that needs `value`.
     pub(super) fn last_need(&self, value: u32) -> u32 {
         self.last_needs[value as usize]
     }
 
-    /// The operation that returns at a rank.
+    /// Returns the operation that completes at `rank`.
     pub(super) fn returning(&self, rank: u32) -> Option<u32> {
         let op = self.returns.iter().position(|&ret| ret == rank && ret != NEVER);
         op.map(|op| op as u32)
@@ -154,8 +159,8 @@ impl Plan {
         self.returns[op as usize] == NEVER
     }
 
-    /// Groups the crashed operations by what they do, and leaves out those without consequence.
-    fn sort_crashed<O>(&mut self, calls: &[Call<O>]) {
+    /// Groups the crashed operations by action, omitting those that cannot affect the verdict.
+    fn group_crashed<O>(&mut self, calls: &[Call<O>]) {
         let mut numbers: FxHashMap<Action, u32> = FxHashMap::default();
         for op in 0..calls.len() as u32 {
             if !self.is_crashed(op) || !self.is_needed(op, calls) {
@@ -170,7 +175,11 @@ impl Plan {
                 if let Some(value) = action.needs() {
                     self.crashed_cas[value as usize].push(number);
                 }
-                self.kinds.push(Kind { action, members: Vec::new(), counter: Counter::default() });
+                self.kinds.push(CrashedKind {
+                    action,
+                    members: Vec::new(),
+                    counter: Counter::default(),
+                });
                 number
             });
             self.kinds[kind as usize].members.push(op);
@@ -178,8 +187,8 @@ impl Plan {
         }
     }
 
-    /// Notes, from the last operation to the first, what is still to come of each value.
-    fn look_ahead<O>(&mut self, calls: &[Call<O>]) {
+    /// Computes the lookahead of each value, scanning the operations backwards.
+    fn compute_lookahead<O>(&mut self, calls: &[Call<O>]) {
         for op in (0..calls.len() as u32).rev() {
             let (action, index) = (self.actions[op as usize], op as usize);
             let is_crashed = self.is_crashed(op);
@@ -187,25 +196,25 @@ impl Plan {
                 self.ahead[index].observer = self.mismatch;
                 self.mismatch = calls[index].call;
             }
-            let counts = !is_crashed || self.is_needed(op, calls);
-            if let Some(value) = action.needs().filter(|_| counts) {
-                let outlook = &mut self.outlook[value as usize];
-                self.ahead[index] = *outlook;
-                outlook.observer = calls[index].call;
+            let is_relevant = !is_crashed || self.is_needed(op, calls);
+            if let Some(value) = action.needs().filter(|_| is_relevant) {
+                let initial_lookahead = &mut self.initial_lookahead[value as usize];
+                self.ahead[index] = *initial_lookahead;
+                initial_lookahead.observer = calls[index].call;
                 if !is_crashed {
-                    outlook.need = outlook.need.min(self.returns[index]);
+                    initial_lookahead.need = initial_lookahead.need.min(self.returns[index]);
                 }
             }
-            if let Some(value) = action.produces().filter(|_| counts) {
-                let source = &mut self.outlook[value as usize].source;
+            if let Some(value) = action.produces().filter(|_| is_relevant) {
+                let source = &mut self.initial_lookahead[value as usize].source;
                 self.ahead[index].source = *source;
                 *source = calls[index].call;
             }
         }
     }
 
-    /// Notes, from the last event to the first, until when what each write left may be found.
-    fn look_for_overwriting(&mut self) {
+    /// Computes `overwritten`, scanning the events backwards.
+    fn compute_overwritten(&mut self) {
         let mut first = NEVER;
         for &event in self.events.iter().rev() {
             match event {
@@ -218,8 +227,9 @@ impl Plan {
         }
     }
 
-    /// Puts the events in order, and gives slots and counters to operations while they need them.
-    fn lay_out<O>(&mut self, calls: &[Call<O>]) {
+    /// Builds the timeline, and assigns slots and counters to operations for as long as they need
+    /// them.
+    fn build_timeline<O>(&mut self, calls: &[Call<O>]) {
         let mut points: Vec<(u32, Event)> = Vec::with_capacity(2 * calls.len());
         for (call, op) in calls.iter().zip(0..) {
             let action = self.actions[op as usize];
@@ -240,10 +250,10 @@ impl Plan {
                 points.push((self.last_need(value), Event::Retire(number)));
             }
         }
-        // Stable, so that a kind retires after the return that was the last to need it.
+        // The sort must be stable, so that a kind retires after the last return that needs it.
         points.sort_by_key(|&(rank, _)| rank);
         let (mut free, mut used) = (Vec::new(), 0);
-        let (mut layout, mut begun) = (Layout::default(), vec![0; self.kinds.len()]);
+        let (mut layout, mut invoked) = (Layout::default(), vec![0; self.kinds.len()]);
         for &(_, event) in &points {
             match event {
                 Event::Call(op) if self.actions[op as usize] == Action::Nothing => {}
@@ -255,11 +265,11 @@ impl Plan {
                 }
                 Event::Return(op) => free.push(self.places[op as usize]),
                 Event::Crash(kind) => {
-                    let Kind { members, counter, .. } = &mut self.kinds[kind as usize];
-                    if begun[kind as usize] == 0 {
+                    let CrashedKind { members, counter, .. } = &mut self.kinds[kind as usize];
+                    if invoked[kind as usize] == 0 {
                         *counter = layout.allocate(members.len() as u32);
                     }
-                    begun[kind as usize] += 1;
+                    invoked[kind as usize] += 1;
                 }
                 Event::Retire(kind) => layout.release(self.kinds[kind as usize].counter),
             }

@@ -1,18 +1,18 @@
-//! The depth-first search itself.
+//! The lazy engine's depth-first search.
 //!
-//! A configuration is the value of the register, two bit sets over the pending operations that
-//! complete, and a count per kind of those that do not:
+//! A configuration consists of the register's value, two bit sets over the pending non-crashed
+//! operations, and a count of used crashed operations per kind. The bit sets are:
 //!
-//! - *free*: those that may return. A read or a failed compare-and-set, once the value agreed with
-//!   it; a write or compare-and-set that took effect; and a write that could have stood at some
-//!   moment since it began without anybody noticing: right before another write, or when the
-//!   register held its value already.
-//! - *used*: mutators that took effect and cannot do so again. A write that is free and not used may
-//!   still take effect as itself.
+//! - *free*: operations that may return. These are reads and failed compare-and-sets that the value
+//!   has satisfied, writes and compare-and-sets that have taken effect, and writes that could have
+//!   been linearized unobserved since their invocation (just before another write, or while the
+//!   register already held their value).
+//! - *used*: mutators that have taken effect and cannot do so again. A write that is free but not
+//!   used may still take effect observably.
 //!
-//! At the return of an operation that is not free, and at the return of a free write whose value
-//! somebody could still find, the search branches: return as absorbed, take effect now, or let
-//! another pending operation take effect first ([`moves`](super::moves)).
+//! The search branches at the return of an operation that is not free, and at the return of a free
+//! write that could still be observed. The options are to return as absorbed, to take effect now,
+//! or to let another pending operation take effect first ([`moves`](super::moves)).
 
 use super::action::Action;
 use super::antichain::{Antichains, Entry, Inserted};
@@ -22,25 +22,25 @@ use super::window::Window;
 use super::{bit, ones};
 use crate::linearizability::budget::{Budget, Meter, Resource};
 
-/// A mutator that takes effect at a place of the line, before the event there.
+/// A mutator `op` that takes effect just before the event at timeline position `at`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Taken {
     pub(super) at: u32,
     pub(super) op: u32,
 }
 
-/// How far a search is.
+/// The status of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
-    /// There is a way to the horizon.
-    Way,
-    /// There is none.
-    Nothing,
-    /// Nobody knows yet.
+    /// A valid order up to the horizon was found.
+    Found,
+    /// No valid order reaches the horizon.
+    Refuted,
+    /// The search used up its steps without a result, and can be resumed.
     Paused,
 }
 
-/// How often a crashed operation may take effect.
+/// The number of times that a crashed operation may take effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Crashed {
     /// At most once, as linearizability requires.
@@ -49,80 +49,82 @@ pub(super) enum Crashed {
     Repeatedly,
 }
 
-/// A configuration on the way from the root to where the search is.
+/// A configuration on the current search path.
 #[derive(Debug)]
 struct Frame {
-    /// The place: a return.
+    /// Timeline position of the return at which this frame branches.
     at: u32,
     value: u32,
-    /// How many mutators have taken effect.
+    /// Number of mutators that have taken effect.
     taken: u32,
-    /// Where its candidates begin on the shared stack.
+    /// Offset of this frame's candidates in the shared stack.
     candidates: u32,
     stage: Stage,
-    /// As it is known.
+    /// This configuration's entry in the memo table.
     entry: Entry,
-    /// When the operation returns.
+    /// The rank of the return.
     ret: u32,
-    /// Whether every move is tried from here. Otherwise an earlier frame tries those left out, but
-    /// with no more than the shortcomings that this one has.
+    /// Whether this frame tries every move. If not, an earlier frame with no more constraints tries
+    /// the omitted ones.
     is_complete: bool,
 }
 
-/// What a frame tries next.
+/// The kind of move that a frame tries next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Let the returning write be absorbed.
+    /// Absorb the returning write.
     Absorb,
-    /// Let mutators take effect; they are not listed yet.
+    /// Apply mutators, which have not been listed yet.
     Take,
-    /// They are listed on the stack of candidates.
+    /// The remaining mutators to try are on the candidate stack.
     Listed,
 }
 
-/// What happens at the return of an operation.
+/// A move at the return of an operation.
 #[derive(Clone, Copy, Debug)]
 enum Move {
-    /// It goes without having taken effect at a time of its own.
+    /// The returning write is absorbed: it returns without any observable effect.
     Absorb,
     /// This mutator takes effect.
     Take(u32),
 }
 
-/// A search along the line, from one place on.
+/// A resumable search along the timeline.
 #[derive(Debug)]
 pub(super) struct Search<'a> {
     pub(super) plan: &'a Plan,
     pub(super) window: Window,
-    /// Only what happens before this rank counts.
+    /// Only returns before this rank need to be linearized.
     pub(super) horizon: u32,
     known: Antichains,
     meter: Meter<'a>,
-    /// Where the search begins, with these values and this configuration.
+    /// The starting position, the starting values still to try, and the starting configuration.
     from: usize,
     roots: Vec<u32>,
     root: Vec<u64>,
     crashed: Crashed,
     frames: Vec<Frame>,
-    /// The configurations of the frames, one after the other.
+    /// The frames' saved configurations, concatenated.
     saved: Vec<u64>,
-    /// Which shortcomings of the frames mattered since: operations that were not free, those that
-    /// were used, counters that were at their end.
+    /// For each frame, the constraints that caused its branches to fail: operations that were not
+    /// free, operations that were used, and exhausted counters.
     blames: Vec<u64>,
     pub(super) candidates: Vec<u32>,
-    /// The mutators that took effect, up to here.
+    /// The mutators that have taken effect so far, in order.
     taken: Vec<Taken>,
-    /// The value here, and the rest of the configuration: free, used, spent.
+    /// The current value, and the rest of the current configuration: the free set, the used set and
+    /// the counters.
     pub(super) value: u32,
-    pub(super) here: Vec<u64>,
-    /// The place of the furthest return at which something had to be decided.
+    pub(super) current: Vec<u64>,
+    /// Position of the furthest return at which the search had to branch.
     reached: usize,
-    /// The furthest return that was seen to be impossible before it was reached.
-    pub(super) doomed: u32,
+    /// Rank of the furthest return that lookahead showed to be impossible before the search reached
+    /// it.
+    pub(super) failing_return: u32,
     steps: u64,
 }
 
-/// Where a search begins.
+/// The starting point of a search.
 #[derive(Debug)]
 pub(super) struct Root {
     pub(super) window: Window,
@@ -134,7 +136,7 @@ pub(super) struct Root {
 }
 
 impl Root {
-    /// The beginning of the line.
+    /// Returns the root at the start of the timeline.
     pub(super) fn beginning(plan: &Plan) -> Self {
         let configuration = vec![0; plan.widths.total()];
         Root {
@@ -147,7 +149,7 @@ impl Root {
 }
 
 impl<'a> Search<'a> {
-    /// A search for a way past all returns before `horizon`.
+    /// Creates a search for an order that gets past all returns before `horizon`.
     pub(super) fn new(
         plan: &'a Plan,
         horizon: u32,
@@ -155,7 +157,7 @@ impl<'a> Search<'a> {
         budget: &'a Budget,
     ) -> Result<Self, Resource> {
         let mut meter = budget.meter();
-        meter.draw(Window::size(plan) + plan.events.len() * size_of::<[u32; 2]>())?;
+        meter.reserve(Window::size(plan) + plan.events.len() * size_of::<[u32; 2]>())?;
         let Root { window, values, configuration, crashed } = root(plan);
         Ok(Search {
             plan,
@@ -165,7 +167,7 @@ impl<'a> Search<'a> {
             known: Antichains::new(plan.events.len(), plan.widths, &plan.spare),
             meter,
             roots: values,
-            here: configuration.clone(),
+            current: configuration.clone(),
             root: configuration,
             crashed,
             frames: Vec::new(),
@@ -175,17 +177,17 @@ impl<'a> Search<'a> {
             taken: Vec::new(),
             value: START,
             reached: 0,
-            doomed: 0,
+            failing_return: 0,
             steps: 0,
         })
     }
 
-    /// The mutators that took effect on the way that was found.
-    pub(super) fn way(&self) -> &[Taken] {
+    /// Returns the mutators of the order that was found.
+    pub(super) fn chosen_mutators(&self) -> &[Taken] {
         &self.taken
     }
 
-    /// The place of the furthest return that was reached, and its rank, or 0.
+    /// Returns the position and the rank of the furthest return reached, or zeros if there is none.
     pub(super) fn reached(&self) -> (usize, u32) {
         match self.plan.events.get(self.reached) {
             Some(&Event::Return(op)) => (self.reached, self.plan.returns[op as usize]),
@@ -193,49 +195,50 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The rank of a return that no way leads past, if there is no way to the horizon.
+    /// Returns the rank of a return that no valid order gets past. Only meaningful after
+    /// [`Progress::Refuted`].
     pub(super) fn end(&self) -> u32 {
-        self.doomed.max(self.reached().1)
+        self.failing_return.max(self.reached().1)
     }
 
-    /// Works on until there is an answer or so many steps are done.
+    /// Continues the search until it has a result or has done about `effort` more steps.
     pub(super) fn run(&mut self, effort: u64) -> Result<Progress, Resource> {
-        let enough = self.steps + self.known.compared + effort;
+        let pause_at = self.steps + self.known.compared + effort;
         loop {
             self.meter.step()?;
             self.steps += 1;
-            let arrived = match self.frames.last() {
+            let reached_horizon = match self.frames.last() {
                 None => match self.roots.pop() {
-                    None => return Ok(Progress::Nothing),
+                    None => return Ok(Progress::Refuted),
                     Some(value) => self.begin(value)?,
                 },
                 Some(&Frame { at, .. }) => match self.next_move() {
-                    None => self.leave(),
-                    Some(next) => self.go(next, at as usize)?,
+                    None => self.pop_frame(),
+                    Some(next) => self.make_move(next, at as usize)?,
                 },
             };
-            if arrived {
-                return Ok(Progress::Way);
+            if reached_horizon {
+                return Ok(Progress::Found);
             }
-            if self.steps + self.known.compared > enough {
+            if self.steps + self.known.compared > pause_at {
                 return Ok(Progress::Paused);
             }
         }
     }
 
-    /// Starts from a root; `true` at the horizon.
+    /// Restarts from the root with `value`. Returns `true` on reaching the horizon.
     fn begin(&mut self, value: u32) -> Result<bool, Resource> {
         self.window.rewind(self.from, self.plan);
         self.value = value;
-        self.here.copy_from_slice(&self.root);
+        self.current.copy_from_slice(&self.root);
         self.taken.clear();
         self.advance(true)
     }
 
-    /// Gives up the last frame, and learns from it.
-    fn leave(&mut self) -> bool {
+    /// Pops the top frame, and generalises its memo entry using the blamed constraints.
+    fn pop_frame(&mut self) -> bool {
         let Some(frame) = self.frames.pop() else { return false };
-        let base = self.frames.len() * self.here.len();
+        let base = self.frames.len() * self.current.len();
         let blame = self.blames.split_off(base);
         if frame.is_complete {
             self.known.learn(frame.entry, &self.saved[base..], &blame);
@@ -246,7 +249,8 @@ impl<'a> Search<'a> {
         false
     }
 
-    /// Blames shortcomings of what is pending here on the last frame.
+    /// Adds the constraints in `blame` to the top frame's blame, for the operations that were
+    /// pending in that frame.
     fn blame(&mut self, blame: &[u64]) {
         let slots = self.plan.widths.slots;
         for (word, &bits) in blame.iter().enumerate() {
@@ -254,7 +258,7 @@ impl<'a> Search<'a> {
                 0 => self.blame_waiting(word, bits),
                 1 => self.blame_used(word - slots, bits),
                 _ => {
-                    if let Some(base) = self.blames.len().checked_sub(self.here.len()) {
+                    if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
                         self.blames[base + word] |= bits;
                     }
                 }
@@ -262,69 +266,72 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Notes that it mattered that these operations were not free.
+    /// Blames the failure on the operations in `bits` not being free.
     pub(super) fn blame_waiting(&mut self, word: usize, bits: u64) {
-        let bits = self.known_to_last_frame(word, bits);
-        if let Some(base) = self.blames.len().checked_sub(self.here.len()) {
+        let bits = self.pending_at_top_frame(word, bits);
+        if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
             self.blames[base + word] |= bits;
         }
     }
 
-    /// Notes that it mattered that these operations were used.
+    /// Blames the failure on the operations in `bits` being used.
     pub(super) fn blame_used(&mut self, word: usize, bits: u64) {
-        let bits = self.known_to_last_frame(word, bits);
-        if let Some(base) = self.blames.len().checked_sub(self.here.len()) {
+        let bits = self.pending_at_top_frame(word, bits);
+        if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
             self.blames[base + self.plan.widths.slots + word] |= bits;
         }
     }
 
-    /// Notes that it mattered that there was no more crashed operation of a kind.
+    /// Blames the failure on there being no unused crashed operation of `kind`.
     pub(super) fn blame_spent(&mut self, kind: u32) {
-        if let Some(base) = self.blames.len().checked_sub(self.here.len()) {
+        if let Some(base) = self.blames.len().checked_sub(self.current.len()) {
             let spent = base + 2 * self.plan.widths.slots;
             self.plan.kinds[kind as usize].counter.mark(&mut self.blames[spent..]);
         }
     }
 
-    /// Those of these operations that were pending at the last frame already.
-    fn known_to_last_frame(&self, word: usize, bits: u64) -> u64 {
+    /// Returns the subset of `bits` that was already pending at the top frame.
+    fn pending_at_top_frame(&self, word: usize, bits: u64) -> u64 {
         let Some(frame) = self.frames.last() else { return 0 };
         let known = |&slot: &u32| self.plan.calls[self.window.owner(slot) as usize] < frame.ret;
         let known = ones(bits & self.window.pending(word), word).filter(known);
         known.map(|slot| bit(slot).1).sum()
     }
 
-    /// Makes a move from the last frame, at this place; `true` at the horizon.
-    fn go(&mut self, next: Move, at: usize) -> Result<bool, Resource> {
+    /// Makes a move from the top frame, which is at position `at`. Returns `true` on reaching the
+    /// horizon.
+    fn make_move(&mut self, next: Move, at: usize) -> Result<bool, Resource> {
         self.restore();
         let Event::Return(returning) = self.plan.events[at] else { return Ok(false) };
         match next {
             Move::Absorb => {
-                self.pass(returning);
+                self.pass_return(returning);
                 let lost = self.plan.actions[returning as usize].produces();
-                Ok(self.can_do_without(lost) && self.advance(true)?)
+                Ok(self.is_still_obtainable(lost) && self.advance(true)?)
             }
             Move::Take(op) => {
-                // Who could have been absorbed before this step need not be after it.
+                // If the write could be absorbed before this step, there is no need to try
+                // absorbing it afterwards.
                 let was_free = self.is_free(returning);
                 let lost = Some(self.value);
                 self.take(op);
-                Ok(self.can_do_without(lost) && self.advance(!was_free || op == returning)?)
+                Ok(self.is_still_obtainable(lost) && self.advance(!was_free || op == returning)?)
             }
         }
     }
 
-    /// Passes all events that ask for no decision; `true` at the horizon, otherwise there is a new
-    /// frame, or the configuration leads nowhere or is known. `may_absorb` is for the next event.
+    /// Advances over events that need no decision. Returns `true` on reaching the horizon.
+    /// Otherwise it has pushed a frame, or the configuration is a dead end or dominated.
+    /// `may_absorb` applies only to the next event.
     fn advance(&mut self, mut may_absorb: bool) -> Result<bool, Resource> {
         while let Some(&event) = self.plan.events.get(self.window.at()) {
             match event {
                 Event::Call(op) => {
                     self.window.forward(self.plan);
                     let action = self.plan.actions[op as usize];
-                    if action.is_content_with(self.value) {
+                    if action.is_satisfied_by(self.value) {
                         self.set_free(op);
-                    } else if !self.can_do_without(action.needs()) {
+                    } else if !self.is_still_obtainable(action.needs()) {
                         return Ok(false);
                     }
                 }
@@ -332,16 +339,16 @@ impl<'a> Search<'a> {
                     if self.plan.returns[op as usize] >= self.horizon {
                         return Ok(true);
                     }
-                    if self.is_open(op) {
-                        self.arrive(op, may_absorb)?;
+                    if self.needs_decision(op) {
+                        self.push_frame(op, may_absorb)?;
                         return Ok(false);
                     }
-                    self.pass(op);
+                    self.pass_return(op);
                 }
                 Event::Crash(_) => self.window.forward(self.plan),
                 Event::Retire(kind) => {
                     let spent = 2 * self.plan.widths.slots;
-                    self.plan.kinds[kind as usize].counter.clear(&mut self.here[spent..]);
+                    self.plan.kinds[kind as usize].counter.clear(&mut self.current[spent..]);
                     self.window.forward(self.plan);
                 }
             }
@@ -350,39 +357,39 @@ impl<'a> Search<'a> {
         Ok(true)
     }
 
-    /// Lets the operation go that returns next.
-    fn pass(&mut self, op: u32) {
+    /// Advances past the return of `op`, and clears its slot.
+    fn pass_return(&mut self, op: u32) {
         let (word, bit) = bit(self.plan.places[op as usize]);
-        self.here[word] &= !bit;
-        self.here[self.plan.widths.slots + word] &= !bit;
+        self.current[word] &= !bit;
+        self.current[self.plan.widths.slots + word] &= !bit;
         self.window.forward(self.plan);
     }
 
-    /// Whether an operation may return.
+    /// Returns `true` if `op` may return.
     pub(super) fn is_free(&self, op: u32) -> bool {
         let (word, bit) = bit(self.plan.places[op as usize]);
-        self.here[word] & bit != 0
+        self.current[word] & bit != 0
     }
 
     fn set_free(&mut self, op: u32) {
         if self.plan.actions[op as usize] != Action::Nothing {
             let (word, bit) = bit(self.plan.places[op as usize]);
-            self.here[word] |= bit;
+            self.current[word] |= bit;
         }
     }
 
-    /// Whether a mutator that completes has taken effect.
+    /// Returns `true` if the non-crashed mutator `op` has taken effect.
     pub(super) fn is_used(&self, op: u32) -> bool {
         let (word, bit) = bit(self.plan.places[op as usize]);
-        self.here[self.plan.widths.slots + word] & bit != 0
+        self.current[self.plan.widths.slots + word] & bit != 0
     }
 
-    /// Makes the configuration here, before the return of an operation, a frame unless one at
-    /// least as good is known.
-    fn arrive(&mut self, op: u32, may_absorb: bool) -> Result<(), Resource> {
+    /// Pushes a frame for the current configuration, just before the return of `op`, unless a
+    /// visited configuration dominates it.
+    fn push_frame(&mut self, op: u32, may_absorb: bool) -> Result<(), Resource> {
         let at = self.window.at();
         self.reached = self.reached.max(at);
-        let entry = match self.known.insert(at, self.value, &self.here, &mut self.meter)? {
+        let entry = match self.known.insert(at, self.value, &self.current, &mut self.meter)? {
             Inserted::New(entry) => entry,
             Inserted::Covered(entry) => {
                 self.blame_covering(entry);
@@ -390,11 +397,11 @@ impl<'a> Search<'a> {
             }
         };
         if self.frames.len() == self.frames.capacity() {
-            let frame = size_of::<Frame>() + 2 * size_of_val::<[u64]>(&self.here);
-            self.meter.draw(self.frames.len().max(16) * frame)?;
+            let frame = size_of::<Frame>() + 2 * size_of_val::<[u64]>(&self.current);
+            self.meter.reserve(self.frames.len().max(16) * frame)?;
         }
         let is_free = self.is_free(op);
-        self.saved.extend_from_slice(&self.here);
+        self.saved.extend_from_slice(&self.current);
         self.blames.resize(self.saved.len(), 0);
         self.frames.push(Frame {
             at: at as u32,
@@ -413,8 +420,8 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Notes that what is covered was covered: had it been better where this entry is not, it would
-    /// have gone on.
+    /// Blames the constraints of the dominating `entry`: without one of them, the current
+    /// configuration would not have been pruned.
     fn blame_covering(&mut self, entry: Entry) {
         let slots = self.plan.widths.slots;
         let mut blame = self.known.get(entry).to_vec();
@@ -424,7 +431,7 @@ impl<'a> Search<'a> {
         self.blame(&blame);
     }
 
-    /// What to try next from the last frame.
+    /// Returns the next move to try from the top frame.
     fn next_move(&mut self) -> Option<Move> {
         let frame = self.frames.last_mut()?;
         match frame.stage {
@@ -447,33 +454,33 @@ impl<'a> Search<'a> {
         next.map(Move::Take)
     }
 
-    /// Goes back to the configuration of the last frame.
+    /// Restores the configuration of the top frame.
     fn restore(&mut self) {
         if let Some(frame) = self.frames.last() {
             self.window.rewind(frame.at as usize, self.plan);
             self.value = frame.value;
             self.taken.truncate(frame.taken as usize);
-            let saved = self.saved.len() - self.here.len();
-            self.here.copy_from_slice(&self.saved[saved..]);
+            let saved = self.saved.len() - self.current.len();
+            self.current.copy_from_slice(&self.saved[saved..]);
         }
     }
 
-    /// Lets a mutator take effect here.
+    /// Applies the mutator `op` to the current configuration.
     fn take(&mut self, op: u32) {
         let action = self.plan.actions[op as usize];
         let Some(value) = action.apply(self.value) else { return };
         let (slots, place) = (self.plan.widths.slots, self.plan.places[op as usize]);
         if !self.plan.is_crashed(op) {
             let (word, bit) = bit(place);
-            self.here[word] |= bit;
-            self.here[slots + word] |= bit;
+            self.current[word] |= bit;
+            self.current[slots + word] |= bit;
         } else if self.crashed == Crashed::Once {
-            self.plan.kinds[place as usize].counter.increment(&mut self.here[2 * slots..]);
+            self.plan.kinds[place as usize].counter.increment(&mut self.current[2 * slots..]);
         }
         let absorbs = matches!(action, Action::Write(_));
         for word in 0..slots {
             let absorbed = if absorbs { self.window.writes(word) } else { 0 };
-            self.here[word] |= absorbed | self.window.content_with(value, word);
+            self.current[word] |= absorbed | self.window.satisfied_by(value, word);
         }
         self.value = value;
         self.taken.push(Taken { at: self.window.at() as u32, op });

@@ -1,15 +1,15 @@
-//! How many crashed operations of each kind a configuration has used: counters packed into words.
+//! Packed counters for the number of crashed operations of each kind that a configuration has used.
 //!
-//! Every counter has a spare bit above it, which is never set. With it, "no counter is greater" is
-//! one subtraction per word for all counters in it (Lamport, "Multiple byte processing with
-//! full-word instructions", CACM 1975). A counter lives from the first invocation of its kind to
-//! the last return that could need it; then its place is free for another of the same width.
+//! Each counter has a spare bit above it, which is never set. This allows comparing all counters in
+//! a word with one subtraction (Lamport, "Multiple byte processing with full-word instructions",
+//! CACM 1975). A counter lives from the first invocation of its kind to the last return that could
+//! need it. Its bits are then reused for another counter of the same width.
 
 use std::collections::BTreeMap;
 
 use super::WORD;
 
-/// Where a counter is.
+/// The location of a counter within an array of words.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counter {
     word: u32,
@@ -22,41 +22,41 @@ impl Counter {
         ((1 << self.width) - 1) << self.shift
     }
 
-    /// Sets all its bits.
+    /// Sets all bits of the counter.
     pub(super) fn mark(self, words: &mut [u64]) {
         words[self.word as usize] |= self.mask();
     }
 
-    /// The count.
+    /// Returns the counter's value.
     pub(super) fn get(self, words: &[u64]) -> u32 {
         ((words[self.word as usize] & self.mask()) >> self.shift) as u32
     }
 
-    /// One more.
+    /// Adds one to the counter.
     pub(super) fn increment(self, words: &mut [u64]) {
         words[self.word as usize] += 1 << self.shift;
     }
 
-    /// None.
+    /// Resets the counter to zero.
     pub(super) fn clear(self, words: &mut [u64]) {
         words[self.word as usize] &= !self.mask();
     }
 }
 
-/// Gives counters their places.
+/// Allocator for the locations of counters.
 #[derive(Debug, Default)]
 pub(super) struct Layout {
     free: BTreeMap<u8, Vec<Counter>>,
     /// The spare bits of each word.
     spare: Vec<u64>,
-    /// How many bits of the last word are taken.
+    /// Number of bits allocated in the last word.
     taken: usize,
 }
 
 impl Layout {
-    /// A place for a counter up to `most`.
-    pub(super) fn allocate(&mut self, most: u32) -> Counter {
-        let width = (u32::BITS - most.leading_zeros()) as u8;
+    /// Allocates a counter that can count up to `max`.
+    pub(super) fn allocate(&mut self, max: u32) -> Counter {
+        let width = (u32::BITS - max.leading_zeros()) as u8;
         if let Some(counter) = self.free.get_mut(&width).and_then(Vec::pop) {
             return counter;
         }
@@ -71,26 +71,26 @@ impl Layout {
         counter
     }
 
-    /// The place is used no more; its counter is clear.
+    /// Makes a counter's location available for reuse. The counter must be zero.
     pub(super) fn release(&mut self, counter: Counter) {
         self.free.entry(counter.width).or_default().push(counter);
     }
 
-    /// The spare bits of each word.
+    /// Returns the spare bits of each word.
     pub(super) fn into_spare_bits(self) -> Vec<u64> {
         self.spare
     }
 }
 
-/// Whether no counter of the first is greater than that of the second.
+/// Returns `true` if no counter in `fewer` exceeds the corresponding counter in `more`.
 pub(super) fn is_within(fewer: &[u64], more: &[u64], spare: &[u64]) -> bool {
     let mut words = fewer.iter().zip(more).zip(spare);
     words.all(|((fewer, more), spare)| ((more | spare) - fewer) & spare == *spare)
 }
 
-/// All bits of those counters in a word that are not 0.
+/// Returns a mask with all bits of the non-zero counters in `word`.
 pub(super) fn nonzero(word: u64, spare: u64) -> u64 {
-    // To take 1 from each costs those that are 0 their spare bit.
+    // Subtracting 1 from every counter clears the spare bit of those that are 0.
     let mut left = (word | spare).wrapping_sub(spare << 1 | 1) & spare;
     let mut bits = 0;
     while left != 0 {
@@ -110,8 +110,8 @@ mod tests {
     #[test]
     fn counters_compare_one_by_one() {
         let mut layout = Layout::default();
-        let most = [1, 3, 1_000, u32::MAX, 7, 1];
-        let counters = most.map(|most| layout.allocate(most));
+        let maximum = [1, 3, 1_000, u32::MAX, 7, 1];
+        let counters = maximum.map(|maximum| layout.allocate(maximum));
         let spare = layout.into_spare_bits();
         let words = |counts: [u32; 6]| {
             let mut words = vec![0; spare.len()];
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_used_again() {
+    fn released_counters_are_reused() {
         let mut layout = Layout::default();
         let first = layout.allocate(1);
         assert_ne!(layout.allocate(1), first);

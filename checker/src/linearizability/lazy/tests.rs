@@ -1,5 +1,5 @@
-//! The engine against the definition, also with too little patience, so that searches are interrupted
-//! and parts of small histories are looked at by themselves.
+//! Tests the engine against the definition of linearizability. Some cases pause the search very
+//! early, so that suffix searches run even on small histories.
 
 use rand::{Rng, RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
@@ -7,7 +7,7 @@ use rustc_hash::FxHashSet;
 
 use super::plan::Plan;
 use super::search::{Crashed, Progress};
-use super::settle::{Patience, search_suffix, settle};
+use super::solve::{Tuning, search_suffix, solve};
 use crate::history::{NEVER, OpId, ValueId};
 use crate::linearizability::{Budget, Limit, Outcome, brute};
 use crate::model::{Call, CasRegister, RegisterOperation};
@@ -17,12 +17,12 @@ use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 type Calls = Vec<Call<RegisterOperation>>;
 
-/// Random histories.
+/// Number of random histories.
 const CASES: u64 = cases(100_000);
 
 const START: ValueId = ValueId(0);
 
-/// The register, from its definition.
+/// Reference implementation of a register.
 fn step(state: ValueId, operation: RegisterOperation) -> Option<ValueId> {
     match operation {
         Read(value) => (state == value).then_some(value),
@@ -33,8 +33,8 @@ fn step(state: ValueId, operation: RegisterOperation) -> Option<ValueId> {
     }
 }
 
-/// Whether one legal order explains the operations: each subset that took effect is looked at
-/// once per value.
+/// Returns `true` if `calls` is linearizable, by visiting each pair of linearized subset and value
+/// once.
 fn linearizable(calls: &[Call<RegisterOperation>]) -> bool {
     let completed = (0..calls.len()).filter(|&index| calls[index].ret != NEVER);
     let goal: u32 = completed.map(|index| 1 << index).sum();
@@ -56,30 +56,30 @@ fn linearizable(calls: &[Call<RegisterOperation>]) -> bool {
     false
 }
 
-/// The first return at which no order is left.
+/// Returns the first operation whose return no valid order gets past.
 fn first_bad(calls: &Calls) -> Option<u32> {
     let mut returns: Vec<u32> = (0..calls.len() as u32).collect();
     returns.retain(|&index| calls[index as usize].ret != NEVER);
     returns.sort_unstable_by_key(|&index| calls[index as usize].ret);
     returns.into_iter().find(|&index| {
         let rank = calls[index as usize].ret;
-        let begun = calls.iter().filter(|call| call.call < rank);
-        let cut =
-            begun.map(|call| Call { ret: if call.ret > rank { NEVER } else { call.ret }, ..*call });
+        let invoked = calls.iter().filter(|call| call.call < rank);
+        let cut = invoked
+            .map(|call| Call { ret: if call.ret > rank { NEVER } else { call.ret }, ..*call });
         !linearizable(&cut.collect::<Calls>())
     })
 }
 
-/// Whether the order is one of the operations that the definition accepts.
+/// Verifies that `order` is a linearization of `calls`.
 fn replay(calls: &Calls, order: &[u32]) -> Result<(), String> {
     let (mut state, mut latest, mut seen) = (START, 0, vec![false; calls.len()]);
     for &index in order {
         let call = &calls[index as usize];
         if std::mem::replace(&mut seen[index as usize], true) {
-            return Err(format!("{index} stands twice"));
+            return Err(format!("{index} appears twice"));
         }
         if call.ret < latest {
-            return Err(format!("{index} stands too late"));
+            return Err(format!("{index} violates real-time order"));
         }
         latest = latest.max(call.call);
         state = step(state, call.operation).ok_or(format!("{index} is illegal at {state:?}"))?;
@@ -88,18 +88,20 @@ fn replay(calls: &Calls, order: &[u32]) -> Result<(), String> {
     missing.map_or(Ok(()), |index| Err(format!("{index} is missing")))
 }
 
-/// How a history is drawn.
+/// Parameters for generating a random history.
 #[derive(Clone, Copy, Debug)]
 struct Shape {
     operations: usize,
     values: u32,
-    /// Of ten operations: reads, writes, failed compare-and-sets; the others are compare-and-sets.
+    /// Number of reads, writes and failed compare-and-sets per ten operations. The rest are
+    /// successful compare-and-sets.
     reads: u32,
     writes: u32,
     mismatches: u32,
-    /// Of a hundred operations, how many never return.
+    /// Percentage of operations that never return.
     crashed: u32,
-    /// How far apart the ends of an operation are, in events.
+    /// Size of the blocks in which events are shuffled, which bounds how long an operation is
+    /// pending.
     reach: usize,
 }
 
@@ -116,8 +118,9 @@ fn operation(shape: Shape, rng: &mut impl Rng) -> RegisterOperation {
     }
 }
 
-/// Operations with random ends, some with the results that a register would have given.
-fn draw(shape: Shape, rng: &mut ChaCha8Rng) -> Calls {
+/// Generates operations with random intervals. In most histories, the results come from a simulated
+/// register.
+fn random_history(shape: Shape, rng: &mut ChaCha8Rng) -> Calls {
     let mut ends: Vec<usize> = (0..2 * shape.operations).collect();
     for window in ends.chunks_mut(shape.reach) {
         window.shuffle(rng);
@@ -132,8 +135,8 @@ fn draw(shape: Shape, rng: &mut ChaCha8Rng) -> Calls {
         })
         .collect();
     calls.sort_unstable_by_key(|call| call.call);
-    let truthful = rng.random_bool(0.7);
-    if truthful {
+    let is_simulated = rng.random_bool(0.7);
+    if is_simulated {
         simulate(&mut calls, rng);
     }
     for call in &mut calls {
@@ -141,7 +144,7 @@ fn draw(shape: Shape, rng: &mut ChaCha8Rng) -> Calls {
             call.ret = NEVER;
         }
     }
-    if truthful && rng.random_bool(0.6) {
+    if is_simulated && rng.random_bool(0.6) {
         let index = rng.random_range(0..calls.len());
         calls[index].operation = operation(shape, rng);
     }
@@ -151,7 +154,7 @@ fn draw(shape: Shape, rng: &mut ChaCha8Rng) -> Calls {
     calls
 }
 
-/// Gives reads and compare-and-sets the results of one register.
+/// Sets the results of reads and compare-and-sets by simulating a register.
 fn simulate(calls: &mut Calls, rng: &mut ChaCha8Rng) {
     let mut points: Vec<(u32, usize)> = (0..calls.len())
         .map(|index| (rng.random_range(calls[index].call * 4..calls[index].ret * 4), index))
@@ -173,8 +176,8 @@ fn simulate(calls: &mut Calls, rng: &mut ChaCha8Rng) {
     }
 }
 
-/// One line per operation.
-fn shown(calls: &Calls) -> String {
+/// Formats `calls` with one line per operation.
+fn format_calls(calls: &Calls) -> String {
     let line = |call: &Call<RegisterOperation>| {
         let ret = if call.ret == NEVER { "…".to_owned() } else { call.ret.to_string() };
         format!("\n  [{}, {ret}] {:?}", call.call, call.operation)
@@ -182,17 +185,17 @@ fn shown(calls: &Calls) -> String {
     calls.iter().map(line).collect()
 }
 
-fn judge(calls: &Calls, patience: Patience, context: &str) -> bool {
+fn check_against_oracle(calls: &Calls, tuning: Tuning, context: &str) -> bool {
     let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
-    match settle(&plan(calls), patience, &budget).expect("in budget") {
+    match solve(&plan(calls), tuning, &budget).expect("in budget") {
         Outcome::Linearizable(order) => {
-            replay(calls, &order).unwrap_or_else(|wrong| {
-                panic!("{context}: {wrong}: {order:?} of {}", shown(calls))
+            replay(calls, &order).unwrap_or_else(|error| {
+                panic!("{context}: {error}: {order:?} of {}", format_calls(calls))
             });
             true
         }
         Outcome::Violation { stuck, .. } => {
-            assert_eq!(Some(stuck), first_bad(calls), "{context}: {}", shown(calls));
+            assert_eq!(Some(stuck), first_bad(calls), "{context}: {}", format_calls(calls));
             false
         }
         Outcome::Exhausted { resource, .. } => panic!("{context}: {resource}"),
@@ -220,13 +223,13 @@ fn the_search_agrees_with_the_definition() {
     for seed in 0..CASES {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let shape = shape(&mut rng);
-        let calls = draw(shape, &mut rng);
-        let patience = match rng.random_bool(0.5) {
-            true => Patience::default(),
-            false => Patience { steps: seed % 2, reach: rng.random_range(1..4) },
+        let calls = random_history(shape, &mut rng);
+        let tuning = match rng.random_bool(0.5) {
+            true => Tuning::default(),
+            false => Tuning { steps: seed % 2, reach: rng.random_range(1..4) },
         };
-        let context = format!("seed {seed} of {shape:?} with {patience:?}");
-        valid += u64::from(judge(&calls, patience, &context));
+        let context = format!("seed {seed} of {shape:?} with {tuning:?}");
+        valid += u64::from(check_against_oracle(&calls, tuning, &context));
     }
     assert!(valid > CASES / 10 && valid < CASES - CASES / 10, "one-sided: {valid} of {CASES}");
 }
@@ -242,7 +245,7 @@ fn a_suffix_refutes_only_what_the_definition_refutes() {
     for seed in 0..CASES / 2 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let shape = Shape { operations: rng.random_range(5..=11), crashed: 30, ..shape(&mut rng) };
-        let calls = draw(Shape { reach: rng.random_range(2..=8), ..shape }, &mut rng);
+        let calls = random_history(Shape { reach: rng.random_range(2..=8), ..shape }, &mut rng);
         let plan = plan(&calls);
         if plan.kinds.is_empty() {
             continue;
@@ -253,17 +256,17 @@ fn a_suffix_refutes_only_what_the_definition_refutes() {
             let refutes = |crashed| {
                 let found =
                     search_suffix(&plan, from, NEVER, crashed, 1 << 40, &Budget::unlimited());
-                let (progress, broken) = found.expect("in budget");
-                let refutes = progress == Progress::Nothing;
+                let (progress, upper) = found.expect("in budget");
+                let refutes = progress == Progress::Refuted;
                 assert!(
-                    !refutes || first_bad <= broken && oracle != Some(true),
+                    !refutes || first_bad <= upper && oracle != Some(true),
                     "seed {seed}, {crashed:?} from event {from}: {}",
-                    shown(&calls)
+                    format_calls(&calls)
                 );
                 refutes
             };
             let (repeatedly, once) = (refutes(Crashed::Repeatedly), refutes(Crashed::Once));
-            assert!(once || !repeatedly, "seed {seed} from event {from}: {}", shown(&calls));
+            assert!(once || !repeatedly, "seed {seed} from event {from}: {}", format_calls(&calls));
             refuted += u64::from(repeatedly);
             only_by_counting += u64::from(once && !repeatedly);
         }

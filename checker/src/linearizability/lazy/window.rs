@@ -1,26 +1,26 @@
-//! The operations pending at one place of the line, by what they do.
+//! The operations that are pending at one timeline position, indexed by action and value.
 
 use super::action::Action;
-use super::plan::{Ahead, Event, Plan};
+use super::plan::{Event, Lookahead, Plan};
 use super::{WORD, bit};
 
-/// Slots of completed operations on one value.
+/// Slots of the pending, non-crashed operations on one value.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pending {
-    /// Reads of it.
+    /// Reads of the value.
     pub(super) reads: u64,
-    /// Compare-and-sets that found something else.
+    /// Compare-and-sets that expected the value and failed.
     pub(super) mismatches: u64,
-    /// Writes of it.
+    /// Writes of the value.
     pub(super) writes: u64,
-    /// Compare-and-sets that expect it.
+    /// Successful compare-and-sets that expect the value.
     pub(super) cas: u64,
-    /// Mutators that leave it.
+    /// Mutators that write the value.
     pub(super) sources: u64,
 }
 
-/// What is pending at a place. It moves along the line both ways, so that a search that goes back
-/// needs no copy.
+/// The operations that are pending at one timeline position. It can move in both directions, so
+/// backtracking needs no copies.
 #[derive(Debug)]
 pub(super) struct Window {
     at: usize,
@@ -28,13 +28,13 @@ pub(super) struct Window {
     owners: Vec<u32>,
     pending: Vec<u64>,
     by_value: Vec<Pending>,
-    /// All writes, all mismatches.
+    /// Slots of all pending writes, and of all pending failed compare-and-sets.
     writes: Vec<u64>,
     mismatches: Vec<u64>,
-    /// How many crashed operations of each kind have begun; 0 when they are needed no more.
-    begun: Vec<u32>,
-    /// What is to come of each value.
-    ahead: Vec<Ahead>,
+    /// Number of invoked crashed operations of each kind, or 0 once the kind is retired.
+    invoked: Vec<u32>,
+    /// The current lookahead of each value.
+    ahead: Vec<Lookahead>,
     next_mismatch: u32,
 }
 
@@ -49,113 +49,114 @@ impl Window {
             by_value: vec![Pending::default(); plan.values.len() * words],
             writes: vec![0; words],
             mismatches: vec![0; words],
-            begun: vec![0; plan.kinds.len()],
-            ahead: plan.outlook.clone(),
+            invoked: vec![0; plan.kinds.len()],
+            ahead: plan.initial_lookahead.clone(),
             next_mismatch: plan.mismatch,
         }
     }
 
-    /// How many bytes a window takes, for what grows with the number of values.
+    /// Returns the size in bytes of the window's per-value tables.
     pub(super) fn size(plan: &Plan) -> usize {
-        let value = size_of::<Ahead>() + plan.widths.slots * size_of::<Pending>();
+        let value = size_of::<Lookahead>() + plan.widths.slots * size_of::<Pending>();
         plan.values.len() * value
     }
 
-    /// The place: everything before it has happened.
+    /// Returns the current position. All earlier events have been applied.
     pub(super) fn at(&self) -> usize {
         self.at
     }
 
-    /// The operation in a slot in use.
+    /// Returns the operation that occupies `slot`.
     pub(super) fn owner(&self, slot: u32) -> u32 {
         self.owners[slot as usize]
     }
 
-    /// The slots in use, in one word.
+    /// Returns one word of the set of occupied slots.
     pub(super) fn pending(&self, word: usize) -> u64 {
         self.pending[word]
     }
 
-    /// The pending operations on a value, in one word of the slots.
+    /// Returns one word of the sets of pending operations on `value`.
     pub(super) fn of(&self, value: u32, word: usize) -> Pending {
         self.by_value[value as usize * self.words + word]
     }
 
-    /// The pending writes, in one word of the slots.
+    /// Returns one word of the set of pending writes.
     pub(super) fn writes(&self, word: usize) -> u64 {
         self.writes[word]
     }
 
-    /// The pending compare-and-sets that failed, in one word of the slots.
+    /// Returns one word of the set of pending failed compare-and-sets.
     pub(super) fn mismatches(&self, word: usize) -> u64 {
         self.mismatches[word]
     }
 
-    /// The pending operations that a value leaves nothing to do, in one word of the slots.
-    pub(super) fn content_with(&self, value: u32, word: usize) -> u64 {
-        let here = self.of(value, word);
-        here.reads | here.writes | self.mismatches[word] & !here.mismatches
+    /// Returns one word of the set of pending operations that `value` satisfies.
+    pub(super) fn satisfied_by(&self, value: u32, word: usize) -> u64 {
+        let current = self.of(value, word);
+        current.reads | current.writes | self.mismatches[word] & !current.mismatches
     }
 
-    /// How many crashed operations of a kind have begun and may still be needed.
-    pub(super) fn begun(&self, kind: u32) -> u32 {
-        self.begun[kind as usize]
+    /// Returns the number of crashed operations of `kind` that have been invoked and may still be
+    /// needed.
+    pub(super) fn invoked(&self, kind: u32) -> u32 {
+        self.invoked[kind as usize]
     }
 
-    /// What is to come of a value.
-    pub(super) fn ahead(&self, value: u32) -> Ahead {
+    /// Returns the current lookahead of `value`.
+    pub(super) fn ahead(&self, value: u32) -> Lookahead {
         self.ahead[value as usize]
     }
 
-    /// When the next compare-and-set begins that fails.
+    /// Returns the rank of the next invocation of a failed compare-and-set.
     pub(super) fn next_mismatch(&self) -> u32 {
         self.next_mismatch
     }
 
-    /// Passes the next event.
+    /// Advances past the next event.
     pub(super) fn forward(&mut self, plan: &Plan) {
         match plan.events[self.at] {
             Event::Call(op) => {
-                self.flip(op, plan);
-                self.leave_behind(op, plan);
+                self.toggle_pending(op, plan);
+                self.advance_lookahead(op, plan);
             }
-            Event::Return(op) => self.flip(op, plan),
+            Event::Return(op) => self.toggle_pending(op, plan),
             Event::Crash(kind) => {
-                let begun = &mut self.begun[kind as usize];
-                let op = plan.kinds[kind as usize].members[*begun as usize];
-                *begun += 1;
-                self.leave_behind(op, plan);
+                let invoked = &mut self.invoked[kind as usize];
+                let op = plan.kinds[kind as usize].members[*invoked as usize];
+                *invoked += 1;
+                self.advance_lookahead(op, plan);
             }
-            Event::Retire(kind) => self.begun[kind as usize] = 0,
+            Event::Retire(kind) => self.invoked[kind as usize] = 0,
         }
         self.at += 1;
     }
 
-    /// Goes back to an earlier place.
+    /// Moves back to the earlier position `at`.
     pub(super) fn rewind(&mut self, at: usize, plan: &Plan) {
         while self.at > at {
             self.at -= 1;
             match plan.events[self.at] {
                 Event::Call(op) => {
-                    self.flip(op, plan);
-                    self.look_forward_to(op, plan);
+                    self.toggle_pending(op, plan);
+                    self.rewind_lookahead(op, plan);
                 }
-                Event::Return(op) => self.flip(op, plan),
+                Event::Return(op) => self.toggle_pending(op, plan),
                 Event::Crash(kind) => {
-                    let begun = &mut self.begun[kind as usize];
-                    *begun -= 1;
-                    let op = plan.kinds[kind as usize].members[*begun as usize];
-                    self.look_forward_to(op, plan);
+                    let invoked = &mut self.invoked[kind as usize];
+                    *invoked -= 1;
+                    let op = plan.kinds[kind as usize].members[*invoked as usize];
+                    self.rewind_lookahead(op, plan);
                 }
                 Event::Retire(kind) => {
-                    self.begun[kind as usize] = plan.kinds[kind as usize].members.len() as u32;
+                    self.invoked[kind as usize] = plan.kinds[kind as usize].members.len() as u32;
                 }
             }
         }
     }
 
-    /// An operation that was ahead has begun.
-    fn leave_behind(&mut self, op: u32, plan: &Plan) {
+    /// Updates the lookahead when `op` is invoked.
+    fn advance_lookahead(&mut self, op: u32, plan: &Plan) {
         let (action, then) = (plan.actions[op as usize], plan.ahead[op as usize]);
         if let Some(value) = action.needs() {
             let ahead = &mut self.ahead[value as usize];
@@ -169,12 +170,12 @@ impl Window {
         }
     }
 
-    /// It is ahead again.
-    fn look_forward_to(&mut self, op: u32, plan: &Plan) {
+    /// Restores the lookahead when the invocation of `op` is undone.
+    fn rewind_lookahead(&mut self, op: u32, plan: &Plan) {
         let (action, call) = (plan.actions[op as usize], plan.calls[op as usize]);
         if let Some(value) = action.needs() {
             let ahead = &mut self.ahead[value as usize];
-            // A crashed operation returns at no rank, and so changes nothing here.
+            // A crashed operation returns at `NEVER`, so it does not change the minimum.
             ahead.need = ahead.need.min(plan.returns[op as usize]);
             ahead.observer = call;
         }
@@ -186,8 +187,8 @@ impl Window {
         }
     }
 
-    /// Lets an operation in or out.
-    fn flip(&mut self, op: u32, plan: &Plan) {
+    /// Toggles whether `op` is pending.
+    fn toggle_pending(&mut self, op: u32, plan: &Plan) {
         let (word, bit) = bit(plan.places[op as usize]);
         let words = self.words;
         let value = |value: u32| value as usize * words + word;

@@ -1,34 +1,35 @@
-//! Clusters of operations on one value, and their chains.
+//! Clusters (all operations on one value), and chains of clusters.
 
 use rustc_hash::FxHashMap;
 
 use super::slots::START;
-use super::sweep::{Line, Zone};
-use super::{Contradiction, Flaw};
+use super::sweep::{Zone, ZoneTimeline};
+use super::{Contradiction, ZoneError};
 use crate::history::NEVER;
 use crate::linearizability::budget::Meter;
 
-/// No value: that of the start is never made.
+/// Sentinel for no value. It can share the initial value's slot, because no operation writes that
+/// value.
 const NONE: u32 = START;
 
-/// The operations that found or made one value.
+/// The operations that wrote or observed one value.
 #[derive(Clone, Copy, Debug)]
 struct Cluster {
-    /// The first completion and the last invocation; in the head of a chain, in the end those of
-    /// all the chain. Once the chain has its place in the order, the place of the maker and that
-    /// of the next operation that found the value.
+    /// The first completion and the last invocation. After joining, the head of a chain holds those
+    /// of the whole chain. Once the chain is placed in the order, this holds the positions of the
+    /// writer and of the next reader instead.
     ends: [u32; 2],
-    /// How many operations, and how the value was made.
+    /// The number of operations in the low bits, and flags in the high bits.
     members: u32,
 }
 
 impl Cluster {
     const EMPTY: Cluster = Cluster { ends: [NEVER, 0], members: 0 };
-    /// It has a maker.
-    const MADE: u32 = 1 << 31;
-    /// Its maker found another value.
+    /// Flag: the value has a writer.
+    const HAS_WRITER: u32 = 1 << 31;
+    /// Flag: the writer replaced a specific other value.
     const LINKED: u32 = 1 << 30;
-    /// It is part of a chain.
+    /// Flag: the cluster has been joined to a chain.
     const JOINED: u32 = 1 << 29;
     const COUNT: u32 = Self::JOINED - 1;
 
@@ -41,107 +42,115 @@ impl Cluster {
     }
 }
 
-/// The clusters of all values, by slot. Operations come by invocation; those of unknown outcome
-/// complete [`NEVER`].
+/// The clusters of all values, by slot. Operations must be added in invocation order. Indeterminate
+/// ones complete at [`NEVER`].
 #[derive(Debug)]
 pub(super) struct Clusters {
     table: Vec<Cluster>,
-    /// The value that was made from each value; empty if none ever was.
+    /// For each value, the value that replaced it. Empty if no values are linked.
     next: Vec<u32>,
-    /// What operations of unknown outcome may have found, by what they may have made.
-    in_doubt: FxHashMap<u32, u32>,
-    /// A value that was found and replaced twice.
+    /// For each indeterminate compare-and-set, the value that it expects, keyed by the value that
+    /// it writes.
+    indeterminate: FxHashMap<u32, u32>,
+    /// A value that two operations both claim to have replaced.
     replaced_twice: Option<u32>,
-    /// Everything is told as it stood then.
+    /// The rank up to which the history is considered.
     horizon: u32,
 }
 
 impl Clusters {
-    /// No operations yet on so many values.
-    pub(super) fn new(slots: usize, horizon: u32, meter: &mut Meter<'_>) -> Result<Self, Flaw> {
-        meter.draw(slots * size_of::<Cluster>())?;
+    /// Creates empty clusters for `slots` values.
+    pub(super) fn new(
+        slots: usize,
+        horizon: u32,
+        meter: &mut Meter<'_>,
+    ) -> Result<Self, ZoneError> {
+        meter.reserve(slots * size_of::<Cluster>())?;
         Ok(Clusters {
             table: vec![Cluster::EMPTY; slots],
             next: Vec::new(),
-            in_doubt: FxHashMap::default(),
+            indeterminate: FxHashMap::default(),
             replaced_twice: None,
             horizon,
         })
     }
 
-    /// An operation made a value, or a completed one found it.
+    /// Records an operation that wrote the value in `slot`, or a completed operation that observed
+    /// it.
     #[inline]
-    pub(super) fn touch(
+    pub(super) fn record(
         &mut self,
         slot: usize,
-        made: bool,
+        is_write: bool,
         call: u32,
         ret: u32,
-    ) -> Result<(), Flaw> {
+    ) -> Result<(), ZoneError> {
         let cluster = &mut self.table[slot];
         let [first, _] = cluster.ends;
-        // Somebody else made it, or somebody found it who was done before anybody began to.
-        let is_odd = cluster.has(Cluster::MADE) | (first < call) | (slot == START as usize);
-        if made & is_odd {
-            return Err(self.misfit(slot));
+        // A write is invalid if the value has another writer or is the initial one, or if a reader
+        // completed before the write was invoked.
+        let is_invalid =
+            cluster.has(Cluster::HAS_WRITER) | (first < call) | (slot == START as usize);
+        if is_write & is_invalid {
+            return Err(self.invalid_write(slot));
         }
         cluster.ends = [first.min(ret), call];
-        cluster.members = (cluster.members + 1) | (u32::from(made) << 31);
+        cluster.members = (cluster.members + 1) | (u32::from(is_write) << 31);
         Ok(())
     }
 
-    /// What is wrong with another maker of a value.
+    /// Returns the error for a write that [`Self::record`] rejected.
     #[cold]
-    fn misfit(&self, slot: usize) -> Flaw {
+    fn invalid_write(&self, slot: usize) -> ZoneError {
         let cluster = self.table[slot];
-        if slot == START as usize || cluster.has(Cluster::MADE) {
-            return Flaw::Unsuitable;
+        if slot == START as usize || cluster.has(Cluster::HAS_WRITER) {
+            return ZoneError::Unsupported;
         }
-        Flaw::Contradiction(Contradiction { clusters: [slot as u32; 2], by: cluster.ends[0] })
+        ZoneError::Contradiction(Contradiction { clusters: [slot as u32; 2], by: cluster.ends[0] })
     }
 
-    /// An operation found one value and made another.
+    /// Records an operation that replaced the value `observed` with the value `written`.
     pub(super) fn replace(
         &mut self,
-        [found, made]: [usize; 2],
+        [observed, written]: [usize; 2],
         call: u32,
         ret: u32,
         meter: &mut Meter<'_>,
-    ) -> Result<(), Flaw> {
-        self.touch(made, true, call, ret)?;
+    ) -> Result<(), ZoneError> {
+        self.record(written, true, call, ret)?;
         if ret == NEVER {
             // Two numbers and a control byte, at the average load.
-            meter.draw(2 * size_of::<[u32; 2]>())?;
-            self.table[made].members |= Cluster::LINKED;
-            self.in_doubt.insert(made as u32, found as u32);
+            meter.reserve(2 * size_of::<[u32; 2]>())?;
+            self.table[written].members |= Cluster::LINKED;
+            self.indeterminate.insert(written as u32, observed as u32);
             return Ok(());
         }
-        self.link([found as u32, made as u32], meter)
+        self.link([observed as u32, written as u32], meter)
     }
 
-    /// The maker of one value found the other one; somebody saw that it did.
+    /// Records that the write of `written` is known to directly follow the value `observed`.
     pub(super) fn link(
         &mut self,
-        [found, made]: [u32; 2],
+        [observed, written]: [u32; 2],
         meter: &mut Meter<'_>,
-    ) -> Result<(), Flaw> {
+    ) -> Result<(), ZoneError> {
         if self.next.is_empty() {
-            meter.draw(self.table.len() * size_of::<u32>())?;
+            meter.reserve(self.table.len() * size_of::<u32>())?;
             self.next = vec![NONE; self.table.len()];
         }
-        let next = &mut self.next[found as usize];
+        let next = &mut self.next[observed as usize];
         if *next != NONE {
-            self.replaced_twice = Some(found);
+            self.replaced_twice = Some(observed);
         }
-        *next = made;
-        self.table[made as usize].members |= Cluster::LINKED;
+        *next = written;
+        self.table[written as usize].members |= Cluster::LINKED;
         Ok(())
     }
 
-    /// Whether the value has a maker of whom nobody said yet what it found.
-    pub(super) fn is_free(&self, slot: u32) -> bool {
+    /// Returns `true` if the value has a writer that is not linked to a predecessor yet.
+    pub(super) fn is_unlinked(&self, slot: u32) -> bool {
         let cluster = self.table[slot as usize];
-        cluster.has(Cluster::MADE) && !cluster.has(Cluster::LINKED)
+        cluster.has(Cluster::HAS_WRITER) && !cluster.has(Cluster::LINKED)
     }
 
     #[inline]
@@ -149,60 +158,65 @@ impl Clusters {
         self.next.get(slot as usize).copied().unwrap_or(NONE)
     }
 
-    /// Whether the value must have been there.
+    /// Returns `true` if the value must have been the state at some point.
     #[inline]
     fn is_needed(&self, slot: u32) -> bool {
         self.table[slot as usize].ends[0] != NEVER || self.next(slot) != NONE
     }
 
-    fn contradiction(&self, one: u32, other: u32) -> Flaw {
-        Flaw::Contradiction(Contradiction { clusters: [one, other], by: self.horizon })
+    fn contradiction(&self, one: u32, other: u32) -> ZoneError {
+        ZoneError::Contradiction(Contradiction { clusters: [one, other], by: self.horizon })
     }
 
-    /// Joins clusters to chains and puts those on a line of these ranks, unless one of them
-    /// contradicts itself.
-    pub(super) fn join(&mut self, ranks: [u32; 2], meter: &mut Meter<'_>) -> Result<Line, Flaw> {
-        self.apply_in_doubt(meter)?;
-        let mut line = Line::new(ranks, self.table.len(), meter)?;
+    /// Joins clusters into chains, and puts the chains on a timeline that spans `ranks`. Fails if a
+    /// chain contradicts itself.
+    pub(super) fn join(
+        &mut self,
+        ranks: [u32; 2],
+        meter: &mut Meter<'_>,
+    ) -> Result<ZoneTimeline, ZoneError> {
+        self.apply_indeterminate(meter)?;
+        let mut timeline = ZoneTimeline::new(ranks, self.table.len(), meter)?;
         let mut earliest = (NEVER, NONE);
         for slot in START + 1..self.table.len() as u32 {
             let cluster = self.table[slot as usize];
             if !self.is_needed(slot) || cluster.has(Cluster::LINKED) {
                 continue;
             }
-            if !cluster.has(Cluster::MADE) {
+            if !cluster.has(Cluster::HAS_WRITER) {
                 return Err(self.contradiction(slot, slot));
             }
             self.join_chain(slot)?;
             let zone = self.zone(slot);
             earliest = earliest.min((zone.first, slot));
-            line.put(slot, zone);
+            timeline.put(slot, zone);
         }
         self.join_chain(START)?;
-        // The chain of the initial value comes first whenever it completes.
+        // The chain of the initial value always comes first, so no other chain may have to precede
+        // it.
         if earliest.0 < self.zone(START).last {
             return Err(self.contradiction(START, earliest.1));
         }
-        self.find_unjoined()?;
-        Ok(line)
+        self.reject_cycles()?;
+        Ok(timeline)
     }
 
-    /// Lets those operations of unknown outcome take effect that somebody needs.
-    fn apply_in_doubt(&mut self, meter: &mut Meter<'_>) -> Result<(), Flaw> {
-        let needed = self.in_doubt.keys().copied().filter(|&made| self.is_needed(made));
+    /// Applies the indeterminate operations whose values are needed.
+    fn apply_indeterminate(&mut self, meter: &mut Meter<'_>) -> Result<(), ZoneError> {
+        let needed = self.indeterminate.keys().copied().filter(|&written| self.is_needed(written));
         let mut needed: Vec<u32> = needed.collect();
-        while let Some(made) = needed.pop() {
-            if let Some(found) = self.in_doubt.remove(&made) {
-                self.link([found, made], meter)?;
-                needed.push(found);
+        while let Some(written) = needed.pop() {
+            if let Some(observed) = self.indeterminate.remove(&written) {
+                self.link([observed, written], meter)?;
+                needed.push(observed);
             }
         }
-        self.replaced_twice.map_or(Ok(()), |found| Err(self.contradiction(found, found)))
+        self.replaced_twice.map_or(Ok(()), |observed| Err(self.contradiction(observed, observed)))
     }
 
-    /// Gives the head of a chain the zone of all of it.
+    /// Extends the zone of `head` to cover its whole chain.
     #[inline]
-    fn join_chain(&mut self, head: u32) -> Result<(), Flaw> {
+    fn join_chain(&mut self, head: u32) -> Result<(), ZoneError> {
         let mut zone = self.zone(head);
         let mut slot = self.next(head);
         while slot != NONE {
@@ -219,8 +233,8 @@ impl Clusters {
         Ok(())
     }
 
-    /// Values that were made from each other in a circle.
-    fn find_unjoined(&self) -> Result<(), Flaw> {
+    /// Fails if values replace each other in a cycle, which no chain reaches.
+    fn reject_cycles(&self) -> Result<(), ZoneError> {
         if self.next.is_empty() {
             return Ok(());
         }
@@ -237,26 +251,26 @@ impl Clusters {
         self.table[slot as usize].zone()
     }
 
-    /// Finds places for all operations in an order, or that there is none.
-    pub(super) fn arrange(mut self, line: Line) -> Result<Arrangement, Flaw> {
+    /// Assigns each cluster its positions in the order. Fails if no valid order exists.
+    pub(super) fn arrange(mut self, timeline: ZoneTimeline) -> Result<Arrangement, ZoneError> {
         let mut place = 0;
-        self.give_places(START, &mut place);
-        let swept = line.sweep(&mut self, Self::zone, |clusters, chain| {
-            clusters.give_places(chain, &mut place);
+        self.assign_positions(START, &mut place);
+        let swept = timeline.sweep(&mut self, Self::zone, |clusters, chain| {
+            clusters.assign_positions(chain, &mut place);
         });
-        // The line is not needed any more, and has room for the order.
+        // Reuse the timeline's allocation for the order.
         let mut order = swept.map_err(|[one, other]| self.contradiction(one, other))?;
         order.resize(place as usize, 0);
         Ok(Arrangement { clusters: self, order })
     }
 
-    /// Gives the clusters of a chain the next places.
+    /// Assigns consecutive positions to the clusters of the chain that starts at `head`.
     #[inline]
-    fn give_places(&mut self, head: u32, place: &mut u32) {
+    fn assign_positions(&mut self, head: u32, place: &mut u32) {
         let mut slot = head;
         loop {
             let cluster = &mut self.table[slot as usize];
-            cluster.ends = [*place, *place + u32::from(cluster.has(Cluster::MADE))];
+            cluster.ends = [*place, *place + u32::from(cluster.has(Cluster::HAS_WRITER))];
             *place += cluster.members & Cluster::COUNT;
             slot = self.next(slot);
             if slot == NONE {
@@ -265,13 +279,14 @@ impl Clusters {
         }
     }
 
-    /// The values that can be there in the end, where there is an order: the last ones of the
-    /// chains that can come last, and what operations of unknown outcome can make of them or of
-    /// anything.
+    /// Returns the possible final values of a linearizable history: the last value of each chain
+    /// that can come last, and the values that indeterminate operations can write afterwards.
     pub(super) fn ends(&self) -> Vec<u32> {
-        let made = START + 1..self.table.len() as u32;
-        let heads = || made.clone().filter(|&slot| !self.table[slot as usize].has(Cluster::LINKED));
-        // A chain can come last if no operation of another began after its first completion.
+        let written = START + 1..self.table.len() as u32;
+        let heads =
+            || written.clone().filter(|&slot| !self.table[slot as usize].has(Cluster::LINKED));
+        // A chain can come last if no operation of another chain was invoked after its first
+        // completion.
         let (mut latest, mut other, mut head_of_latest) = (0, 0, START);
         for head in heads().filter(|&head| self.is_needed(head)) {
             let last = self.zone(head).last;
@@ -282,27 +297,27 @@ impl Clusters {
         }
         let can_be_last = |&head: &u32| match self.is_needed(head) {
             true => self.zone(head).first > if head == head_of_latest { other } else { latest },
-            // What nobody needs may have been made in the end.
-            false => self.table[head as usize].has(Cluster::MADE),
+            // An unobserved indeterminate write may have taken effect last.
+            false => self.table[head as usize].has(Cluster::HAS_WRITER),
         };
         let mut ends: Vec<u32> = heads().filter(can_be_last).map(|head| self.end(head)).collect();
         if head_of_latest == START {
             ends.push(self.end(START));
         }
-        let mut makes: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
-        for (&made, &found) in &self.in_doubt {
-            makes.entry(found).or_default().push(made);
+        let mut successors: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
+        for (&written, &observed) in &self.indeterminate {
+            successors.entry(observed).or_default().push(written);
         }
-        let mut looked_at = 0;
-        while let Some(found) = ends.get(looked_at) {
-            ends.extend(makes.remove(found).unwrap_or_default());
-            looked_at += 1;
+        let mut visited = 0;
+        while let Some(observed) = ends.get(visited) {
+            ends.extend(successors.remove(observed).unwrap_or_default());
+            visited += 1;
         }
         ends.sort_unstable();
         ends
     }
 
-    /// The last value of a chain.
+    /// Returns the last value of the chain that starts at `head`.
     fn end(&self, head: u32) -> u32 {
         let mut slot = head;
         while self.next(slot) != NONE {
@@ -312,7 +327,7 @@ impl Clusters {
     }
 }
 
-/// Clusters with places in the order for their operations.
+/// Clusters whose positions in the order have been assigned.
 #[derive(Debug)]
 pub(super) struct Arrangement {
     clusters: Clusters,
@@ -320,19 +335,19 @@ pub(super) struct Arrangement {
 }
 
 impl Arrangement {
-    /// Puts an operation that made a value, or only found it, into its place. They come by
-    /// invocation.
+    /// Puts a writer or a reader of the value in `slot` at its position. Must be called in
+    /// invocation order.
     #[inline]
-    pub(super) fn place(&mut self, operation: u32, slot: usize, made: bool) {
-        let place = &mut self.clusters.table[slot].ends[usize::from(!made)];
-        // What was made in doubt and nobody needs has no place.
-        if let Some(found) = self.order.get_mut(*place as usize) {
-            *found = operation;
+    pub(super) fn place(&mut self, operation: u32, slot: usize, is_write: bool) {
+        let place = &mut self.clusters.table[slot].ends[usize::from(!is_write)];
+        // An unobserved indeterminate write has no position.
+        if let Some(entry) = self.order.get_mut(*place as usize) {
+            *entry = operation;
             *place += 1;
         }
     }
 
-    /// The order, once all operations are in place.
+    /// Returns the order, after all operations have been placed.
     pub(super) fn order(self) -> Vec<u32> {
         self.order
     }

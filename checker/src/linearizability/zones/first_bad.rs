@@ -1,81 +1,82 @@
-//! The first completion at which no legal order is left.
+//! Finds the first completion that no valid order gets past.
 //!
-//! A history is linearizable only if each prefix of it is, so the first bad completion can be
-//! found by bisection. It mostly takes two steps: the clusters that contradict each other are few
-//! operations, their own first bad completion is found at once, and rarely is there an earlier one
-//! elsewhere.
+//! Every prefix of a linearizable history is linearizable, so binary search finds that completion.
+//! It usually takes two steps: the contradicting clusters have few operations, so their own first
+//! bad completion is found quickly, and an earlier one elsewhere is rare.
 
-use super::{Contradiction, Flaw};
+use super::{Contradiction, ZoneError};
 use crate::linearizability::Outcome;
 
-/// Operations that zones can decide, also as they stood at an earlier instant.
+/// A history that the zones engine can check, as a whole or up to a given rank (the *horizon*).
 pub(super) trait Prefixes: Sized {
     /// A state of the object.
     type State;
 
-    /// An order of all operations.
-    fn order(&self) -> Result<Vec<u32>, Flaw>;
+    /// Returns a valid order of all operations.
+    fn order(&self) -> Result<Vec<u32>, ZoneError>;
 
-    /// Whether there is an order of those begun by the horizon, where what completes after it
-    /// is in doubt.
-    fn judge(&self, horizon: u32) -> Result<(), Flaw>;
+    /// Checks the operations invoked up to `horizon`, treating those that complete later as
+    /// indeterminate.
+    fn check_prefix(&self, horizon: u32) -> Result<(), ZoneError>;
 
-    /// The operations of the clusters of a contradiction, and no others, as they stood when it was
+    /// Returns only the operations involved in `contradiction`, up to the rank at which it is
     /// certain.
-    fn core(&self, contradiction: Contradiction) -> Result<Self, Flaw>;
+    fn core(&self, contradiction: Contradiction) -> Result<Self, ZoneError>;
 
-    /// The operation that completes at this rank.
+    /// Returns the operation that completes at `rank`.
     fn completing_at(&self, rank: u32) -> Option<u32>;
 
-    /// All states in which the object can be right after the horizon, where there is an order.
-    fn states(&self, horizon: u32) -> Result<Vec<Self::State>, Flaw>;
+    /// Returns the possible states just after `horizon`. The prefix up to there must be
+    /// linearizable.
+    fn states(&self, horizon: u32) -> Result<Vec<Self::State>, ZoneError>;
 }
 
-/// What the engine says of the operations.
-pub(super) fn outcome<T: Prefixes>(subject: Result<T, Flaw>) -> Option<Outcome<T::State>> {
+/// Runs the engine on `subject`. Returns `None` if the engine does not support the operations.
+pub(super) fn outcome<T: Prefixes>(subject: Result<T, ZoneError>) -> Option<Outcome<T::State>> {
     let outcome = subject.and_then(|subject| match subject.order() {
         Ok(order) => Ok(Outcome::Linearizable(order)),
-        Err(Flaw::Contradiction(contradiction)) => violation(&subject, contradiction),
-        Err(flaw) => Err(flaw),
+        Err(ZoneError::Contradiction(contradiction)) => violation(&subject, contradiction),
+        Err(error) => Err(error),
     });
     match outcome {
         Ok(outcome) => Some(outcome),
-        Err(Flaw::Exhausted(resource)) => Some(Outcome::Exhausted { resource, reached: None }),
-        Err(Flaw::Unsuitable | Flaw::Contradiction(_)) => None,
+        Err(ZoneError::Exhausted(resource)) => Some(Outcome::Exhausted { resource, reached: None }),
+        Err(ZoneError::Unsupported | ZoneError::Contradiction(_)) => None,
     }
 }
 
-/// Where a contradiction first shows, and how things can stand before.
+/// Finds the first completion at which there is a contradiction, and the possible states before it.
 fn violation<T: Prefixes>(
     subject: &T,
     contradiction: Contradiction,
-) -> Result<Outcome<T::State>, Flaw> {
+) -> Result<Outcome<T::State>, ZoneError> {
     let bad = first_bad(subject, contradiction, &|contradiction| {
         let core = subject.core(contradiction)?;
         first_bad(&core, contradiction, &|contradiction| Ok(contradiction.by))
     })?;
-    let stuck = subject.completing_at(bad).ok_or(Flaw::Unsuitable)?;
+    let stuck = subject.completing_at(bad).ok_or(ZoneError::Unsupported)?;
     Ok(Outcome::Violation { stuck, states: subject.states(bad - 1)? })
 }
 
-/// The first horizon by which there is a contradiction, if this is one. `tell` gives a horizon by
-/// which another contradiction is certain, the earlier the better.
+/// Returns the first horizon that has a contradiction, given one known contradiction. `upper_bound`
+/// returns a horizon by which a given contradiction is certain. Tighter bounds make the search
+/// faster.
 fn first_bad<T: Prefixes>(
     subject: &T,
     contradiction: Contradiction,
-    tell: &dyn Fn(Contradiction) -> Result<u32, Flaw>,
-) -> Result<u32, Flaw> {
-    let mut bad = contradiction.by.min(tell(contradiction)?);
-    // Nothing can have completed before anything began.
+    upper_bound: &dyn Fn(Contradiction) -> Result<u32, ZoneError>,
+) -> Result<u32, ZoneError> {
+    let mut bad = contradiction.by.min(upper_bound(contradiction)?);
+    // The prefix up to rank 0 has no completion, so it is linearizable.
     let mut good = 0;
-    let mut look_close = true;
+    let mut try_adjacent = true;
     while bad - good > 1 {
-        let horizon = if look_close { bad - 1 } else { good + (bad - good) / 2 };
-        look_close = !look_close;
-        match subject.judge(horizon) {
+        let horizon = if try_adjacent { bad - 1 } else { good + (bad - good) / 2 };
+        try_adjacent = !try_adjacent;
+        match subject.check_prefix(horizon) {
             Ok(()) => good = horizon,
-            Err(Flaw::Contradiction(earlier)) => bad = horizon.min(tell(earlier)?),
-            Err(flaw) => return Err(flaw),
+            Err(ZoneError::Contradiction(earlier)) => bad = horizon.min(upper_bound(earlier)?),
+            Err(error) => return Err(error),
         }
     }
     Ok(bad)

@@ -1,8 +1,9 @@
-//! Keys with appends. What a key held is a chain: a put, or the start, and then one append after
-//! the other; and every get shows how far its chain had come. So all gets of one chain must be
-//! beginnings of the longest, and what that consists of tells the order of the appends.
+//! Zones for keys with appends. A key's values form chains: a put (or the initial value) followed
+//! by appends. Each get shows how far its chain had grown. All gets of one chain must therefore be
+//! prefixes of the longest one, which determines the order of the appends.
 //!
-//! What no get shows may have taken effect between any two chains: it is a chain of its own.
+//! A write that no get shows may have taken effect between any two chains, so it forms a chain of
+//! its own.
 
 use std::borrow::Cow;
 
@@ -11,9 +12,9 @@ use petgraph::unionfind::UnionFind;
 use super::clusters::{Arrangement, Clusters};
 use super::first_bad::{self, Prefixes};
 use super::slots::START;
-use super::sweep::Line;
+use super::sweep::ZoneTimeline;
 use super::tokens::{Tokens, length};
-use super::{Contradiction, Flaw, register};
+use super::{Contradiction, ZoneError, register};
 use crate::history::{NEVER, ValueId};
 use crate::linearizability::budget::Meter;
 use crate::linearizability::{Budget, Outcome, Problem};
@@ -23,7 +24,7 @@ use KvOperation::{Append, Get, Put};
 
 type Op = Call<KvOperation>;
 
-/// Decides a key if whatever gets show of it was written once.
+/// Checks one key. Returns `None` unless everything that gets returned was written at most once.
 pub(crate) fn decide(problem: &Problem<'_, Kv>, budget: &Budget) -> Option<Outcome<Content>> {
     match *problem.start {
         Content::Unseen => None,
@@ -35,7 +36,7 @@ pub(crate) fn decide(problem: &Problem<'_, Kv>, budget: &Budget) -> Option<Outco
     }
 }
 
-/// A key that nothing is appended to is a register.
+/// Checks a key without appends as a register.
 fn decide_whole(calls: &[Op], start: ValueId, budget: &Budget) -> Option<Outcome<Content>> {
     let translate = |call: &Op| {
         let operation = match call.operation {
@@ -56,31 +57,36 @@ fn decide_whole(calls: &[Op], start: ValueId, budget: &Budget) -> Option<Outcome
     })
 }
 
-/// The operations on one key. Whoever writes has a slot: what the key held from then on.
+/// The operations on one key. Each write has a slot, which stands for the key's value after that
+/// write.
 struct Chains<'a> {
     calls: Cow<'a, [Op]>,
     start: &'a Content,
-    /// The slots of those who write.
+    /// The slot of each write, or [`NONE`] for a get.
     slots: Vec<u32>,
     tokens: Tokens,
     budget: &'a Budget,
 }
 
-/// No slot, and no operation.
+/// Sentinel for no slot or operation.
 const NONE: u32 = u32::MAX;
 
-/// What gets had shown by some horizon.
-struct Shown {
-    /// What each get found.
+/// The information from the gets that completed by some horizon.
+struct Observations {
+    /// The slot of the value that each get returned.
     slots: Vec<u32>,
-    /// The order of slots in each chain, with the get that showed it.
+    /// Pairs of consecutive slots in a chain, each with the get that shows the pair.
     links: Vec<([u32; 2], u32)>,
 }
 
 impl<'a> Chains<'a> {
-    fn new(calls: Cow<'a, [Op]>, start: &'a Content, budget: &'a Budget) -> Result<Self, Flaw> {
-        // A piece with its slot, twice, and the slots of calls.
-        budget.meter().draw(calls.len() * 64)?;
+    fn new(
+        calls: Cow<'a, [Op]>,
+        start: &'a Content,
+        budget: &'a Budget,
+    ) -> Result<Self, ZoneError> {
+        // Per operation: two copies of a piece with its slot, and an entry in `slots`.
+        budget.meter().reserve(calls.len() * 64)?;
         let tokens = Tokens::new(start, &calls)?;
         let mut writers = START;
         let slot = |call: &Op| match call.operation {
@@ -94,30 +100,31 @@ impl<'a> Chains<'a> {
         Ok(Chains { calls, start, slots, tokens, budget })
     }
 
-    /// The operations begun by the horizon, by invocation, with their completions as known then.
-    fn begun(&self, horizon: u32) -> impl Iterator<Item = (usize, &Op, u32)> {
-        let begun = self.calls.iter().enumerate().take_while(move |(_, op)| op.call <= horizon);
-        begun.map(move |(index, op)| (index, op, if op.ret > horizon { NEVER } else { op.ret }))
+    /// Returns the operations invoked by `horizon`, in invocation order, each with its completion
+    /// rank. Later completions become [`NEVER`].
+    fn invoked(&self, horizon: u32) -> impl Iterator<Item = (usize, &Op, u32)> {
+        let invoked = self.calls.iter().enumerate().take_while(move |(_, op)| op.call <= horizon);
+        invoked.map(move |(index, op)| (index, op, if op.ret > horizon { NEVER } else { op.ret }))
     }
 
-    /// The gets completed by the horizon, with what they returned.
+    /// Returns the gets that completed by `horizon`, with their results.
     fn gets(&self, horizon: u32) -> impl Iterator<Item = (usize, &Content)> {
-        self.begun(horizon).filter_map(|(index, op, ret)| match &op.operation {
+        self.invoked(horizon).filter_map(|(index, op, ret)| match &op.operation {
             Get(content) if ret != NEVER => Some((index, content)),
             Get(_) | Put(_) | Append(_) => None,
         })
     }
 
-    /// A get and another one, or itself, that cannot both be right.
-    fn contradiction(&self, get: usize, other: usize, by: u32) -> Flaw {
+    /// Returns a contradiction between the gets `get` and `other`, which may be the same.
+    fn contradiction(&self, get: usize, other: usize, by: u32) -> ZoneError {
         let clusters = [get, other].map(|get| (self.tokens.slots() + get) as u32);
-        Flaw::Contradiction(Contradiction { clusters, by })
+        ZoneError::Contradiction(Contradiction { clusters, by })
     }
 
-    /// Takes apart what gets returned.
-    fn shown(&self, horizon: u32) -> Result<Shown, Flaw> {
+    /// Splits the results of gets into the writes that produced them.
+    fn observations(&self, horizon: u32) -> Result<Observations, ZoneError> {
         let mut roots = vec![START; self.calls.len()];
-        // For each root the get that shows most of its chain.
+        // For each root (a put or the initial value), the get with the longest result.
         let mut longest = vec![NONE; self.tokens.slots()];
         for (index, content) in self.gets(horizon) {
             let root = self.tokens.root(content)?;
@@ -139,7 +146,7 @@ impl<'a> Chains<'a> {
                 *longest = index as u32;
             }
         }
-        self.take_apart(&roots, &longest, horizon)
+        self.parse_chains(&roots, &longest, horizon)
     }
 
     fn content(&self, get: u32) -> Option<&Content> {
@@ -149,24 +156,29 @@ impl<'a> Chains<'a> {
         }
     }
 
-    /// Reads the chains off the longest gets, and finds the place of every other one.
-    fn take_apart(&self, roots: &[u32], longest: &[u32], horizon: u32) -> Result<Shown, Flaw> {
+    /// Derives each chain from its longest get, and locates every other get in its chain.
+    fn parse_chains(
+        &self,
+        roots: &[u32],
+        longest: &[u32],
+        horizon: u32,
+    ) -> Result<Observations, ZoneError> {
         let mut links = Vec::new();
-        // For each root, where its chain begins in the list of all ends, which has the length of
-        // the content up to each slot.
+        // `ends` lists each chain's slots with the content's length up to each. `first` holds each
+        // root's offset in `ends`.
         let mut first = vec![0; longest.len() + 1];
         let mut ends: Vec<(usize, u32)> = Vec::new();
         for (root, &get) in (START..).zip(longest) {
             if let Some(content) = self.content(get) {
                 let malformed = || self.contradiction(get as usize, get as usize, horizon);
                 let (_, mut end) = self.tokens.root(content)?.ok_or_else(malformed)?;
-                let mut found = root;
+                let mut observed = root;
                 ends.push((end, root));
                 while end < length(content) {
                     let next = self.tokens.appended(content, end)?.ok_or_else(malformed)?;
-                    links.push(([found, next.0], get));
-                    (found, end) = next;
-                    ends.push((end, found));
+                    links.push(([observed, next.0], get));
+                    (observed, end) = next;
+                    ends.push((end, observed));
                 }
             }
             first[root as usize + 1] = ends.len();
@@ -180,83 +192,91 @@ impl<'a> Chains<'a> {
             let place = place.map_err(|_| self.contradiction(index, other, horizon))?;
             slots[index] = chain[place].1;
         }
-        Ok(Shown { slots, links })
+        Ok(Observations { slots, links })
     }
 
-    /// Gathers the clusters and puts their chains on a line.
-    fn gather(&self, horizon: u32, meter: &mut Meter<'_>) -> Result<(Clusters, Line, Shown), Flaw> {
+    /// Builds the clusters, and puts their chains on a timeline.
+    fn build_clusters(
+        &self,
+        horizon: u32,
+        meter: &mut Meter<'_>,
+    ) -> Result<(Clusters, ZoneTimeline, Observations), ZoneError> {
         meter.tick()?;
-        meter.draw(self.calls.len() * size_of::<[u32; 10]>())?;
-        let shown = self.shown(horizon)?;
+        meter.reserve(self.calls.len() * size_of::<[u32; 10]>())?;
+        let observations = self.observations(horizon)?;
         let mut clusters = Clusters::new(self.tokens.slots(), horizon, meter)?;
         let mut ranks = [NEVER, 0];
-        for (index, op, ret) in self.begun(horizon) {
+        for (index, op, ret) in self.invoked(horizon) {
             ranks = [ranks[0].min(op.call), op.call];
             match self.slots[index] {
                 NONE if ret == NEVER => {}
-                NONE => clusters.touch(shown.slots[index] as usize, false, op.call, ret)?,
-                slot => clusters.touch(slot as usize, true, op.call, ret)?,
+                NONE => clusters.record(observations.slots[index] as usize, false, op.call, ret)?,
+                slot => clusters.record(slot as usize, true, op.call, ret)?,
             }
         }
-        for &([found, made], get) in &shown.links {
-            // Nobody had begun to append it, or it was there twice.
-            if !clusters.is_free(made) {
+        for &([observed, written], get) in &observations.links {
+            // The append had not been invoked yet, or its value appears twice.
+            if !clusters.is_unlinked(written) {
                 return Err(self.contradiction(get as usize, get as usize, horizon));
             }
-            clusters.link([found, made], meter)?;
+            clusters.link([observed, written], meter)?;
         }
-        let line = clusters.join(ranks, meter)?;
-        Ok((clusters, line, shown))
+        let timeline = clusters.join(ranks, meter)?;
+        Ok((clusters, timeline, observations))
     }
 
-    fn arrange(&self, horizon: u32, meter: &mut Meter<'_>) -> Result<(Arrangement, Shown), Flaw> {
-        let (clusters, line, shown) = self.gather(horizon, meter)?;
-        Ok((clusters.arrange(line)?, shown))
+    fn arrange(
+        &self,
+        horizon: u32,
+        meter: &mut Meter<'_>,
+    ) -> Result<(Arrangement, Observations), ZoneError> {
+        let (clusters, timeline, observations) = self.build_clusters(horizon, meter)?;
+        Ok((clusters.arrange(timeline)?, observations))
     }
 }
 
 impl Prefixes for Chains<'_> {
     type State = Content;
 
-    fn order(&self) -> Result<Vec<u32>, Flaw> {
+    fn order(&self) -> Result<Vec<u32>, ZoneError> {
         let mut meter = self.budget.meter();
-        let (mut arrangement, shown) = self.arrange(NEVER, &mut meter)?;
-        for (index, _, ret) in self.begun(NEVER) {
+        let (mut arrangement, observations) = self.arrange(NEVER, &mut meter)?;
+        for (index, _, ret) in self.invoked(NEVER) {
             match self.slots[index] {
                 NONE if ret == NEVER => {}
-                NONE => arrangement.place(index as u32, shown.slots[index] as usize, false),
+                NONE => arrangement.place(index as u32, observations.slots[index] as usize, false),
                 slot => arrangement.place(index as u32, slot as usize, true),
             }
         }
         Ok(arrangement.order())
     }
 
-    fn judge(&self, horizon: u32) -> Result<(), Flaw> {
+    fn check_prefix(&self, horizon: u32) -> Result<(), ZoneError> {
         self.arrange(horizon, &mut self.budget.meter()).map(|_| ())
     }
 
-    /// Gets can only be left out with everything that they show, and that only with all gets that
-    /// show it.
-    fn core(&self, contradiction: Contradiction) -> Result<Self, Flaw> {
+    /// A get and the writes that it shows can only be removed together, so this keeps whole
+    /// connected components.
+    fn core(&self, contradiction: Contradiction) -> Result<Self, ZoneError> {
         let Contradiction { clusters, by } = contradiction;
         let slots = self.tokens.slots();
-        let mut together = UnionFind::<u32>::new(slots + self.calls.len());
+        let mut components = UnionFind::<u32>::new(slots + self.calls.len());
         for (index, content) in self.gets(by) {
             let get = (slots + index) as u32;
             let mut next = self.tokens.root(content)?;
             while let Some((slot, end)) = next {
-                together.union(get, slot);
+                components.union(get, slot);
                 next = self.tokens.appended(content, end)?;
             }
         }
-        let involved = clusters.map(|cluster| together.find(cluster));
-        let calls = self.begun(by).filter(|&(index, _, ret)| {
+        let involved = clusters.map(|cluster| components.find(cluster));
+        let calls = self.invoked(by).filter(|&(index, _, ret)| {
             let element = match self.slots[index] {
                 NONE if ret == NEVER => return false,
                 NONE => (slots + index) as u32,
                 slot => slot,
             };
-            involved.contains(&together.find(element))
+            involved.contains(&components.find(element))
         });
         let calls: Vec<Op> = calls.map(|(_, op, _)| op.clone()).collect();
         Chains::new(Cow::Owned(calls), self.start, self.budget)
@@ -266,8 +286,8 @@ impl Prefixes for Chains<'_> {
         self.calls.iter().position(|call| call.ret == rank).map(|index| index as u32)
     }
 
-    /// What no get shows may have been appended to this or to that: there is no telling.
-    fn states(&self, _horizon: u32) -> Result<Vec<Content>, Flaw> {
+    /// Returns no states, because appends that no get shows could belong to any chain.
+    fn states(&self, _horizon: u32) -> Result<Vec<Content>, ZoneError> {
         Ok(Vec::new())
     }
 }

@@ -1,22 +1,23 @@
-//! Zones: objects whose values each have one maker, decided in linear time without a search.
+//! The zones engine: checks objects whose values each have one writer, in linear time and without a
+//! search.
 //!
-//! Where every value is written at most once, all operations that found or made one value stand
-//! together in any legal order: the write, then its reads. Gibbons & Korach ("Testing Shared
-//! Memories", SIAM J. Comput. 1997, section 4) decide that by the *zone* of such a cluster, which
-//! reaches from the first completion among its operations to the last invocation. If the first
-//! completion comes first, the value was certainly there throughout (a *forward* zone); otherwise
-//! some instant in between is enough (a *backward* zone). One cluster must precede another if and
-//! only if its first completion lies before the other's last invocation, so two of them
-//! contradict each other if two forward zones overlap, or a backward zone lies within a forward
-//! one. There is no other contradiction: in a shortest cycle of clusters, the one that completes
-//! first precedes all others, also its own predecessor, so the cycle has only two.
+//! If every value is written at most once, the operations on one value (a *cluster*) are contiguous
+//! in any valid order: the write, and then its reads. Gibbons & Korach ("Testing Shared Memories",
+//! SIAM J. Comput. 1997, section 4) check this using each cluster's *zone*, the interval between
+//! its first completion and its last invocation. If the first completion comes first, the value
+//! must have been the state throughout (a *forward* zone). Otherwise any instant in the interval is
+//! enough (a *backward* zone). One cluster must precede another if and only if its first completion
+//! is before the other's last invocation. Two clusters therefore contradict each other if two
+//! forward zones overlap, or a backward zone lies within a forward one. There are no other
+//! contradictions: in a shortest cycle of clusters, the one that completes first precedes all
+//! others, including its own predecessor, so the cycle has length two.
 //!
-//! An operation that finds one value and makes another (compare-and-set, append) must directly
-//! follow the cluster of what it found. Such clusters form a *chain*, which as a whole has a zone;
-//! inside a chain, nothing may complete before something of an earlier cluster begins.
+//! An operation that replaces one value with another (compare-and-set, append) must directly follow
+//! the cluster of the old value. Such clusters form a *chain*, which has one zone as a whole.
+//! Within a chain, no operation may complete before an operation of an earlier cluster is invoked.
 //!
-//! An operation of unknown outcome took effect if and only if somebody completed who needs it.
-//! That a value has one maker is never assumed: where it has two, these engines decline.
+//! An indeterminate operation counts as applied if and only if a completed operation depends on it.
+//! The engine verifies that each value has one writer, and declines otherwise.
 
 mod clusters;
 mod first_bad;
@@ -33,28 +34,28 @@ pub(crate) use kv::decide as decide_kv;
 pub(crate) use register::{decide as decide_register, order_columns};
 pub(crate) use rows::Columns;
 
-/// Why operations have no legal order, or get none here.
+/// The reason why the engine found no valid order.
 #[derive(Debug)]
-enum Flaw {
-    /// Some value has two makers, or the operations are of a kind that zones cannot decide.
-    Unsuitable,
-    /// These clusters contradict each other, or one of them itself.
+enum ZoneError {
+    /// A value has two writers, or the engine does not support the operations.
+    Unsupported,
+    /// Two clusters contradict each other, or one contradicts itself.
     Contradiction(Contradiction),
-    /// A bound was hit.
+    /// A limit was hit.
     Exhausted(Resource),
 }
 
-impl From<Resource> for Flaw {
+impl From<Resource> for ZoneError {
     fn from(resource: Resource) -> Self {
-        Flaw::Exhausted(resource)
+        ZoneError::Exhausted(resource)
     }
 }
 
-/// Clusters that cannot all be, by their numbers.
+/// A pair of clusters that contradict each other. Both indices may be the same.
 #[derive(Clone, Copy, Debug)]
 struct Contradiction {
     clusters: [u32; 2],
-    /// The rank by which that is certain.
+    /// The rank by which the contradiction is certain.
     by: u32,
 }
 
@@ -69,15 +70,15 @@ mod tests {
     use crate::thorough::cases;
     use crate::unique::{Unique, unique};
 
-    /// Holds the engine to the definition, and counts what it decides: declined, violations, and
-    /// linearizable ones.
-    struct Held<'a> {
+    /// Visitor that checks the engine against the oracle, and counts the results: declined,
+    /// violation, linearizable.
+    struct CompareWithOracle<'a> {
         history: &'a History,
         context: &'a str,
         counts: &'a mut [u64; 3],
     }
 
-    impl Visitor for Held<'_> {
+    impl Visitor for CompareWithOracle<'_> {
         type Output = ();
 
         fn visit<S: Specification>(self, parts: Vec<Part<S>>) {
@@ -86,16 +87,16 @@ mod tests {
                 let budget = Budget::new(Limit::Steps(u64::MAX), 1 << 30);
                 let problem = Problem { specification, start: &specification.init(), calls };
                 let context = format!("{}: {calls:#?}", self.context);
-                let truth = brute::linearizable(specification, calls) == Some(true);
+                let is_linearizable = brute::linearizable(specification, calls) == Some(true);
                 let verdict = match S::decide_with(Engine::Zones, &problem, &budget) {
                     None => 0,
                     Some(Outcome::Violation { stuck, states }) => {
-                        assert!(!truth, "{context}");
+                        assert!(!is_linearizable, "{context}");
                         self.check_violation(part, stuck, &states, &context);
                         1
                     }
                     Some(Outcome::Linearizable(order)) => {
-                        assert!(truth, "{context}");
+                        assert!(is_linearizable, "{context}");
                         check_order(part, &order, &context);
                         2
                     }
@@ -106,8 +107,9 @@ mod tests {
         }
     }
 
-    impl Held<'_> {
-        /// The stuck operation is the first, and the states before it are all there are.
+    impl CompareWithOracle<'_> {
+        /// Asserts that `stuck` is the first operation that cannot be linearized, and that `states`
+        /// is complete or empty.
         fn check_violation<S: Specification>(
             &self,
             part: &Part<S>,
@@ -129,50 +131,55 @@ mod tests {
             let Outcome::Violation { states: all, .. } = decide_fully(&problem, &budget) else {
                 panic!("{context}");
             };
-            let told = |states: &[S::State]| -> BTreeSet<String> {
+            let describe = |states: &[S::State]| -> BTreeSet<String> {
                 states.iter().map(|state| specification.describe(self.history, state)).collect()
             };
             if !states.is_empty() {
-                assert_eq!(told(states), told(&all), "{context} is stuck at {stuck}");
+                assert_eq!(describe(states), describe(&all), "{context} is stuck at {stuck}");
             }
         }
     }
 
-    /// The part as it was when the completion with this rank had just happened.
+    /// Returns the prefix of `part` that ends with the event at `rank`.
     fn prefix<S: Specification>(part: &Part<S>, rank: u32) -> Vec<Call<S::Operation>> {
-        let begun = part.calls.iter().filter(|call| call.call < rank).cloned();
-        let cut =
-            begun.map(|call| Call { ret: if call.ret > rank { NEVER } else { call.ret }, ..call });
+        let invoked = part.calls.iter().filter(|call| call.call < rank).cloned();
+        let cut = invoked
+            .map(|call| Call { ret: if call.ret > rank { NEVER } else { call.ret }, ..call });
         let is_read = |call: &Call<_>| part.specification.is_read(&call.operation);
         cut.filter(|call| call.ret != NEVER || !is_read(call)).collect()
     }
 
-    /// The order is legal, in real time, and leaves out nothing that happened.
+    /// Asserts that `order` is valid for the model, respects real time and contains every completed
+    /// operation.
     fn check_order<S: Specification>(part: &Part<S>, order: &[u32], context: &str) {
         let mut state = part.specification.init();
-        let mut left: BTreeSet<u32> = (0..part.calls.len() as u32).collect();
+        let mut remaining: BTreeSet<u32> = (0..part.calls.len() as u32).collect();
         for index in order {
-            assert!(left.remove(index), "{context}: {order:?}");
+            assert!(remaining.remove(index), "{context}: {order:?}");
             let call = &part.calls[*index as usize];
-            let in_time = left.iter().all(|&other| call.call < part.calls[other as usize].ret);
+            let in_time = remaining.iter().all(|&other| call.call < part.calls[other as usize].ret);
             assert!(in_time, "{context}: {order:?}");
             state = part.specification.step(&state, &call.operation).expect(context);
         }
-        assert!(left.iter().all(|&other| part.calls[other as usize].ret == NEVER), "{context}");
+        assert!(
+            remaining.iter().all(|&other| part.calls[other as usize].ret == NEVER),
+            "{context}"
+        );
     }
 
-    fn agrees(object: Unique) {
+    fn assert_agrees_with_oracle(object: Unique) {
         const CASES: u64 = cases(100_000);
         let mut counts = [0u64; 3];
         for seed in 0..CASES {
-            // The largest take the definition most of the time.
+            // Vary the size, because the oracle spends most of its time on the largest histories.
             let max = brute::LIMIT - (seed % 3) as usize;
             let (history, mut rng) = unique(object, seed, max);
             let name = object.model(&mut rng);
             let model: Model = name.parse().expect(name);
             let context = format!("{object:?} {seed} as {name}");
-            let held = Held { history: &history, context: &context, counts: &mut counts };
-            model.decode(&history, held).expect(name);
+            let visitor =
+                CompareWithOracle { history: &history, context: &context, counts: &mut counts };
+            model.decode(&history, visitor).expect(name);
         }
         let [declined, violations, linearizable] = counts;
         assert!(declined > CASES / 200 && declined < CASES * 3 / 10, "{object:?}: {counts:?}");
@@ -181,26 +188,26 @@ mod tests {
 
     #[test]
     fn registers_agree_with_the_definition() {
-        agrees(Unique::Register);
+        assert_agrees_with_oracle(Unique::Register);
     }
 
     #[test]
     fn cas_registers_agree_with_the_definition() {
-        agrees(Unique::CasRegister);
+        assert_agrees_with_oracle(Unique::CasRegister);
     }
 
     #[test]
     fn keys_of_whole_values_agree_with_the_definition() {
-        agrees(Unique::KvWhole);
+        assert_agrees_with_oracle(Unique::KvWhole);
     }
 
     #[test]
     fn keys_of_text_agree_with_the_definition() {
-        agrees(Unique::KvText);
+        assert_agrees_with_oracle(Unique::KvText);
     }
 
     #[test]
     fn keys_of_lists_agree_with_the_definition() {
-        agrees(Unique::KvList);
+        assert_agrees_with_oracle(Unique::KvList);
     }
 }

@@ -1,4 +1,4 @@
-//! Registers with compare-and-set.
+//! Zones for registers with compare-and-set.
 
 use std::borrow::Cow;
 
@@ -8,8 +8,8 @@ use super::clusters::{Arrangement, Clusters};
 use super::first_bad::{self, Prefixes};
 use super::rows::{Columns, Rows};
 use super::slots::Slots;
-use super::sweep::Line;
-use super::{Contradiction, Flaw};
+use super::sweep::ZoneTimeline;
+use super::{Contradiction, ZoneError};
 use crate::history::{NEVER, ValueId};
 use crate::linearizability::budget::Meter;
 use crate::linearizability::{Budget, Outcome, Problem};
@@ -19,7 +19,8 @@ use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 type Decoded<'a> = Cow<'a, [Call<RegisterOperation>]>;
 
-/// Decides a register if each of its values has one maker.
+/// Checks a register. Returns `None` if a value has several writers, or if a compare-and-set
+/// reports a mismatch.
 pub(crate) fn decide(
     problem: &Problem<'_, CasRegister>,
     budget: &Budget,
@@ -27,7 +28,7 @@ pub(crate) fn decide(
     decide_calls(problem.calls, *problem.start, budget)
 }
 
-/// Decides the operations of a register.
+/// Like [`decide`], for a list of calls and a starting value.
 pub(super) fn decide_calls(
     calls: &[Call<RegisterOperation>],
     start: ValueId,
@@ -36,7 +37,8 @@ pub(super) fn decide_calls(
     first_bad::outcome(Register::new(Cow::Borrowed(calls), start, budget))
 }
 
-/// An order of the operations of a register, by their indices, straight from a history.
+/// Returns a valid order of a register's operations as indices, reading them directly from a
+/// history's columns.
 pub(crate) fn order_columns(
     columns: Columns<'_>,
     start: ValueId,
@@ -53,122 +55,129 @@ pub(super) struct Register<'a, R> {
     budget: &'a Budget,
 }
 
-/// What an operation does to values, by slot.
-enum Deed {
-    /// It made the value, or found it.
-    Touch(usize, bool),
+/// An operation's effect, in terms of value slots.
+enum Effect {
+    /// Writes the value in this slot if the flag is set, and otherwise reads it.
+    Access(usize, bool),
     Replace([usize; 2]),
-    /// It only has to stand somewhere.
+    /// Has no effect and observes nothing, so it is constrained only by real time.
     Nothing,
-    Unsuitable,
+    Unsupported,
 }
 
-/// An operation by its index, with its interval as known by some horizon.
-struct Act {
+/// An operation's index, effect and interval, as known at some horizon.
+struct SlotOp {
     index: u32,
-    deed: Deed,
+    effect: Effect,
     call: u32,
     ret: u32,
 }
 
 impl<'a, R: Rows> Register<'a, R> {
-    pub(super) fn new(rows: R, start: ValueId, budget: &'a Budget) -> Result<Self, Flaw> {
+    pub(super) fn new(rows: R, start: ValueId, budget: &'a Budget) -> Result<Self, ZoneError> {
         let slots = Slots::new(start, &rows)?;
         Ok(Register { rows, start, slots, budget })
     }
 
     #[inline(always)]
-    fn deed(&self, operation: RegisterOperation) -> Deed {
+    fn effect(&self, operation: RegisterOperation) -> Effect {
         match operation {
             Read(value) | Write(value) => {
-                Deed::Touch(self.slots.of(value), matches!(operation, Write(_)))
+                Effect::Access(self.slots.of(value), matches!(operation, Write(_)))
             }
-            Cas(expected, new) if expected == new => Deed::Touch(self.slots.of(new), false),
-            Cas(expected, new) => Deed::Replace([expected, new].map(|value| self.slots.of(value))),
-            ReadUnknown => Deed::Nothing,
-            CasMismatch(_) => Deed::Unsuitable,
+            Cas(expected, new) if expected == new => Effect::Access(self.slots.of(new), false),
+            Cas(expected, new) => {
+                Effect::Replace([expected, new].map(|value| self.slots.of(value)))
+            }
+            ReadUnknown => Effect::Nothing,
+            CasMismatch(_) => Effect::Unsupported,
         }
     }
 
-    /// Visits the operations begun by the horizon, by invocation. Of those that are in doubt
-    /// by then, only what may have made something.
+    /// Visits the operations invoked by `horizon`, in invocation order. Operations that have not
+    /// completed by then are visited only if they write.
     #[inline(always)]
     fn each(
         &self,
         horizon: u32,
-        mut visit: impl FnMut(Act) -> Result<(), Flaw>,
-    ) -> Result<(), Flaw> {
+        mut visit: impl FnMut(SlotOp) -> Result<(), ZoneError>,
+    ) -> Result<(), ZoneError> {
         let mut latest = 0;
         self.rows.each(|index, Call { operation, call, ret, .. }| {
             if call > horizon {
                 return Ok(());
             }
             if call < latest {
-                return Err(Flaw::Unsuitable);
+                return Err(ZoneError::Unsupported);
             }
             latest = call;
             let ret = if ret > horizon { NEVER } else { ret };
-            let deed = self.deed(operation);
-            if ret == NEVER && !matches!(deed, Deed::Touch(_, true) | Deed::Replace(_)) {
+            let effect = self.effect(operation);
+            if ret == NEVER && !matches!(effect, Effect::Access(_, true) | Effect::Replace(_)) {
                 return Ok(());
             }
-            visit(Act { index, deed, call, ret })
+            visit(SlotOp { index, effect, call, ret })
         })
     }
 
-    /// Gathers the clusters and puts their chains on a line.
-    fn gather(&self, horizon: u32, meter: &mut Meter<'_>) -> Result<(Clusters, Line), Flaw> {
+    /// Builds the clusters, and puts their chains on a timeline.
+    fn build_clusters(
+        &self,
+        horizon: u32,
+        meter: &mut Meter<'_>,
+    ) -> Result<(Clusters, ZoneTimeline), ZoneError> {
         meter.tick()?;
         let mut clusters = Clusters::new(self.slots.len(), horizon, meter)?;
         let mut ranks = [NEVER, 0];
-        self.each(horizon, |Act { deed, call, ret, .. }| {
+        self.each(horizon, |SlotOp { effect, call, ret, .. }| {
             ranks = [ranks[0].min(call), call];
-            match deed {
-                Deed::Touch(slot, made) => clusters.touch(slot, made, call, ret)?,
-                Deed::Replace(slots) => clusters.replace(slots, call, ret, meter)?,
-                Deed::Nothing => {}
-                Deed::Unsuitable => return Err(Flaw::Unsuitable),
+            match effect {
+                Effect::Access(slot, written) => clusters.record(slot, written, call, ret)?,
+                Effect::Replace(slots) => clusters.replace(slots, call, ret, meter)?,
+                Effect::Nothing => {}
+                Effect::Unsupported => return Err(ZoneError::Unsupported),
             }
             Ok(())
         })?;
-        let line = clusters.join(ranks, meter)?;
-        Ok((clusters, line))
+        let timeline = clusters.join(ranks, meter)?;
+        Ok((clusters, timeline))
     }
 
-    fn arrange(&self, horizon: u32, meter: &mut Meter<'_>) -> Result<Arrangement, Flaw> {
-        let (clusters, line) = self.gather(horizon, meter)?;
-        clusters.arrange(line)
+    fn arrange(&self, horizon: u32, meter: &mut Meter<'_>) -> Result<Arrangement, ZoneError> {
+        let (clusters, timeline) = self.build_clusters(horizon, meter)?;
+        clusters.arrange(timeline)
     }
 
-    /// An order of the operations, by their indices.
-    pub(super) fn order(&self) -> Result<Vec<u32>, Flaw> {
+    /// Returns a valid order, as operation indices.
+    pub(super) fn order(&self) -> Result<Vec<u32>, ZoneError> {
         let mut meter = self.budget.meter();
         let mut arrangement = self.arrange(NEVER, &mut meter)?;
-        let mut idle = Vec::new();
-        self.each(NEVER, |act| {
-            match act.deed {
-                Deed::Touch(slot, made) => arrangement.place(act.index, slot, made),
-                Deed::Replace([_, slot]) => arrangement.place(act.index, slot, true),
-                Deed::Nothing | Deed::Unsuitable => idle.push(act.index),
+        let mut no_ops = Vec::new();
+        self.each(NEVER, |op| {
+            match op.effect {
+                Effect::Access(slot, written) => arrangement.place(op.index, slot, written),
+                Effect::Replace([_, slot]) => arrangement.place(op.index, slot, true),
+                Effect::Nothing | Effect::Unsupported => no_ops.push(op.index),
             }
             Ok(())
         })?;
         let order = arrangement.order();
-        Ok(if idle.is_empty() { order } else { self.with_idle(&order, &idle) })
+        Ok(if no_ops.is_empty() { order } else { self.insert_no_ops(&order, &no_ops) })
     }
 
-    /// Puts operations that say nothing about any value where they can stand.
-    fn with_idle(&self, order: &[u32], idle: &[u32]) -> Vec<u32> {
-        let (mut merged, mut now) = (Vec::with_capacity(order.len() + idle.len()), 0);
-        let mut idle = idle.iter().copied().peekable();
+    /// Inserts the operations that neither read nor write a value into `order`, respecting real
+    /// time.
+    fn insert_no_ops(&self, order: &[u32], no_ops: &[u32]) -> Vec<u32> {
+        let (mut merged, mut now) = (Vec::with_capacity(order.len() + no_ops.len()), 0);
+        let mut no_ops = no_ops.iter().copied().peekable();
         for &index in order {
             now = now.max(self.rows.call(index));
-            while let Some(idle) = idle.next_if(|&idle| self.rows.call(idle) < now) {
-                merged.push(idle);
+            while let Some(no_ops) = no_ops.next_if(|&no_ops| self.rows.call(no_ops) < now) {
+                merged.push(no_ops);
             }
             merged.push(index);
         }
-        merged.extend(idle);
+        merged.extend(no_ops);
         merged
     }
 }
@@ -176,31 +185,32 @@ impl<'a, R: Rows> Register<'a, R> {
 impl Prefixes for Register<'_, Decoded<'_>> {
     type State = ValueId;
 
-    fn order(&self) -> Result<Vec<u32>, Flaw> {
+    fn order(&self) -> Result<Vec<u32>, ZoneError> {
         Register::order(self)
     }
 
-    fn judge(&self, horizon: u32) -> Result<(), Flaw> {
+    fn check_prefix(&self, horizon: u32) -> Result<(), ZoneError> {
         self.arrange(horizon, &mut self.budget.meter()).map(|_| ())
     }
 
-    /// A cluster can only be left out with all of its chain, whatever that might be.
-    fn core(&self, contradiction: Contradiction) -> Result<Self, Flaw> {
+    /// Keeps whole chains, because a cluster can only be removed together with every cluster that
+    /// it may be linked to.
+    fn core(&self, contradiction: Contradiction) -> Result<Self, ZoneError> {
         let Contradiction { clusters, by } = contradiction;
         let mut chains = UnionFind::<u32>::new(self.slots.len());
-        self.each(by, |act| {
-            if let Deed::Replace([found, made]) = act.deed {
-                chains.union(found as u32, made as u32);
+        self.each(by, |op| {
+            if let Effect::Replace([observed, written]) = op.effect {
+                chains.union(observed as u32, written as u32);
             }
             Ok(())
         })?;
         let involved = clusters.map(|cluster| chains.find(cluster));
         let mut calls = Vec::new();
-        self.each(by, |act| {
-            if let Deed::Touch(slot, _) | Deed::Replace([_, slot]) = act.deed
+        self.each(by, |op| {
+            if let Effect::Access(slot, _) | Effect::Replace([_, slot]) = op.effect
                 && involved.contains(&chains.find(slot as u32))
             {
-                calls.push(self.rows[act.index as usize]);
+                calls.push(self.rows[op.index as usize]);
             }
             Ok(())
         })?;
@@ -211,9 +221,9 @@ impl Prefixes for Register<'_, Decoded<'_>> {
         self.rows.iter().position(|call| call.ret == rank).map(|index| index as u32)
     }
 
-    fn states(&self, horizon: u32) -> Result<Vec<ValueId>, Flaw> {
+    fn states(&self, horizon: u32) -> Result<Vec<ValueId>, ZoneError> {
         let mut meter = self.budget.meter();
-        let (clusters, _) = self.gather(horizon, &mut meter)?;
+        let (clusters, _) = self.build_clusters(horizon, &mut meter)?;
         Ok(clusters.ends().into_iter().map(|slot| self.slots.value(slot as usize)).collect())
     }
 }

@@ -1,29 +1,29 @@
-//! Where zones take the operations of a register from.
+//! Sources of register operations for the zones engine.
 
 use std::borrow::Cow;
 
-use super::Flaw;
+use super::ZoneError;
 use crate::history::{History, OpId, Operation, Outcome};
 use crate::model::{Call, RegisterDecoder, RegisterOperation};
 
-/// Operations by index. To read them is most of the work, so every kind of rows is read by code of
-/// its own.
+/// An indexed sequence of register operations. Reading them is most of the engine's work, so the
+/// engine is compiled separately for each implementation.
 pub(super) trait Rows {
-    /// How many there are, with those that are not visited.
+    /// Returns the number of operations, including those that [`Self::each`] skips.
     fn len(&self) -> usize;
 
-    /// Visits the operations with their indices, but for those that certainly did not happen or
-    /// say nothing.
+    /// Visits the operations with their indices, skipping those that failed or carry no
+    /// information.
     fn each(
         &self,
-        visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), Flaw>,
-    ) -> Result<(), Flaw>;
+        visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), ZoneError>,
+    ) -> Result<(), ZoneError>;
 
-    /// The rank of an invocation.
+    /// Returns the invocation rank of the operation at `index`.
     fn call(&self, index: u32) -> u32;
 }
 
-/// Operations that are decoded.
+/// Operations that have already been decoded.
 impl Rows for Cow<'_, [Call<RegisterOperation>]> {
     fn len(&self) -> usize {
         <[_]>::len(self)
@@ -32,8 +32,8 @@ impl Rows for Cow<'_, [Call<RegisterOperation>]> {
     #[inline(always)]
     fn each(
         &self,
-        mut visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), Flaw>,
-    ) -> Result<(), Flaw> {
+        mut visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), ZoneError>,
+    ) -> Result<(), ZoneError> {
         for (index, call) in (0..).zip(self.iter()) {
             visit(index, *call)?;
         }
@@ -45,20 +45,20 @@ impl Rows for Cow<'_, [Call<RegisterOperation>]> {
     }
 }
 
-/// Operations as they stand in the columns of a history of one register.
+/// The operations of a single register, read directly from a history's columns.
 #[derive(Debug)]
 pub(crate) struct Columns<'a> {
     /// The history.
     pub(crate) history: &'a History,
-    /// What its operations mean.
+    /// Decoder for the history's operations.
     pub(crate) decoder: &'a RegisterDecoder<'a>,
 }
 
 impl Columns<'_> {
-    /// What an operation did, whatever it was.
+    /// Decodes any operation. This is the slow path for those that `decode_plain` does not handle.
     #[inline(never)]
-    fn decode(&self, row: Operation<'_>) -> Result<Option<RegisterOperation>, Flaw> {
-        let decoded = self.decoder.decode(row).map_err(|_| Flaw::Unsuitable)?;
+    fn decode(&self, row: Operation<'_>) -> Result<Option<RegisterOperation>, ZoneError> {
+        let decoded = self.decoder.decode(row).map_err(|_| ZoneError::Unsupported)?;
         Ok(decoded.filter(|_| row.outcome() != Outcome::Fail))
     }
 }
@@ -71,8 +71,8 @@ impl Rows for Columns<'_> {
     #[inline(always)]
     fn each(
         &self,
-        mut visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), Flaw>,
-    ) -> Result<(), Flaw> {
+        mut visit: impl FnMut(u32, Call<RegisterOperation>) -> Result<(), ZoneError>,
+    ) -> Result<(), ZoneError> {
         for index in 0..self.len() as u32 {
             let row = self.history.operation(OpId(index));
             let operation = match self.decoder.decode_plain(row) {

@@ -1,86 +1,87 @@
-//! A slot in a table for each value, without a hash where ids lie close together.
+//! Maps values to table slots, without hashing if their IDs are dense.
 
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
-use super::Flaw;
+use super::ZoneError;
 use super::rows::Rows;
 use crate::history::ValueId;
 use crate::model::RegisterOperation;
 
-/// How many slots there may be for each operation.
+/// Maximum number of slots per operation for the dense mapping.
 const MAX_SPREAD: usize = 4;
 
 /// The slot of the initial value.
 pub(super) const START: u32 = 0;
 
-/// Which value has which slot.
+/// A mapping between values and slots.
 #[derive(Debug)]
 pub(super) enum Slots {
-    /// Ids follow each other: the initial value comes first, then the least other one.
-    Near {
+    /// Dense IDs. The initial value has slot 0, and the other slots follow in ID order from
+    /// `min_id`.
+    Dense {
         /// The initial value.
         start: ValueId,
-        /// The least id of another value.
-        least: u32,
-        /// How many slots there are.
+        /// The smallest ID of any other value.
+        min_id: u32,
+        /// Number of slots.
         count: usize,
     },
-    /// Ids are far apart; these are in use.
-    Far(IndexSet<ValueId, FxBuildHasher>),
+    /// Sparse IDs. A value's slot is its index in the set.
+    Sparse(IndexSet<ValueId, FxBuildHasher>),
 }
 
 impl Slots {
-    /// Slots for the initial value and those of these operations.
-    pub(super) fn new(start: ValueId, rows: &impl Rows) -> Result<Self, Flaw> {
-        let (mut least, mut most) = (u32::MAX, 0);
+    /// Assigns slots to the initial value and to the values in `rows`.
+    pub(super) fn new(start: ValueId, rows: &impl Rows) -> Result<Self, ZoneError> {
+        let (mut min_id, mut max_id) = (u32::MAX, 0);
         each_value(rows, |value| {
             if value != start {
-                (least, most) = (least.min(value.0), most.max(value.0));
+                (min_id, max_id) = (min_id.min(value.0), max_id.max(value.0));
             }
         })?;
-        let count = (most + 1).saturating_sub(least) as usize + 1;
+        let count = (max_id + 1).saturating_sub(min_id) as usize + 1;
         if count / MAX_SPREAD <= rows.len() {
-            return Ok(Slots::Near { start, least, count });
+            return Ok(Slots::Dense { start, min_id, count });
         }
         let mut values = IndexSet::from_iter([start]);
         each_value(rows, |value| {
             values.insert(value);
         })?;
-        Ok(Slots::Far(values))
+        Ok(Slots::Sparse(values))
     }
 
-    /// How many there are.
+    /// Returns the number of slots.
     pub(super) fn len(&self) -> usize {
         match self {
-            Slots::Near { count, .. } => *count,
-            Slots::Far(values) => values.len(),
+            Slots::Dense { count, .. } => *count,
+            Slots::Sparse(values) => values.len(),
         }
     }
 
-    /// The slot of a value.
+    /// Returns the slot of `value`.
     #[inline]
     pub(super) fn of(&self, value: ValueId) -> usize {
         match self {
-            Slots::Near { start, .. } if value == *start => START as usize,
-            Slots::Near { least, .. } => (value.0 - least + 1) as usize,
-            Slots::Far(values) => values.get_index_of(&value).unwrap_or_default(),
+            Slots::Dense { start, .. } if value == *start => START as usize,
+            Slots::Dense { min_id, .. } => (value.0 - min_id + 1) as usize,
+            Slots::Sparse(values) => values.get_index_of(&value).unwrap_or_default(),
         }
     }
 
-    /// The value of a slot.
+    /// Returns the value in `slot`.
     pub(super) fn value(&self, slot: usize) -> ValueId {
         match self {
-            Slots::Near { start, .. } if slot == START as usize => *start,
-            Slots::Near { least, .. } => ValueId(least + slot as u32 - 1),
-            Slots::Far(values) => values[slot],
+            Slots::Dense { start, .. } if slot == START as usize => *start,
+            Slots::Dense { min_id, .. } => ValueId(min_id + slot as u32 - 1),
+            Slots::Sparse(values) => values[slot],
         }
     }
 }
 
-/// Visits the values that operations find or make, as often as they do.
+/// Visits every value that an operation reads or writes, including repeats.
 #[inline]
-fn each_value(rows: &impl Rows, mut visit: impl FnMut(ValueId)) -> Result<(), Flaw> {
+fn each_value(rows: &impl Rows, mut visit: impl FnMut(ValueId)) -> Result<(), ZoneError> {
     rows.each(|_, call| {
         match call.operation {
             RegisterOperation::Read(value) | RegisterOperation::Write(value) => visit(value),

@@ -1,18 +1,19 @@
-//! The sweep over zones: whether two chains contradict each other, and in which order they come.
+//! Sweeps over the zones to order the chains, or to find two that contradict each other.
 
 use std::hint::select_unpredictable;
 
-use super::Flaw;
+use super::ZoneError;
 use super::slots::START;
 use crate::linearizability::budget::Meter;
 
-/// How much longer than the list of chains a line of ranks may be to be swept without sorting.
-const MAX_GAP: usize = 8;
+/// Maximum number of ranks per chain for which chains are bucketed by rank instead of sorted.
+const MAX_RANKS_PER_CHAIN: usize = 8;
 
-/// No chain: that of the initial value comes before the line.
+/// Sentinel for no chain. It can share the initial value's slot, because that chain is never on the
+/// timeline.
 const NONE: u32 = START;
 
-/// When the operations of a chain took place.
+/// The zone of a chain, as two ranks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Zone {
     /// The first completion.
@@ -22,69 +23,74 @@ pub(super) struct Zone {
 }
 
 impl Zone {
-    /// Where the zone begins.
+    /// Returns the rank at which the zone starts.
     fn left(self) -> u32 {
         self.first.min(self.last)
     }
 
-    /// Whether the value was there throughout.
+    /// Returns `true` for a forward zone, throughout which the chain must have held the state.
     fn is_forward(self) -> bool {
         self.first < self.last
     }
 }
 
-/// Chains on the line of ranks, each where its zone begins.
+/// Chains ordered by the rank at which their zone starts.
 #[derive(Debug)]
-pub(super) struct Line {
-    /// A chain or [`NONE`] for each rank; without ranks if they are far apart.
+pub(super) struct ZoneTimeline {
+    /// The chain that starts at each rank, or [`NONE`]. Empty until the sweep if ranks are sparse.
     chains: Vec<u32>,
     /// The first rank.
     from: u32,
-    /// The beginnings of the zones with their chains, if ranks are far apart.
-    far: Vec<(u32, u32)>,
-    is_far: bool,
+    /// Pairs of zone start and chain, used if ranks are sparse.
+    sparse: Vec<(u32, u32)>,
+    is_sparse: bool,
 }
 
-impl Line {
-    /// A line of ranks, from the first to the last, for about so many chains.
-    pub(super) fn new(ranks: [u32; 2], chains: usize, meter: &mut Meter<'_>) -> Result<Self, Flaw> {
+impl ZoneTimeline {
+    /// Creates a timeline for the inclusive range `ranks`, and for about `chains` chains.
+    pub(super) fn new(
+        ranks: [u32; 2],
+        chains: usize,
+        meter: &mut Meter<'_>,
+    ) -> Result<Self, ZoneError> {
         let [from, to] = ranks;
         let span = to.saturating_sub(from) as usize + 1;
-        let is_far = span / MAX_GAP > chains;
-        meter.draw(if is_far {
+        let is_sparse = span / MAX_RANKS_PER_CHAIN > chains;
+        meter.reserve(if is_sparse {
             chains * size_of::<[u32; 3]>()
         } else {
             span * size_of::<u32>()
         })?;
-        let chains = if is_far { Vec::new() } else { vec![NONE; span] };
-        Ok(Line { chains, from, far: Vec::new(), is_far })
+        let chains = if is_sparse { Vec::new() } else { vec![NONE; span] };
+        Ok(ZoneTimeline { chains, from, sparse: Vec::new(), is_sparse })
     }
 
-    /// Puts a chain on the line. No two zones begin at one rank.
+    /// Adds a chain. No two zones start at the same rank.
     #[inline]
     pub(super) fn put(&mut self, chain: u32, zone: Zone) {
-        if self.is_far {
-            self.far.push((zone.left(), chain));
+        if self.is_sparse {
+            self.sparse.push((zone.left(), chain));
         } else {
             self.chains[(zone.left() - self.from) as usize] = chain;
         }
     }
 
-    /// Visits the chains in an order that respects real time, or finds two each of which would
-    /// have to come first. Gives back the room that the line took.
+    /// Visits the chains in an order that respects real time, or fails with two chains that must
+    /// each precede the other. Returns the timeline's buffer for reuse.
     pub(super) fn sweep<T>(
         mut self,
         table: &mut T,
         zone: impl Fn(&T, u32) -> Zone,
         mut visit: impl FnMut(&mut T, u32),
     ) -> Result<Vec<u32>, [u32; 2]> {
-        self.far.sort_unstable();
-        self.chains.extend(self.far.iter().map(|&(_, chain)| chain));
+        self.sparse.sort_unstable();
+        self.chains.extend(self.sparse.iter().map(|&(_, chain)| chain));
         let (mut current, mut end) = (NONE, 0);
-        squeeze(&mut self.chains);
+        compact(&mut self.chains);
         for &chain in &self.chains {
             let zone = zone(table, chain);
-            // A forward zone must begin after the current one, a backward one must not end in it.
+            // A forward zone must start after the current forward zone ends, and a backward zone
+            // must not end inside it.
             if zone.first < end {
                 return Err([current, chain]);
             }
@@ -97,8 +103,8 @@ impl Line {
     }
 }
 
-/// Leaves out what is no chain, without guessing what that will be.
-fn squeeze(chains: &mut Vec<u32>) {
+/// Removes the [`NONE`] entries, without unpredictable branches.
+fn compact(chains: &mut Vec<u32>) {
     let mut count = 0;
     for index in 0..chains.len() {
         let chain = chains[index];

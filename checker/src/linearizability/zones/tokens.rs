@@ -1,40 +1,40 @@
-//! What was put and appended to a key, and how to find it again in what a get returned.
+//! Splits the result of a get into the pieces that were put and appended.
 //!
-//! Text that was joined can be taken apart in one way only if none of its pieces begins another
-//! one (a prefix code). Whatever does not fit that is left to other engines.
+//! Concatenated text splits uniquely if no piece is a prefix of another (a prefix code). Histories
+//! that do not meet this condition are left to other engines.
 
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::Flaw;
+use super::ZoneError;
 use super::slots::START;
 use crate::history::ValueId;
 use crate::model::{Call, Content, KvOperation};
 
-/// Pieces of what a key held, each with the slot of whoever wrote it.
+/// The pieces written to a key, each with the slot of its writer.
 #[derive(Debug)]
 pub(super) struct Tokens {
     pieces: Pieces,
-    /// Whether slots are those of puts, or of what a key held at first: nothing comes before them.
+    /// Whether each slot is a root, which starts a chain: a put, or a non-empty initial value.
     roots: Vec<bool>,
 }
 
 #[derive(Debug)]
 enum Pieces {
-    /// Text in order, so that what a text begins with comes right before it.
+    /// Text pieces, sorted so that binary search finds the piece that a text starts with.
     Text(Vec<(Arc<str>, u32)>),
-    /// The writers of items, and the whole lists of those who wrote several.
+    /// The writer of each item, and the full list of each writer that wrote several items.
     List(FxHashMap<ValueId, u32>, FxHashMap<u32, Arc<[ValueId]>>),
 }
 
-/// Two operations wrote it.
+/// Sentinel slot for a piece that two operations wrote.
 const AMBIGUOUS: u32 = u32::MAX;
 
 impl Tokens {
-    /// The pieces that these operations wrote, after what the key held at first. Slots are
-    /// numbered by operation that writes, from 1.
-    pub(super) fn new(start: &Content, calls: &[Call<KvOperation>]) -> Result<Self, Flaw> {
+    /// Collects the pieces from the initial value `start` and the writes in `calls`. Writes get
+    /// consecutive slots from 1.
+    pub(super) fn new(start: &Content, calls: &[Call<KvOperation>]) -> Result<Self, ZoneError> {
         let mut written: Vec<(&Content, u32)> = Vec::new();
         let mut roots = vec![false];
         if length(start) > 0 {
@@ -46,7 +46,7 @@ impl Tokens {
                 continue;
             };
             if length(content) == 0 {
-                return Err(Flaw::Unsuitable);
+                return Err(ZoneError::Unsupported);
             }
             written.push((content, roots.len() as u32));
             roots.push(matches!(call.operation, KvOperation::Put(_)));
@@ -54,19 +54,19 @@ impl Tokens {
         let pieces = match start {
             Content::Text(_) => texts(&written)?,
             Content::List(_) => lists(&written),
-            Content::Whole(_) | Content::Unseen => return Err(Flaw::Unsuitable),
+            Content::Whole(_) | Content::Unseen => return Err(ZoneError::Unsupported),
         };
         Ok(Tokens { pieces, roots })
     }
 
-    /// How many slots there are, with that of the start.
+    /// Returns the number of slots, including that of the initial value.
     pub(super) fn slots(&self) -> usize {
         self.roots.len()
     }
 
-    /// The slot whose value everything in this content was appended to, and how much of the content
-    /// that is; `None` if there can be no such slot.
-    pub(super) fn root(&self, content: &Content) -> Result<Option<(u32, usize)>, Flaw> {
+    /// Returns the root slot that `content` starts with, and the length of that root's piece.
+    /// Returns `None` if no root matches.
+    pub(super) fn root(&self, content: &Content) -> Result<Option<(u32, usize)>, ZoneError> {
         let starts_empty = !self.roots[START as usize];
         match self.at(content, 0)? {
             Some((slot, end)) if self.roots[slot as usize] => Ok(Some((slot, end))),
@@ -76,18 +76,19 @@ impl Tokens {
         }
     }
 
-    /// Who appended what stands at a position, and where that ends; `None` if nobody can have.
+    /// Returns the slot of the append whose piece starts at `position`, and where that piece ends.
+    /// Returns `None` if no append matches.
     pub(super) fn appended(
         &self,
         content: &Content,
         position: usize,
-    ) -> Result<Option<(u32, usize)>, Flaw> {
+    ) -> Result<Option<(u32, usize)>, ZoneError> {
         let piece = self.at(content, position)?;
         Ok(piece.filter(|&(slot, _)| !self.roots[slot as usize]))
     }
 
-    /// The piece at a position, and where it ends.
-    fn at(&self, content: &Content, position: usize) -> Result<Option<(u32, usize)>, Flaw> {
+    /// Returns the slot of the piece that starts at `position`, and where that piece ends.
+    fn at(&self, content: &Content, position: usize) -> Result<Option<(u32, usize)>, ZoneError> {
         let found = match (&self.pieces, content) {
             (Pieces::Text(pieces), Content::Text(text)) => {
                 let rest = &text.as_bytes()[position..];
@@ -96,10 +97,10 @@ impl Tokens {
                 let begins = begins.filter(|(piece, _)| rest.starts_with(piece.as_bytes()));
                 begins.map(|(piece, slot)| (*slot, position + piece.len()))
             }
-            (Pieces::List(writers, wholes), Content::List(items)) => {
+            (Pieces::List(writers, full_lists), Content::List(items)) => {
                 let rest = &items[position..];
                 let slot = rest.first().and_then(|item| writers.get(item)).copied();
-                let whole = slot.and_then(|slot| wholes.get(&slot));
+                let whole = slot.and_then(|slot| full_lists.get(&slot));
                 let len = whole.map_or(1, |whole| whole.len());
                 let fits = whole.is_none_or(|whole| rest.starts_with(whole));
                 slot.filter(|_| fits).map(|slot| (slot, position + len))
@@ -107,13 +108,13 @@ impl Tokens {
             _ => None,
         };
         match found {
-            Some((AMBIGUOUS, _)) => Err(Flaw::Unsuitable),
+            Some((AMBIGUOUS, _)) => Err(ZoneError::Unsupported),
             _ => Ok(found),
         }
     }
 }
 
-/// How long a content is, in bytes or items.
+/// Returns the length of `content`, in bytes or items.
 pub(super) fn length(content: &Content) -> usize {
     match content {
         Content::Text(text) => text.len(),
@@ -122,10 +123,10 @@ pub(super) fn length(content: &Content) -> usize {
     }
 }
 
-fn texts(written: &[(&Content, u32)]) -> Result<Pieces, Flaw> {
+fn texts(written: &[(&Content, u32)]) -> Result<Pieces, ZoneError> {
     let mut pieces: Vec<(Arc<str>, u32)> = Vec::with_capacity(written.len());
     for (content, slot) in written {
-        let Content::Text(text) = content else { return Err(Flaw::Unsuitable) };
+        let Content::Text(text) = content else { return Err(ZoneError::Unsupported) };
         pieces.push((Arc::clone(text), *slot));
     }
     pieces.sort_unstable();
@@ -138,14 +139,14 @@ fn texts(written: &[(&Content, u32)]) -> Result<Pieces, Flaw> {
     });
     let is_prefix = |pair: &[(Arc<str>, u32)]| pair[1].0.starts_with(&*pair[0].0);
     match pieces.windows(2).any(is_prefix) {
-        true => Err(Flaw::Unsuitable),
+        true => Err(ZoneError::Unsupported),
         false => Ok(Pieces::Text(pieces)),
     }
 }
 
 fn lists(written: &[(&Content, u32)]) -> Pieces {
     let mut writers = FxHashMap::default();
-    let mut wholes = FxHashMap::default();
+    let mut full_lists = FxHashMap::default();
     for &(content, slot) in written {
         let Content::List(items) = content else { continue };
         for item in items.iter() {
@@ -155,8 +156,8 @@ fn lists(written: &[(&Content, u32)]) -> Pieces {
             }
         }
         if items.len() > 1 {
-            wholes.insert(slot, Arc::clone(items));
+            full_lists.insert(slot, Arc::clone(items));
         }
     }
-    Pieces::List(writers, wholes)
+    Pieces::List(writers, full_lists)
 }

@@ -1,8 +1,8 @@
-//! The short way to a verdict: one register whose values are unique and whose history is
-//! linearizable, decided in the columns of the history without decoding it first.
+//! Fast path for a linearizable history of a single register with unique values. It runs directly
+//! on the history's columns, without decoding the operations first.
 //!
-//! The longest histories are of this kind. Whatever is not so simple goes the long way from the
-//! start.
+//! The longest histories are of this kind. Any other history is checked from scratch by the normal
+//! path.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::{Budget, Engine, Examined, Options, Verdict, Witness};
 use crate::history::{History, OpId};
 use crate::model::{CasRegister, Model, RegisterDecoder, Specification};
 
-/// Decides a history this way, if it can be.
+/// Checks `history` by the fast path. Returns `None` if that does not prove it linearizable.
 pub(super) fn examine(history: &History, model: &Model, options: &Options) -> Option<Examined> {
     let register = CasRegister::of(model, history)?;
     let mut keys = history.operations().map(|operation| operation.key_id());

@@ -1,9 +1,9 @@
-//! The line of events: invocations and completions in the order of their ranks.
+//! Builds the timeline: all invocations and completions in rank order.
 
 use crate::history::NEVER;
 use crate::model::Call;
 
-/// An event: which call, and whether it is its completion.
+/// An event: the index of its operation, and whether it is the completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Event(u32);
 
@@ -23,26 +23,27 @@ impl Event {
     }
 }
 
-/// How many ranks there may be for each event for them to be counted out instead of sorted.
-const SPARSE: usize = 8;
+/// Maximum number of ranks per operation for which events are bucketed by rank instead of sorted.
+const MAX_RANKS_PER_CALL: usize = 8;
 
-/// The events of these calls, which are given by invocation. Crashed calls never return.
-pub(super) fn line<O>(calls: &[Call<O>]) -> Vec<Event> {
+/// Returns the events of `calls`, which must be in invocation order. Crashed operations have no
+/// completion event.
+pub(super) fn timeline<O>(calls: &[Call<O>]) -> Vec<Event> {
     let Some(first) = calls.first().map(|call| call.call) else { return Vec::new() };
     let ends = calls.iter().map(|call| if call.ret == NEVER { call.call } else { call.ret });
     let ranks = (ends.max().unwrap_or(first) - first) as usize + 1;
-    if ranks > SPARSE * calls.len() {
+    if ranks > MAX_RANKS_PER_CALL * calls.len() {
         return sorted(calls);
     }
-    let mut line = vec![Event::NONE; ranks];
+    let mut timeline = vec![Event::NONE; ranks];
     for (index, call) in calls.iter().enumerate() {
-        line[(call.call - first) as usize] = Event::new(index, false);
+        timeline[(call.call - first) as usize] = Event::new(index, false);
         if call.ret != NEVER {
-            line[(call.ret - first) as usize] = Event::new(index, true);
+            timeline[(call.ret - first) as usize] = Event::new(index, true);
         }
     }
-    line.retain(|&event| event != Event::NONE);
-    line
+    timeline.retain(|&event| event != Event::NONE);
+    timeline
 }
 
 fn sorted<O>(calls: &[Call<O>]) -> Vec<Event> {

@@ -1,6 +1,6 @@
-//! The operations of one object as the search sees them: by number, without what they are.
+//! Model-independent metadata about the operations on one object.
 //!
-//! So the search is compiled once, and not once for each model.
+//! The search sees operations only as indices, so it is compiled once instead of once per model.
 
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
@@ -10,25 +10,27 @@ use crate::history::NEVER;
 use crate::linearizability::Problem;
 use crate::model::Specification;
 
-/// What the search knows of the operations.
+/// The per-operation metadata that the search uses.
 #[derive(Debug)]
-pub(super) struct Facts {
+pub(super) struct Metadata {
     /// The ranks of invocation and completion.
     times: Vec<(u32, u32)>,
-    /// Equal operations share a class.
+    /// The class of each operation. Equal operations share a class.
     classes: Vec<u32>,
     reads: Vec<bool>,
-    /// Whether a way is all that counts, and not every state on all ways.
+    /// Whether the search may prune, because it needs only one valid order and not every reachable
+    /// state.
     pub(super) prune: bool,
-    /// Crashed operations that make no difference.
+    /// Whether each operation is a crashed one that cannot affect the verdict.
     pub(super) skip: Vec<bool>,
-    /// What operations touch, if that is known and not every way counts.
+    /// The parts of the state that each operation touches. `None` if they are unknown or pruning is
+    /// off.
     pub(super) places: Option<Places>,
 }
 
-impl Facts {
-    /// The facts, and one operation of each class. With `prune`, the specification may name operations that make no
-    /// difference.
+impl Metadata {
+    /// Returns the metadata, and one representative operation per class. With `prune`, operations
+    /// that the specification reports as unneeded are skipped.
     pub(super) fn of<'a, S: Specification>(
         problem: &Problem<'a, S>,
         prune: bool,
@@ -46,7 +48,7 @@ impl Facts {
         for (op, skip) in skip.iter_mut().enumerate() {
             *skip |= calls[op].ret == NEVER && reads[op];
         }
-        let facts = Facts {
+        let metadata = Metadata {
             times: calls.iter().map(|call| (call.call, call.ret)).collect(),
             classes: class,
             reads,
@@ -54,17 +56,17 @@ impl Facts {
             skip,
             places: if prune { Places::new(specification, calls) } else { None },
         };
-        (facts, classes.into_keys().collect())
+        (metadata, classes.into_keys().collect())
     }
 
     /// Returns the operations that overlap the time from the invocation of `first` to the rank `end`, with `class` as
     /// the class of `first`. Those that return after `end` count as crashed.
-    pub(super) fn between(&self, first: u32, class: u32, end: u32) -> Facts {
-        let begun = (0..self.len() as u32).take_while(|&op| self.call(op) < end);
-        let ops: Vec<u32> = begun.filter(|&op| self.ret(op) > self.call(first)).collect();
+    pub(super) fn between(&self, first: u32, class: u32, end: u32) -> Metadata {
+        let invoked = (0..self.len() as u32).take_while(|&op| self.call(op) < end);
+        let ops: Vec<u32> = invoked.filter(|&op| self.ret(op) > self.call(first)).collect();
         let ret = |op: u32| if self.ret(op) > end { NEVER } else { self.ret(op) };
         let skip = |&op: &u32| self.skip[op as usize] || ret(op) == NEVER && self.is_read(op);
-        Facts {
+        Metadata {
             times: ops.iter().map(|&op| (self.call(op), ret(op))).collect(),
             classes: ops
                 .iter()
@@ -77,22 +79,22 @@ impl Facts {
         }
     }
 
-    /// How many operations there are.
+    /// Returns the number of operations.
     pub(super) fn len(&self) -> usize {
         self.times.len()
     }
 
-    /// The rank of its invocation.
+    /// Returns the rank of the invocation of `op`.
     pub(super) fn call(&self, op: u32) -> u32 {
         self.times[op as usize].0
     }
 
-    /// The rank of its completion.
+    /// Returns the rank of the completion of `op`.
     pub(super) fn ret(&self, op: u32) -> u32 {
         self.times[op as usize].1
     }
 
-    /// Equal for equal operations.
+    /// Returns the class of `op`. Equal operations share a class.
     pub(super) fn class(&self, op: u32) -> u32 {
         self.classes[op as usize]
     }

@@ -1,8 +1,8 @@
-//! From the mutators that the search chose to the whole order.
+//! Expands the mutators that the search chose into a complete order.
 //!
-//! Everything else has its place by itself: a read stands as soon as the value agrees with it, and
-//! a write that did not take effect as itself right before the first write that does while it is
-//! pending, or where the register holds its value already.
+//! The other operations need no choice. A read is linearized as soon as the value matches it. An
+//! absorbed write is linearized just before the first chosen write that takes effect while it is
+//! pending, or when the register already holds its value.
 
 use super::action::Action;
 use super::plan::{Event, Plan, START};
@@ -10,9 +10,9 @@ use super::search::Taken;
 use super::window::Window;
 use super::{bit, ones};
 
-/// An order of the operations, as indices into the calls.
-pub(super) fn story(plan: &Plan, taken: &[Taken]) -> Vec<u32> {
-    let mut story = Story {
+/// Returns the complete order, as operation indices.
+pub(super) fn full_order(plan: &Plan, taken: &[Taken]) -> Vec<u32> {
+    let mut builder = OrderBuilder {
         plan,
         window: Window::new(plan),
         is_taken: vec![false; plan.actions.len()],
@@ -20,30 +20,31 @@ pub(super) fn story(plan: &Plan, taken: &[Taken]) -> Vec<u32> {
         order: Vec::with_capacity(plan.actions.len()),
     };
     for step in taken {
-        story.is_taken[step.op as usize] = true;
+        builder.is_taken[step.op as usize] = true;
     }
     let mut value = START;
     let mut steps = taken.iter().peekable();
     for at in 0..plan.events.len() {
         while let Some(step) = steps.next_if(|step| step.at as usize == at) {
-            value = story.take(step.op, value);
+            value = builder.take(step.op, value);
         }
-        story.pass(at, value);
+        builder.pass(at, value);
     }
-    story.order
+    builder.order
 }
 
-struct Story<'a> {
+struct OrderBuilder<'a> {
     plan: &'a Plan,
     window: Window,
     is_taken: Vec<bool>,
-    /// Pending operations that are in the order.
+    /// Bit set of the pending operations that are already in the order.
     placed: Vec<u64>,
     order: Vec<u32>,
 }
 
-impl Story<'_> {
-    /// Lets a mutator take effect, and whoever waited for that.
+impl OrderBuilder<'_> {
+    /// Appends the mutator `op`, with the writes that it absorbs and the operations that it
+    /// satisfies. Returns the new value.
     fn take(&mut self, op: u32, value: u32) -> u32 {
         let action = self.plan.actions[op as usize];
         let Some(next) = action.apply(value) else { return value };
@@ -54,12 +55,13 @@ impl Story<'_> {
         }
         self.order.push(op);
         for word in 0..self.placed.len() {
-            self.place(self.window.content_with(next, word), word);
+            self.place(self.window.satisfied_by(next, word), word);
         }
         next
     }
 
-    /// Places those of these operations that have no place of their own.
+    /// Appends the operations in `slots` that are neither in the order already nor chosen by the
+    /// search.
     fn place(&mut self, slots: u64, word: usize) {
         for slot in ones(slots & !self.placed[word], word) {
             let op = self.window.owner(slot);
@@ -70,7 +72,7 @@ impl Story<'_> {
         }
     }
 
-    /// Passes an event.
+    /// Advances past the event at position `at`.
     fn pass(&mut self, at: usize, value: u32) {
         self.window.forward(self.plan);
         match self.plan.events[at] {
@@ -78,7 +80,7 @@ impl Story<'_> {
                 self.order.push(op);
             }
             Event::Call(op) => {
-                if self.plan.actions[op as usize].is_content_with(value) {
+                if self.plan.actions[op as usize].is_satisfied_by(value) {
                     let (word, bit) = bit(self.plan.places[op as usize]);
                     self.place(bit, word);
                 }

@@ -1,0 +1,520 @@
+//! A heuristic that finds a valid order by repairing a likely one.
+//!
+//! When the depth-first search makes a wrong choice, it must undo everything after that choice. A
+//! queue may reveal only a thousand operations later which of two elements was added first. This
+//! heuristic instead starts from a complete order, sorted by the midpoints of the operations'
+//! intervals. When an operation is impossible, earlier operations are reordered until the valid
+//! prefix grows, as in min-conflicts (Minton et al., "Minimizing conflicts", Artificial
+//! Intelligence 1992). Orders with few changes are tried first (Harvey & Ginsberg, "Limited
+//! discrepancy search", IJCAI 1995).
+//!
+//! The heuristic can only find valid orders. Proving that none exists is left to the search.
+
+use std::hash::BuildHasher;
+
+use rustc_hash::{FxBuildHasher, FxHashMap};
+
+use super::metadata::Metadata;
+use super::steps::{InternedModel, START, TransitionCache};
+use crate::history::NEVER;
+use crate::linearizability::budget::{Budget, Meter, Resource};
+
+/// A strategy for repairing the order at an impossible operation.
+#[derive(Clone, Copy, Debug)]
+enum Strategy {
+    /// Tries all orders of the last `before` operations that differ from the current order by at
+    /// most `changes` changes.
+    Permute { before: usize, changes: u32, steps: u32 },
+    /// Swaps two nearby operations, at any distance before the failure.
+    Swap { steps: u32 },
+}
+
+/// The repair strategies, cheapest first, with their step limits. These settings found the most
+/// orders in the least time for registers, lists and queues (`bench/models`).
+const STRATEGIES: [Strategy; 6] = [
+    Strategy::Permute { before: 8, changes: 4, steps: 200 },
+    Strategy::Permute { before: 16, changes: 2, steps: 1_000 },
+    Strategy::Swap { steps: 10_000 },
+    Strategy::Permute { before: 16, changes: 9, steps: 150_000 },
+    Strategy::Swap { steps: 100_000 },
+    Strategy::Permute { before: 24, changes: 9, steps: 300_000 },
+];
+
+/// Number of operations after a failure that a repair may move.
+const MAX_LOOKAHEAD: usize = 16;
+/// Number of most recent crashed operations that a repair may insert.
+const MAX_CRASHED: usize = 32;
+/// Maximum distance between two operations that are swapped.
+const MAX_SWAP_DISTANCE: usize = 24;
+
+/// Returns a valid order of the operations, if the heuristic finds one.
+pub(super) fn order(
+    metadata: &Metadata,
+    states: &mut dyn InternedModel,
+    budget: &Budget,
+) -> Option<Vec<u32>> {
+    let mut repair = Repair::new(metadata, states, budget);
+    repair.run().ok()?.then_some(repair.order)
+}
+
+struct Repair<'a> {
+    metadata: &'a Metadata,
+    steps: TransitionCache<'a>,
+    meter: Meter<'a>,
+    order: Vec<u32>,
+    /// The state before each operation in the valid prefix of `order`, followed by the state after
+    /// that prefix.
+    states: Vec<u32>,
+    /// Crashed operations that are not in the order, in invocation order.
+    unused_crashed: Vec<u32>,
+    /// Steps remaining for the current repair strategy.
+    steps_left: u32,
+}
+
+impl<'a> Repair<'a> {
+    fn new(metadata: &'a Metadata, states: &'a mut dyn InternedModel, budget: &'a Budget) -> Self {
+        let all = 0..metadata.len() as u32;
+        let (mut unused_crashed, mut order): (Vec<u32>, Vec<u32>) =
+            all.partition(|&op| metadata.is_crashed(op));
+        // Sorting by midpoint respects real time: an operation that precedes another also has the
+        // earlier midpoint.
+        crate::sort::by_key(&mut order, |&op| {
+            u64::from(metadata.call(op)) + u64::from(metadata.ret(op))
+        });
+        unused_crashed.retain(|&op| !metadata.is_read(op));
+        Repair {
+            metadata,
+            steps: TransitionCache::new(metadata, states),
+            meter: budget.meter(),
+            states: vec![START],
+            order,
+            unused_crashed,
+            steps_left: 0,
+        }
+    }
+
+    fn run(&mut self) -> Result<bool, Resource> {
+        while let Some(&op) = self.order.get(self.states.len() - 1) {
+            self.steps_left = u32::MAX;
+            match self.step(self.states[self.states.len() - 1], op)? {
+                Some(after) => self.states.push(after),
+                None if self.repair_failure()? => {}
+                None => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Changes the order so that its valid prefix grows. Returns `false` if every strategy fails.
+    fn repair_failure(&mut self) -> Result<bool, Resource> {
+        for strategy in STRATEGIES {
+            let is_repaired = match strategy {
+                Strategy::Permute { before, changes, steps } => {
+                    self.steps_left = steps;
+                    self.permute(before, changes)?
+                }
+                Strategy::Swap { steps } => {
+                    self.steps_left = steps;
+                    self.swap()?
+                }
+            };
+            if is_repaired {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn step(&mut self, state: u32, op: u32) -> Result<Option<u32>, Resource> {
+        self.meter.step()?;
+        self.steps_left = self.steps_left.saturating_sub(1);
+        self.steps.step(state, op, &mut self.meter)
+    }
+
+    /// Returns the earliest completion among the operations from `position` on. An operation
+    /// invoked after it cannot be moved before them.
+    fn first_return(&self, position: usize) -> u32 {
+        let mut first = NEVER;
+        for &op in &self.order[position..] {
+            // All following operations complete after this one was invoked, so none of them can
+            // lower `first`.
+            if self.metadata.call(op) > first {
+                break;
+            }
+            first = first.min(self.metadata.ret(op));
+        }
+        first
+    }
+
+    /// Searches for a permutation of the last `before` operations that gets past the failure.
+    fn permute(&mut self, before: usize, changes: u32) -> Result<bool, Resource> {
+        let failed = self.states.len() - 1;
+        let first = (failed + 1).saturating_sub(before);
+        let end = self.order.len().min(failed + 1 + MAX_LOOKAHEAD);
+        let deadline = self.first_return(end);
+        let unused_crashed =
+            self.unused_crashed.iter().copied().filter(|&op| self.metadata.call(op) < deadline);
+        let unused_crashed: Vec<u32> = unused_crashed.rev().take(MAX_CRASHED).collect();
+        let completed = end - first;
+        let ops = [&self.order[first..end], &unused_crashed].concat();
+        let is_read = |&op: &u32| self.metadata.is_read(op);
+        let reads =
+            ops.iter().map(is_read).enumerate().map(|(position, it)| u128::from(it) << position);
+        let mut permutation = Permutation {
+            times: ops.iter().map(|&op| (self.metadata.call(op), self.metadata.ret(op))).collect(),
+            reads: reads.sum(),
+            ops,
+            completed: (1 << completed) - 1,
+            required: (failed + 1 - first) as u32,
+            deadline,
+            chosen: Vec::new(),
+            states: vec![self.states[first]],
+            tried: FxHashMap::default(),
+        };
+        if !self.choose(&mut permutation, Chosen { ops: 0, skipped: 0, changes })? {
+            return Ok(false);
+        }
+        let Permutation { ops, chosen, states, .. } = permutation;
+        let is_unchosen = |position: &usize| !chosen.contains(position);
+        let positions = chosen.iter().copied().chain((0..completed).filter(is_unchosen));
+        let replacement: Vec<u32> = positions.map(|position| ops[position]).collect();
+        self.unused_crashed.retain(|op| !replacement.contains(op));
+        self.order.splice(first..end, replacement);
+        self.states.truncate(first);
+        self.states.extend(states);
+        Ok(true)
+    }
+
+    /// Extends the permutation depth first, until it contains the required number of completed
+    /// operations.
+    fn choose(&mut self, permutation: &mut Permutation, chosen: Chosen) -> Result<bool, Resource> {
+        if (chosen.ops & permutation.completed).count_ones() == permutation.required {
+            return Ok(true);
+        }
+        let state = permutation.states[permutation.states.len() - 1];
+        if self.steps_left == 0 || !permutation.is_new(chosen, state) {
+            return Ok(false);
+        }
+        let possible = permutation.possible(chosen.ops);
+        // A read does not change the state, so linearizing it as soon as it is possible loses no
+        // order.
+        for position in ones(possible & permutation.reads) {
+            if let Some(after) = self.step(state, permutation.ops[position])? {
+                let ops = chosen.ops | 1 << position;
+                return self.descend(permutation, position, after, Chosen { ops, ..chosen });
+            }
+        }
+        for position in ones(possible & !permutation.reads) {
+            let bit = 1 << position;
+            let skipped = chosen.skipped | permutation.completed & !chosen.ops & (bit - 1);
+            let is_change = skipped != chosen.skipped || permutation.completed & bit == 0;
+            let Some(changes) = chosen.changes.checked_sub(is_change.into()) else { continue };
+            if let Some(after) = self.step(state, permutation.ops[position])? {
+                let next = Chosen { ops: chosen.ops | bit, skipped, changes };
+                if self.descend(permutation, position, after, next)? {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    fn descend(
+        &mut self,
+        permutation: &mut Permutation,
+        position: usize,
+        after: u32,
+        chosen: Chosen,
+    ) -> Result<bool, Resource> {
+        permutation.chosen.push(position);
+        permutation.states.push(after);
+        let is_found = self.choose(permutation, chosen)?;
+        if !is_found {
+            permutation.chosen.pop();
+            permutation.states.pop();
+        }
+        Ok(is_found)
+    }
+
+    /// Tries swapping two operations or inserting a crashed one, working backwards from the
+    /// failure.
+    fn swap(&mut self) -> Result<bool, Resource> {
+        let failed = self.states.len() - 1;
+        let mut deadline = self.first_return(failed);
+        for first in (0..=failed).rev() {
+            for later in first + 1..self.order.len().min(first + 1 + MAX_SWAP_DISTANCE) {
+                if self.swap_two(first, later)? {
+                    return Ok(true);
+                }
+            }
+            deadline = deadline.min(self.metadata.ret(self.order[first]));
+            for position in (0..self.unused_crashed.len()).rev().take(MAX_CRASHED) {
+                let op = self.unused_crashed[position];
+                let replacement = vec![op, self.order[first]];
+                if self.metadata.call(op) < deadline && self.replace(first, first, replacement)? {
+                    self.unused_crashed.remove(position);
+                    return Ok(true);
+                }
+            }
+            if self.steps_left == 0 {
+                return Ok(false);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Tries moving the operation at `later` before the one at `first`, either by moving it earlier
+    /// with its real-time predecessors, or by moving the other later with its successors.
+    fn swap_two(&mut self, first: usize, later: usize) -> Result<bool, Resource> {
+        let (one, other) = (self.order[first], self.order[later]);
+        if self.metadata.ret(one) < self.metadata.call(other) {
+            return Ok(false);
+        }
+        let between = &self.order[first + 1..later];
+        let (earlier, rest): (Vec<u32>, Vec<u32>) =
+            between.iter().partition(|&&op| self.metadata.ret(op) < self.metadata.call(other));
+        let sooner = [&earlier[..], &[other, one], &rest].concat();
+        let (after, rest): (Vec<u32>, Vec<u32>) =
+            between.iter().partition(|&&op| self.metadata.ret(one) < self.metadata.call(op));
+        let later_on = [&rest[..], &[other, one], &after].concat();
+        let is_same = sooner == later_on;
+        Ok(self.replace(first, later, sooner)?
+            || !is_same && self.replace(first, later, later_on)?)
+    }
+
+    /// Replaces the operations in `first..=last` with `replacement`, if that extends the valid
+    /// prefix.
+    fn replace(
+        &mut self,
+        first: usize,
+        last: usize,
+        replacement: Vec<u32>,
+    ) -> Result<bool, Resource> {
+        let failed = self.states.len() - 1;
+        let mut states = vec![self.states[first]];
+        for &op in &replacement {
+            let Some(after) = self.step(states[states.len() - 1], op)? else { return Ok(false) };
+            states.push(after);
+        }
+        for position in last + 1..=failed {
+            let state = states[states.len() - 1];
+            // The same state at the same position leads to the same failure.
+            if state == self.states[position] {
+                return Ok(false);
+            }
+            let Some(after) = self.step(state, self.order[position])? else { return Ok(false) };
+            states.push(after);
+        }
+        self.states.truncate(first);
+        self.states.extend(states);
+        self.order.splice(first..=last, replacement);
+        Ok(true)
+    }
+}
+
+/// A partial permutation of a few operations. Sets of operations are bit masks over indices into
+/// `ops`.
+struct Permutation {
+    /// The operations from the current order, followed by the crashed ones.
+    ops: Vec<u32>,
+    /// The invocation and completion rank of each operation.
+    times: Vec<(u32, u32)>,
+    reads: u128,
+    /// Mask of the operations that come from the current order.
+    completed: u128,
+    /// Number of operations from `completed` that the permutation must contain.
+    required: u32,
+    /// The earliest completion among the operations that follow the permuted range.
+    deadline: u32,
+    chosen: Vec<usize>,
+    /// The states before, between and after the chosen operations.
+    states: Vec<u32>,
+    /// The largest allowance of changes (plus one) with which each pair of chosen set and state was
+    /// visited, keyed by the pair's hash. A collision can miss an order, but cannot produce an
+    /// invalid one.
+    tried: FxHashMap<u64, u32>,
+}
+
+/// The choices made so far in a permutation.
+#[derive(Clone, Copy)]
+struct Chosen {
+    ops: u128,
+    /// Operations that were skipped. Skipping counts as one change, however long they stay skipped.
+    skipped: u128,
+    /// Number of further changes allowed.
+    changes: u32,
+}
+
+impl Permutation {
+    /// Returns `true` unless this configuration was already visited with at least as many changes
+    /// left.
+    fn is_new(&mut self, chosen: Chosen, state: u32) -> bool {
+        let steps_left = chosen.changes + 1;
+        let key = FxBuildHasher.hash_one((chosen.ops, state));
+        let tried = self.tried.entry(key).or_default();
+        let is_new = *tried < steps_left;
+        *tried = steps_left.max(*tried);
+        is_new
+    }
+
+    /// Returns the operations that can come next: those invoked before any unchosen operation
+    /// completed.
+    fn possible(&self, chosen: u128) -> u128 {
+        let returns = ones(self.completed & !chosen).map(|position| self.times[position].1);
+        let deadline = returns.min().unwrap_or(NEVER).min(self.deadline);
+        let open = !chosen & u128::MAX >> (128 - self.ops.len());
+        ones(open)
+            .filter(|&position| self.times[position].0 < deadline)
+            .map(|position| 1 << position)
+            .sum()
+    }
+}
+
+/// Returns the indices of the set bits.
+fn ones(mut bits: u128) -> impl Iterator<Item = usize> {
+    std::iter::from_fn(move || {
+        let position = bits.trailing_zeros() as usize;
+        bits &= bits.wrapping_sub(1);
+        (position < 128).then_some(position)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicBool;
+
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+    use crate::linearizability::general::search;
+    use crate::linearizability::general::steps::States;
+    use crate::linearizability::{Limit, Outcome, Problem, Witness, general, verify};
+    use crate::model::Specification;
+    use crate::recorder::Invocation;
+    use crate::{Options, Recorder, SequentialModel, machines};
+
+    /// Uses random histories of random models, including crashed operations.
+    #[test]
+    fn finds_most_valid_orders_and_no_invalid_ones() {
+        let (mut found, mut legal) = (0, 0);
+        for seed in 0..2_000 {
+            let (start, history) = machines::draw(seed);
+            for part in history.parts(&start, false, &Arc::new(AtomicBool::new(false))) {
+                let (specification, calls) = (&part.specification, &part.calls[..]);
+                let problem = Problem { specification, start: &specification.init(), calls };
+                let budget = Budget::new(Limit::Steps(u64::MAX), usize::MAX);
+                let outcome = general::decide(&problem, &budget, true);
+                legal += usize::from(matches!(outcome, Outcome::Linearizable(_)));
+                let (metadata, operations) = Metadata::of(&problem, true);
+                let mut states = States::new(&problem, &operations);
+                let Some(order) = order(&metadata, &mut states, &budget) else { continue };
+                found += 1;
+                let mut state = specification.init();
+                let ids: Vec<_> = order.iter().map(|op| calls[*op as usize].id).collect();
+                let times = calls.iter().map(|call| (call.id, call.call, call.ret));
+                let replayed = verify(&ids, times, |id| {
+                    let call = calls
+                        .iter()
+                        .find(|call| call.id == id)
+                        .expect("the order has only known operations");
+                    let after = specification.step(&state, &call.operation);
+                    state = after.ok_or("impossible")?;
+                    Ok(())
+                });
+                assert_eq!(replayed, Ok(()), "seed {seed}");
+            }
+        }
+        assert!(found * 100 >= legal * 99, "{found} of {legal} orders were found");
+    }
+
+    #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+    struct Queue(VecDeque<u32>);
+
+    /// `Some(n)` enqueues `n`, and `None` dequeues.
+    impl SequentialModel for Queue {
+        type Op = Option<u32>;
+        type Ret = Option<u32>;
+
+        fn step(&self, op: &Option<u32>, ret: Option<&Option<u32>>) -> Vec<Queue> {
+            let mut next = self.clone();
+            let result = match op {
+                Some(number) => {
+                    next.0.push_back(*number);
+                    None
+                }
+                None => next.0.pop_front(),
+            };
+            if ret.is_none_or(|ret| *ret == result) { vec![next] } else { vec![] }
+        }
+    }
+
+    /// The order of two enqueues is revealed only much later. The depth-first search, which undoes
+    /// its latest choice first, does not finish on this history.
+    #[test]
+    fn repairs_a_wrong_choice_made_much_earlier() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let mut queue = Queue::default();
+        let (mut events, mut done) = (Vec::new(), Vec::new());
+        for number in 0..400_u32 {
+            let op = rng.random_bool(0.52).then_some(number);
+            let taken = if op.is_none() { queue.0.pop_front() } else { None };
+            queue.0.extend(op);
+            done.push((op, taken));
+            // Operation `n` takes effect at time `1000 + 100 * n`, and about six are pending at a
+            // time.
+            let at = 1_000 + 100 * number;
+            events.push((at - rng.random_range(1..600), number, false));
+            events.push((at + rng.random_range(1..600), number, true));
+        }
+        events.sort_unstable();
+        let recorder = Recorder::new();
+        let mut calls: Vec<_> = done.iter().map(|_| None).collect();
+        for (_, number, is_return) in events {
+            let (op, ret) = done[number as usize];
+            match calls[number as usize].take() {
+                Some(call) if is_return => Invocation::ok(call, ret),
+                _ => calls[number as usize] = Some(recorder.client(number.into()).invoke(op)),
+            }
+        }
+        let history = recorder.history();
+        let parts = history.parts(&Queue::default(), false, &Arc::default());
+        let (specification, calls) = (&parts[0].specification, &parts[0].calls[..]);
+        let problem = Problem { specification, start: &specification.init(), calls };
+        let (metadata, operations) = Metadata::of(&problem, true);
+        let budget = Budget::new(Options::default().limit, usize::MAX);
+        let found = order(&metadata, &mut States::new(&problem, &operations), &budget);
+        let order = found.expect("an order").iter().map(|&op| calls[op as usize].id).collect();
+        assert_eq!(history.certify(&Queue::default(), &Witness { order }), Ok(()));
+    }
+
+    /// Seven elements are enqueued concurrently, and then a dequeue returns one that was never
+    /// enqueued. A budget that suffices for the search alone must still suffice after the heuristic
+    /// has run.
+    #[test]
+    fn repair_does_not_use_the_steps_of_the_search() {
+        let recorder: Recorder<Option<u32>, Option<u32>> = Recorder::new();
+        let puts = (0..7).map(|number| recorder.client(number).invoke(Some(number as u32)));
+        puts.collect::<Vec<_>>().into_iter().for_each(|put| put.ok(None));
+        recorder.client(0).invoke(None).ok(Some(7));
+        let history = recorder.history();
+        let parts = history.parts(&Queue::default(), false, &Arc::new(AtomicBool::new(false)));
+        let (specification, calls) = (&parts[0].specification, &parts[0].calls[..]);
+        let problem = Problem { specification, start: &specification.init(), calls };
+        let alone = Budget::new(Limit::Steps(u64::MAX), usize::MAX);
+        let (metadata, operations) = Metadata::of(&problem, true);
+        let outcome =
+            search::decide(&metadata, &mut States::new(&problem, &operations), None, &alone);
+        assert!(matches!(outcome, Outcome::Violation { .. }), "{outcome:?}");
+        assert!(
+            alone.spent() > 5_000,
+            "{} steps are too few to trigger the heuristic",
+            alone.spent()
+        );
+        let budget = Budget::new(Limit::Steps(alone.spent()), usize::MAX);
+        let outcome = general::decide(&problem, &budget, false);
+        assert!(matches!(outcome, Outcome::Violation { .. }), "{outcome:?}");
+    }
+}
