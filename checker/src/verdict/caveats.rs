@@ -1,4 +1,4 @@
-//! Warnings about a valid verdict that rests on how the history was read.
+//! Warnings for a VALID verdict that depends on how the history was interpreted.
 
 use super::guarantees::{Kept, Row};
 use crate::history::{History, Operation, Outcome, ValueId};
@@ -6,7 +6,7 @@ use crate::linearizability::{Limit, Options, Verdict, check};
 use crate::model::{Model, NilRead};
 use crate::transactions::{Level, Order};
 
-/// Says so if the history is linearizable only because its reads of `nil` are ignored.
+/// Returns a warning if the history is linearizable only because its reads of `nil` are ignored.
 pub(super) fn ignored_nil_reads(
     history: &History,
     model: &Model,
@@ -36,7 +36,7 @@ pub(super) fn ignored_nil_reads(
     let (noun, name) = (if reads == 1 { "read" } else { "reads" }, model.name());
     Some(format!(
         "this verdict {depends} on ignoring {reads} {noun} of nil, as Knossos does; if nil means that there was \
-         no value, say --model '{name}(nil=absent)'"
+         no value, use --model '{name}(nil=absent)'"
     ))
 }
 
@@ -52,7 +52,7 @@ fn nil_reads(operation: Operation<'_>) -> usize {
 }
 
 /// Marks the session and real-time levels that held as unknown, for a history without invocations.
-pub(super) fn doubt_orders(rows: &mut [Row]) {
+pub(super) fn mark_ordered_levels_unknown(rows: &mut [Row]) {
     for row in rows.iter_mut().filter(|row| row.verdict == Kept::Held) {
         if let Ok(level) = row.guarantee.parse::<Level>()
             && level.order != Order::Free
@@ -66,9 +66,9 @@ pub(super) fn doubt_orders(rows: &mut [Row]) {
     }
 }
 
-/// Says so if the clock is too coarse to order the operations of different processes.
+/// Returns a warning if the clock is too coarse to order the operations of different processes.
 pub(super) fn coarse_clock(history: &History) -> Option<String> {
-    /// How many operations are looked at.
+    /// Number of operations to sample.
     const SAMPLE: usize = 10_000;
     let sample = || history.operations().take(SAMPLE).filter(|it| it.outcome() == Outcome::Ok);
     let instant =
@@ -77,8 +77,8 @@ pub(super) fn coarse_clock(history: &History) -> Option<String> {
     let is_coarse =
         2 * instant.count() > sample().count() && sample().any(|it| it.process() != first);
     is_coarse.then(|| {
-        "most operations begin and end at the same time, and operations with equal times count as concurrent; if \
-         the lines are in the true order, say --map time=none"
+        "most operations have equal invocation and completion times, and operations with equal \
+         times count as concurrent; if the lines are in the true order, use --map time=none"
             .to_owned()
     })
 }

@@ -14,16 +14,16 @@ use crate::model::Model;
 use crate::transactions::{self, Level};
 
 impl Spec {
-    /// Checks a history as `subject`, whatever model the specification names. Reads no clock unless the
-    /// limits do, so it is safe inside a simulator.
+    /// Checks a history as `subject`, ignoring the model that the specification names. Reads no
+    /// clock unless there is a time limit, so it is safe inside a simulator.
     ///
     /// # Errors
-    /// When the operations are not those of `subject`.
+    /// If the operations do not match `subject`.
     pub fn check_as(&self, subject: &Subject, history: &History) -> Result<Report, JudgeError> {
         self.decide(Some(subject), history, None, &self.budget())
     }
 
-    /// Checks a history that was read from `file` since `began`.
+    /// Checks a history loaded from `file`. `began` is the time at which loading started.
     pub(super) fn check_loaded(
         &self,
         file: String,
@@ -72,10 +72,11 @@ impl Spec {
         if let Some(bound) = &report.bound
             && let Resource::Engine(engine) = bound.resource
         {
-            let what = bound.key.as_ref().map_or("it".to_owned(), |key| format!("key {key}"));
+            let what =
+                bound.key.as_ref().map_or("this history".to_owned(), |key| format!("key {key}"));
             return Err(CheckError::Engine { file, engine, what, model: report.model });
         }
-        // These take further searches, which a run does not need: it knows its model.
+        // Hints need further searches. Only files get them, because a run already knows its model.
         if let Some(Subject::Object(model)) = &subject {
             let budget = budget.extended();
             let explanation = report.counterexample.as_ref().map(|it| &it.explanation);
@@ -90,7 +91,8 @@ impl Spec {
         Ok(report)
     }
 
-    /// Checks transactions that were read from `file` since `began`, without general operations.
+    /// Checks transactions loaded from `file` without a general [`History`]. `began` is the time at
+    /// which loading started.
     pub(super) fn check_transactions_of(
         &self,
         file: String,
@@ -110,28 +112,29 @@ impl Spec {
         Ok(report)
     }
 
-    /// Says why a share of the keys cannot be checked by itself, if one is asked for.
+    /// Returns the reason why the requested shard of the keys cannot be checked on its own, if
+    /// there is one.
     fn why_not_shardable(&self, history: &History, format: Format) -> Option<String> {
         self.read.share.filter(|_| !self.has_model_program())?;
         if let Some(guarantee) = self.required().others.iter().find(|it| !it.is_local()) {
             return Some(format!("{guarantee} needs the whole history"));
         }
         Some(match self.named_subject(history, format) {
-            _ if self.visibility().is_some() => "this model is judged as a whole".to_owned(),
-            _ if self.has_levels() => "transactions touch several".to_owned(),
-            None => "those of one shard do not show what all are: say --model".to_owned(),
-            Some(Subject::Object(Model::Etcd)) => "requests to etcd touch several".to_owned(),
+            _ if self.visibility().is_some() => "this model needs the whole history".to_owned(),
+            _ if self.has_levels() => "transactions span several keys".to_owned(),
+            None => "the model cannot be detected from one shard; use --model".to_owned(),
+            Some(Subject::Object(Model::Etcd)) => "etcd requests span several keys".to_owned(),
             Some(Subject::Object(_)) => return None,
-            Some(other) => format!("{other} is judged as a whole"),
+            Some(other) => format!("{other} needs the whole history"),
         })
     }
 
-    /// Starts the clock of the time limit, if there is one.
+    /// Creates the budget, which starts the clock if there is a time limit.
     fn budget(&self) -> Budget {
         Budget::new(self.limits.limit, self.limits.memory)
     }
 
-    /// Checks a history. Steps are timed only if the caller passes a `clock`.
+    /// Checks a history. Phases are timed only if the caller passes a `clock`.
     fn decide(
         &self,
         subject: Option<&Subject>,
@@ -187,21 +190,21 @@ impl Spec {
         budget: &Budget,
     ) -> Result<(), JudgeError> {
         let (required, others) = self.all_levels();
-        let (judged, notes) = isolation::judge_within(
+        let (checked, notes) = isolation::judge_within(
             history,
             (&required, &others),
             &self.elle_levels,
             self.certify,
             budget,
         );
-        report.proof = judged.proof(self.has_levels());
+        report.proof = checked.proof(self.has_levels());
         for note in notes {
-            let is_open = !report.proof.is_empty() && !report.proof.ends_with('\n');
-            report.proof += &format!("{}note: {note}\n", if is_open { "\n" } else { "" });
+            let needs_newline = !report.proof.is_empty() && !report.proof.ends_with('\n');
+            report.proof += &format!("{}note: {note}\n", if needs_newline { "\n" } else { "" });
         }
-        report.orders = judged.orders();
-        report.guarantees = judged.rows;
-        if let Some((verified, took)) = judged.verified {
+        report.orders = checked.orders();
+        report.guarantees = checked.rows;
+        if let Some((verified, took)) = checked.verified {
             verified?;
             let is_proved = self.elle_levels.iter().all(|level| level.has_witness());
             if is_proved && report.guarantees.iter().all(|row| row.verdict == Kept::Held) {
@@ -212,7 +215,7 @@ impl Spec {
         Ok(())
     }
 
-    /// Checks single objects. Without a `model`, no operation observed anything.
+    /// Checks single objects. `model` is `None` if no operation observed anything.
     fn add_objects(
         &self,
         report: &mut Report,
@@ -277,12 +280,12 @@ impl Spec {
 }
 
 impl Report {
-    /// Adds the history that was checked, and what was irregular about its `file`.
+    /// Attaches the checked history to the report, with warnings about its `file`.
     fn add_source(&mut self, file: String, Loaded { history, format, warnings }: Loaded) {
         self.warnings = warnings.iter().map(|it| it.quoting(&history.first_skipped)).collect();
         self.warnings.extend_from_slice(&history.file_warnings);
         if history.lacks_invocations {
-            caveats::doubt_orders(&mut self.guarantees);
+            caveats::mark_ordered_levels_unknown(&mut self.guarantees);
             self.conclude();
         }
         if self.verdict() == VerdictWord::Valid {
@@ -299,7 +302,8 @@ impl Report {
     }
 }
 
-/// Whether a process with a name performs an operation. Jepsen's nemesis may, though it is no client.
+/// Returns `true` if `event` is an operation by a process that has a name instead of a number.
+/// Jepsen's nemesis is exempt, because it is not a client.
 pub(super) fn is_named_client(event: &Event) -> bool {
     matches!(&event.process, Process::Named(name) if event.kind != EventType::Info && &**name != "nemesis")
 }

@@ -10,17 +10,17 @@ use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 /// A linearizability violation: its explanation, and the operations that show it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Counterexample {
-    /// What the checker says.
+    /// The checker's explanation of the violation.
     pub explanation: Explanation,
-    /// The operations of the explanation's minimal history, by invocation.
+    /// The operations of the minimal counterexample, in invocation order.
     pub minimal: Vec<OperationLine>,
-    /// The operations of its proof that are no part of the minimal history: what has failed, or
-    /// came later, proves something without being needed.
+    /// Operations in the proof that are not in the minimal counterexample, such as a failed or a
+    /// later write.
     pub beside: Vec<OperationLine>,
 }
 
 impl Counterexample {
-    /// The counterexample for an explanation of this history.
+    /// Builds the counterexample for an explanation of `history`.
     pub fn of(history: &History, explanation: &Explanation) -> Self {
         let line = |id: &OpId| OperationLine::of(history, *id);
         let minimal = explanation.minimal.iter().map(line).collect();
@@ -30,58 +30,60 @@ impl Counterexample {
         Counterexample { explanation: explanation.clone(), minimal, beside }
     }
 
-    /// All operations to show, by invocation.
+    /// Returns all operations to display, in invocation order.
     pub fn shown(&self) -> Vec<&OperationLine> {
         let mut lines: Vec<&OperationLine> = self.minimal.iter().chain(&self.beside).collect();
         crate::sort::by_key(&mut lines, |line| line.call);
         lines
     }
 
-    /// Whether this is the operation that no order can place.
+    /// Returns `true` if `line` is the operation that cannot be linearized.
     pub fn is_stuck(&self, line: &OperationLine) -> bool {
         line.id == self.explanation.operation
     }
 }
 
-/// One operation, ready to be shown.
+/// An operation in displayable form.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OperationLine {
-    /// Its number in the history.
+    /// The operation's ID in the history.
     pub id: OpId,
     /// The client process.
     pub process: u64,
-    /// Its name, where the recording has names.
+    /// The client's name, if the history has client names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
-    /// The key it was on, where the history has several.
+    /// The key, if the history has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The function.
+    /// The function name, such as `read`.
     pub f: String,
-    /// What it did and saw: `write 5`, `read -> 3`, `cas 1 -> 2`.
+    /// The function with its argument and result, such as `write 5`, `read -> 3` or `cas 1 -> 2`.
     pub label: String,
-    /// The node that answered.
+    /// The node that responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// Whether it happened.
+    /// Whether the operation is ok, failed or indeterminate.
     pub outcome: Outcome,
-    /// When it was invoked, in nanoseconds since the run began, where recorded.
+    /// Invocation time in nanoseconds from the start of the run, if it was recorded.
     pub from_ns: Option<u64>,
     /// The completion time, or `None` if it is unknown.
     pub to_ns: Option<u64>,
-    /// Rank of its invocation among all events: orders where times are missing or equal.
+    /// Rank of the invocation among all events. It orders operations whose times are missing or
+    /// equal.
     pub call: u32,
     /// The rank of the completion, or `None` if it is unknown.
     pub ret: Option<u32>,
-    /// The line of its invocation in the history file; 0 if it came from none.
+    /// Line number of the invocation in the history file, or 0 if there is no file.
     pub line: u32,
-    /// The line of its completion, by which sentences name it; 0 if there is none.
+    /// Line number of the completion, which messages use to refer to the operation, or 0 if there
+    /// is none.
     #[serde(default)]
     pub end_line: u32,
 }
 
 impl OperationLine {
-    /// The operation of this id.
+    /// Builds the displayable form of operation `id`.
     pub fn of(history: &History, id: OpId) -> Self {
         let operation = history.operation(id);
         let outcome = operation.outcome();
@@ -108,17 +110,18 @@ impl OperationLine {
         }
     }
 
-    /// The line by which sentences name it: that of its completion, if there is one.
+    /// Returns the line number that messages use for this operation: that of its completion, or
+    /// else of its invocation.
     pub fn told_line(&self) -> u32 {
         if self.end_line > 0 { self.end_line } else { self.line }
     }
 }
 
-/// Lists the steps of a transaction: `r x = 3, w y 5`. A page labels every operation, so no [`Value`] is built for
-/// a list.
+/// Formats the steps of a transaction, as in `r x = 3, w y 5`. The HTML report labels every
+/// operation, so this avoids building a [`Value`] for each list.
 fn transaction_label(history: &History, operation: Operation<'_>) -> String {
-    let (values, answered) = (history.values(), operation.outcome() == Outcome::Ok);
-    let steps = if answered { operation.output_id() } else { operation.input_id() };
+    let (values, succeeded) = (history.values(), operation.outcome() == Outcome::Ok);
+    let steps = if succeeded { operation.output_id() } else { operation.input_id() };
     let steps = values.items(steps).unwrap_or_default();
     let mut label = String::with_capacity(16 * steps.len());
     for step in steps {
@@ -129,7 +132,7 @@ fn transaction_label(history: &History, operation: Operation<'_>) -> String {
             Some(key) => label += &crate::explain::key_name(key),
             None => push_value(&mut label, history, key),
         }
-        let is_result = f == "r" && answered;
+        let is_result = f == "r" && succeeded;
         if is_result || value != ValueId::NIL {
             label += if is_result { " = " } else { " " };
             push_value(&mut label, history, value);
@@ -138,7 +141,7 @@ fn transaction_label(history: &History, operation: Operation<'_>) -> String {
     label
 }
 
-/// Appends `value` to `text` as a [`Value`] displays itself.
+/// Appends `value` to `text`, in the `Display` format of [`Value`].
 fn push_value(text: &mut String, history: &History, value: ValueId) {
     if let Some(items) = history.values().items(value) {
         text.push('[');
@@ -157,13 +160,13 @@ fn push_value(text: &mut String, history: &History, value: ValueId) {
     };
 }
 
-/// What an operation did and saw, in a few characters.
+/// Returns a short label with an operation's function, argument and result.
 fn label(f: &str, input: &Value, output: &Value, outcome: Outcome) -> String {
-    let answered = outcome == Outcome::Ok;
+    let succeeded = outcome == Outcome::Ok;
     match (f, input.as_list()) {
         ("cas", Some([expected, new])) => format!("cas {expected} -> {new}"),
-        ("read" | "get" | "alive", _) if answered => format!("{f} -> {output}"),
-        _ if answered && !output.is_nil() && output != input => format!("{f} {input} -> {output}"),
+        ("read" | "get" | "alive", _) if succeeded => format!("{f} -> {output}"),
+        _ if succeeded && !output.is_nil() && output != input => format!("{f} {input} -> {output}"),
         _ if input.is_nil() => f.to_owned(),
         _ => format!("{f} {input}"),
     }
@@ -174,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_say_what_was_done_and_seen() {
+    fn labels_show_arguments_and_results() {
         let of = |f, input: Value, output: Value, outcome| label(f, &input, &output, outcome);
         let cas = Value::list([Value::Int(1), Value::Int(2)]);
         assert_eq!(of("write", 5.into(), 5.into(), Outcome::Ok), "write 5");

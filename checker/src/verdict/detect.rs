@@ -1,6 +1,6 @@
-//! Model detection: which model applies, given its name or else the operations.
+//! Selects the model, by name or by detecting it from the operations.
 //!
-//! A model is detected only where the operations give evidence of it.
+//! A model is detected only if the operations give evidence for it.
 
 use std::str::FromStr;
 
@@ -11,12 +11,13 @@ use crate::collections::Collection;
 use crate::history::{Format, History};
 use crate::model::{Model, NilRead};
 
-/// A model as a user names it, such as `cas-register(0)`, `bank` or `list-append`. The names that elle-cli uses
-/// are accepted too. What a read of `nil` means depends on the file format, unless the name says it.
+/// A model as a user names it, such as `cas-register(0)`, `bank` or `list-append`. The names that
+/// elle-cli uses are accepted too. The meaning of a read of `nil` depends on the file format,
+/// unless the name specifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelChoice {
     kind: Kind,
-    /// Whether it says what a read of `nil` means.
+    /// Whether the name specifies the meaning of a read of `nil`.
     specifies_nil: bool,
 }
 
@@ -30,7 +31,7 @@ impl FromStr for ModelChoice {
     type Err = ParseSubjectError;
 
     fn from_str(text: &str) -> Result<Self, ParseSubjectError> {
-        // Older versions of elle-cli say whose checker it is.
+        // Older versions of elle-cli prefix the model with the name of its checker.
         let prefixes = ["knossos-", "jepsen-", "elle-"];
         let name = prefixes.iter().find_map(|prefix| text.strip_prefix(prefix)).unwrap_or(text);
         let kind = match Visibility::named(name) {
@@ -64,7 +65,7 @@ impl ModelChoice {
         }
     }
 
-    /// Whether it is one of transactions.
+    /// Returns `true` if this is a model of transactions.
     pub(super) fn is_transactional(&self) -> bool {
         matches!(self.subject(), Some(Subject::Transactions(_)))
     }
@@ -77,23 +78,23 @@ impl ModelChoice {
                 Subject::Collection(Collection::SetFull { linearizable: false })
             }
             Subject::Object(model) if !self.specifies_nil => {
-                Subject::Object(understand_nil(model.clone(), format))
+                Subject::Object(with_nil_convention(model.clone(), format))
             }
             subject => subject.clone(),
         })
     }
 }
 
-/// What the operations give evidence of.
+/// Detects the subject from the operations.
 pub(super) fn suggest(history: &History, format: Format) -> Option<Subject> {
     let transactions = Transactions::recognise(history).map(Subject::Transactions);
     let collection = || Collection::suggest(history).map(Subject::Collection);
-    let object = || Some(Subject::Object(understand_nil(Model::suggest(history)?, format)));
+    let object = || Some(Subject::Object(with_nil_convention(Model::suggest(history)?, format)));
     transactions.or_else(collection).or_else(object)
 }
 
-/// Says why no model was detected, and which could be named. `None` if no operation observed anything, so that
-/// no model could find a violation.
+/// Explains why no model was detected, and lists the candidates. Returns `None` if no operation
+/// observed anything, so that no model could find a violation.
 pub(super) fn why_undetected(history: &History) -> Option<String> {
     let models = [Model::candidates(history), Collection::candidates(history)].concat();
     if models.is_empty() {
@@ -102,17 +103,17 @@ pub(super) fn why_undetected(history: &History) -> Option<String> {
     let mut objects = models.iter().filter_map(|name| name.parse::<Model>().ok());
     objects.any(|model| model.is_tested_by(history)).then(|| {
         let models = models.join(", ");
-        format!("the operations do not show what they are of; say --model with one of {models}")
+        format!("cannot detect the model from the operations; use --model with one of {models}")
     })
 }
 
-/// Whether a register's read of `nil` says nothing in this format, as in Jepsen's and Knossos's recordings. In all
-/// others it says that there was no value.
+/// Returns `true` if a register read of `nil` carries no information in this format, as in Jepsen's
+/// and Knossos's histories. In all other formats it means that there was no value.
 pub fn ignores_nil_reads(format: Format) -> bool {
     matches!(format, Format::Edn | Format::Json | Format::JepsenLog)
 }
 
-fn understand_nil(mut model: Model, format: Format) -> Model {
+fn with_nil_convention(mut model: Model, format: Format) -> Model {
     if ignores_nil_reads(format)
         && let Model::Register { nil, .. }
         | Model::CasRegister { nil, .. }
@@ -128,9 +129,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn models_have_the_names_of_elle_cli_too() {
+    fn elle_cli_model_names_are_accepted() {
         let of = |text: &str| {
-            text.parse::<ModelChoice>().map(|asked| asked.subject().unwrap().to_string())
+            text.parse::<ModelChoice>().map(|choice| choice.subject().unwrap().to_string())
         };
         for name in ["cas-register", "mutex", "bank", "counter", "set", "set-full", "list-append"] {
             assert_eq!(of(name).as_deref(), Ok(name));

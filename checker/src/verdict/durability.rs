@@ -18,8 +18,8 @@ struct FinalState {
     line: u32,
 }
 
-/// Returns the result for `no-lost-writes`, if the system guarantees it, its isolation level does not imply it, and
-/// the history has final reads.
+/// Returns the result for `no-lost-writes`, if the system claims it, its isolation level does not
+/// imply it, and the history has final reads.
 pub(super) fn row(
     history: &history::History,
     transactions: &History,
@@ -37,7 +37,8 @@ pub(super) fn row(
     Some(Row::of(Guarantee::NoLostWrites.as_str(), true, finding, history))
 }
 
-/// `finals` are the lines of the final reads. If `follows_real_time`, a write cannot be replaced by an earlier one.
+/// Checks that the final reads, whose line numbers are in `finals`, show all committed writes. If
+/// `follows_real_time` is set, a write cannot be overwritten by an earlier one.
 fn check(
     history: &history::History,
     transactions: &History,
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_checked_where_it_is_guaranteed_and_not_implied() {
+    fn no_lost_writes_is_checked_if_claimed_and_not_implied() {
         let lost = [r#"["append","x",1]"#, "END", r#"["r","x",[]]"#];
         for (guarantees, expected) in [
             ("linearizable, read-committed", Some(Violated)),

@@ -1,4 +1,4 @@
-//! Why a check gives no verdict.
+//! Errors that prevent a check from reaching a verdict.
 
 use std::error::Error as _;
 
@@ -10,7 +10,7 @@ use crate::linearizability::{CertificateError, Engine};
 use crate::model::ModelError;
 use crate::transactions::{Contradiction, Refusal};
 
-/// Why a history could not be checked.
+/// An error that prevented a history from being checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckError {
@@ -22,13 +22,13 @@ pub enum CheckError {
     Operations {
         /// The history's name.
         file: String,
-        /// What does not fit.
+        /// The underlying error.
         error: Box<JudgeError>,
     },
     /// An operation belongs to a process with a name instead of a number.
     #[error(
-        "{file}:{line}: the process {name} has a name, and only numbered processes are clients; \
-         say --map process=process to number them all"
+        "{file}:{line}: the process {name} has a name, but only numbered processes are clients; \
+         use --map process=process to number them all"
     )]
     NamedClient {
         /// The history's name.
@@ -46,33 +46,33 @@ pub enum CheckError {
         /// The reason and the remedy.
         why: String,
     },
-    /// Guarantees of single objects were asked of a collection or of transactions.
-    #[error("{file}: --guarantees is for single objects; {subject} has properties of its own")]
+    /// Single-object guarantees were requested for a collection or for transactions.
+    #[error("{file}: --guarantees is for single objects; {subject} has its own properties")]
     NotAnObject {
         /// The history's name.
         file: String,
-        /// What the history is of.
+        /// The collection or transaction model of the history.
         subject: Subject,
     },
-    /// A share of the keys was asked for, but keys cannot be checked separately.
-    #[error("{file}: --shard judges each key by itself, and {why}")]
+    /// A shard of the keys was requested, but the keys cannot be checked separately.
+    #[error("{file}: --shard checks each key separately, but {why}")]
     NotShardable {
         /// The history's name.
         file: String,
         /// The reason.
         why: String,
     },
-    /// The engine that was asked for cannot decide these operations.
+    /// The requested engine does not support these operations.
     #[error(
-        "{file}: the engine {engine} cannot decide {what} as {model}: it needs structure that these \
-         operations do not have; choose another, or leave --engine away"
+        "{file}: the engine {engine} cannot decide {what} as {model}: it does not support these \
+         operations; choose another engine, or omit --engine"
     )]
     Engine {
         /// The history's name.
         file: String,
         /// The engine.
         engine: Engine,
-        /// The key, or the whole history.
+        /// Description of the unsupported key or history.
         what: String,
         /// The model.
         model: String,
@@ -82,7 +82,7 @@ pub enum CheckError {
     Rejected {
         /// The history's name.
         file: String,
-        /// The verifier's objection.
+        /// The verifier's error.
         error: Box<JudgeError>,
     },
     /// A growing history could not be read or checked.
@@ -110,7 +110,7 @@ impl CheckError {
         }
     }
 
-    /// Suggests a remedy, where the message has none.
+    /// Suggests a remedy for errors whose message has none.
     pub fn hint(&self) -> Option<String> {
         match self {
             CheckError::Load(LoadError::Read(ReadError { problem: Problem::Event(_), .. })) => {
@@ -130,37 +130,38 @@ impl CheckError {
     }
 }
 
-/// Why a history could not be checked against a known model, such as that of a run's workload.
+/// An error that prevented a history from being checked against a known model, such as that of a
+/// run's workload.
 #[derive(Debug, thiserror::Error)]
 pub enum JudgeError {
-    /// Its history cannot be read.
+    /// The history file cannot be read.
     #[error("the run's history cannot be read")]
     Read(#[from] LoadError),
-    /// There is no room for the events of its keys.
+    /// The temporary file that holds events by key cannot be used.
     #[error("cannot use a temporary file beside the history")]
     Temporary(#[from] std::io::Error),
-    /// What its cluster left to say cannot be read.
-    #[error("the run's remarks.json makes no sense")]
+    /// The cluster's `remarks.json` cannot be parsed.
+    #[error("the run's remarks.json is invalid")]
     Remarks(#[from] serde_json::Error),
-    /// Its events are no history.
-    #[error("the run's history makes no sense")]
+    /// The events do not form a valid history.
+    #[error("the run's history is invalid")]
     History(#[from] HistoryError),
-    /// The workload's model cannot read the operations.
+    /// The workload's model cannot decode the operations.
     #[error("the run's operations cannot be checked against the workload's model")]
     Model(#[from] ModelError),
-    /// The engine's witness was refused: a bug in the checker.
-    #[error("the order that was found is refused by the verifier")]
+    /// The verifier rejected the engine's witness. This is a bug in the checker.
+    #[error("the verifier rejected the order that the checker found")]
     Certificate(#[from] CertificateError),
-    /// The workload names a model that there is none of.
-    #[error("the workload names no model")]
+    /// The workload names an unknown or invalid model.
+    #[error("the workload's model is invalid")]
     Subject(#[from] ParseSubjectError),
-    /// The operations are not those of the workload's collection.
-    #[error("the run's operations are not those of a collection")]
+    /// The operations do not match the workload's collection.
+    #[error("the run's operations do not match the workload's collection")]
     Collection(#[from] CollectionError),
-    /// The operations are no transactions.
-    #[error("the run's operations are no transactions")]
+    /// The operations are not valid transactions.
+    #[error("the run's operations are not valid transactions")]
     Transactions(#[from] Refusal),
-    /// An order of transactions was refused: a bug in the checker.
-    #[error("the order of transactions that was found is refused by the verifier")]
+    /// The verifier rejected an order of transactions. This is a bug in the checker.
+    #[error("the verifier rejected the order of transactions that the checker found")]
     Contradiction(#[from] Contradiction),
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::guarantees::{self, Kept, Row};
 use crate::history::{Event, Process, Value};
 
-/// A verdict.
+/// The overall verdict on a history or run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum VerdictWord {
@@ -19,7 +19,7 @@ pub enum VerdictWord {
     Valid,
     /// There is proof that the system is incorrect.
     Violation,
-    /// The evidence shows neither: a limit was reached, or too little was tested.
+    /// The result is inconclusive: a limit was reached, or too little was tested.
     Unknown,
 }
 
@@ -43,22 +43,23 @@ impl VerdictWord {
     }
 }
 
-/// What a finding is about. Kinds are ordered by priority: the first one explains the verdict.
+/// The category of a finding. Kinds are ordered by priority, and the first one explains the
+/// verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum FindingKind {
-    /// A node broke the protocol that it must speak.
+    /// A node violated the protocol that it must implement.
     Protocol,
-    /// The history violates a guarantee that the system gives.
+    /// The history violates a guarantee that the system claims.
     Guarantee,
-    /// A node exited when no fault caused it.
+    /// A node exited without an injected fault causing it.
     Crash,
     /// A node logged a line that the store declares to be a bug, such as a failed assertion.
     LogPattern,
-    /// The system did not serve or agree again after every fault was healed.
+    /// The system did not become available or converge after every fault was healed.
     NotRecovered,
-    /// An internal invariant of a store was broken.
+    /// An internal invariant of a store was violated.
     Invariant,
     /// The test itself failed midway: a fault command failed, or the disk was full.
     RunFailed,
@@ -143,26 +144,26 @@ impl fmt::Display for FindingKind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Finding {
-    /// What it is about.
+    /// The finding's category.
     pub kind: FindingKind,
     /// The guarantee, invariant, log pattern or function concerned, if there is one. Equal across runs that
     /// show the same problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// A description in one line.
+    /// A one-line description.
     pub message: String,
     /// Supporting lines, such as the end of a node's log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<String>,
-    /// Whether it is reported without affecting the verdict.
+    /// Whether the finding is reported without affecting the verdict.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waived: bool,
 }
 
 impl Finding {
-    /// The process of the history events that record findings.
+    /// The `process` field of the history events that record findings.
     pub const PROCESS: &'static str = "monitor";
-    /// The function of those events.
+    /// The `f` field of the history events that record findings.
     pub const FUNCTION: &'static str = "finding";
 
     /// Creates a finding. Lines of `message` after the first become its details.
@@ -185,7 +186,7 @@ impl Finding {
         self
     }
 
-    /// Whether this is a violation that stands whatever is appended to the history.
+    /// Returns `true` if this is a violation that no later events can undo.
     pub fn is_certain_violation(&self) -> bool {
         let is_provisional = self.kind == FindingKind::Guarantee
             && self.name.as_deref().is_some_and(guarantees::needs_final_state);
@@ -239,8 +240,8 @@ impl Finding {
         }
     }
 
-    /// Returns the finding that a row stands for: a guarantee that is given and did not hold, or a row made by
-    /// [`Finding::to_row`].
+    /// Returns the finding that a row represents: a claimed guarantee that did not hold, or a row
+    /// made by [`Finding::to_row`].
     pub fn of_row(row: &Row) -> Option<Self> {
         if let Some((kind, name)) = row.finding_kind() {
             let finding = Finding::new(kind, row.why.as_deref().unwrap_or_default());
@@ -256,9 +257,9 @@ impl Finding {
         Some(Finding { message, ..Finding::new(kind, "").named(&*row.guarantee) })
     }
 
-    /// Returns this finding as a row, for results that keep findings in one list with the guarantees. The row is
-    /// neither given nor violated, so code that looks for a violated guarantee passes over it. Its name is
-    /// `[waived:]kind[:name]`.
+    /// Encodes this finding as a row, for results that store findings and guarantees in one list.
+    /// The row is neither claimed nor violated, so code that looks for a violated guarantee skips
+    /// it. Its name is `[waived:]kind[:name]`.
     pub fn to_row(&self) -> Row {
         let waived = if self.waived { WAIVED } else { "" };
         let name = self.name.as_ref().map_or(String::new(), |name| format!(":{name}"));
@@ -269,7 +270,7 @@ impl Finding {
     }
 }
 
-/// The prefix of the name of a row that stands for a waived finding.
+/// Name prefix of a row that encodes a waived finding.
 const WAIVED: &str = "waived:";
 
 impl Row {
@@ -296,12 +297,13 @@ impl Findings {
         events.iter().filter_map(Finding::of_event).collect()
     }
 
-    /// Returns the findings that `rows` stand for.
+    /// Returns the findings that `rows` represent.
     pub fn of_rows(rows: &[Row]) -> Self {
         rows.iter().filter_map(Finding::of_row).collect()
     }
 
-    /// Makes `rows` stand for these findings: appends a row for each one that no guarantee's row stands for.
+    /// Encodes these findings in `rows`, appending a row for each one that no guarantee's row
+    /// already represents.
     pub fn attach_to(&self, rows: &mut Vec<Row>) {
         rows.retain(|row| !row.is_finding());
         let known = Findings::of_rows(rows);
@@ -310,7 +312,8 @@ impl Findings {
         rows.extend(self.iter().filter(is_new).map(Finding::to_row));
     }
 
-    /// Adds a finding, unless it is a duplicate. Each lack of evidence is listed only once.
+    /// Adds a finding, unless it is a duplicate. Lack-of-evidence findings with the same kind and
+    /// name count as duplicates even if their messages differ.
     pub fn add(&mut self, finding: Finding) {
         let is_same = |known: &Finding| {
             (known.kind, &known.name) == (finding.kind, &finding.name)
@@ -333,7 +336,7 @@ impl Findings {
         self.0.iter()
     }
 
-    /// Whether there are none.
+    /// Returns `true` if there are no findings.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

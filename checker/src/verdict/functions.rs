@@ -1,18 +1,19 @@
-//! Functions that nothing knows, and what may have been meant.
+//! Error messages and spelling suggestions for function names that no model supports.
 
 use crate::history::History;
 use crate::model::known_functions;
 
-/// Less alike than this are not taken for a slip of the pen.
-const ALIKE: f64 = 0.7;
+/// Minimum normalised Damerau-Levenshtein similarity for a name to count as a typo.
+const MIN_SIMILARITY: f64 = 0.7;
 
-/// Why no model has all operations of a history; nothing if it has none.
+/// Explains why no model supports all operations of `history`. Returns `None` if it has no
+/// operations.
 pub(super) fn why_no_model(history: &History) -> Option<String> {
     let known = known_functions();
     let mut functions: Vec<&str> = history.functions().collect();
     functions.sort_unstable();
     let unknown: Vec<&str> = functions.iter().copied().filter(|f| !known.contains(f)).collect();
-    let told = |f: &&str| match similar(f) {
+    let with_suggestion = |f: &&str| match similar(f) {
         Some(similar) => format!("`{f}` (did you mean `{similar}`?)"),
         None => format!("`{f}`"),
     };
@@ -22,24 +23,25 @@ pub(super) fn why_no_model(history: &History) -> Option<String> {
             let names: Vec<String> = functions.iter().map(|f| format!("`{f}`")).collect();
             format!("no model has {} together", names.join(" and "))
         }
-        (_, [f]) => format!("no model has the operation {}", told(f)),
+        (_, [f]) => format!("no model has the operation {}", with_suggestion(f)),
         (_, unknown) => {
-            let names: Vec<String> = unknown.iter().map(told).collect();
+            let names: Vec<String> = unknown.iter().map(with_suggestion).collect();
             format!("no model has the operations {}", names.join(", "))
         }
     };
     Some(format!(
-        "{why}; see `rashomon list models`, and if your recorder has other names, say so: --map read=fetch; \
-         for operations of your own, give --model-program"
+        "{why}; see `rashomon list models`; if your recorder uses other names, map them: \
+         --map read=fetch; for custom operations, use --model-program"
     ))
 }
 
-/// The known function that is most like this one, if it is one misspelt.
+/// Returns the known function that `f` is most likely a misspelling of, if any.
 pub(super) fn similar(f: &str) -> Option<&'static str> {
-    let likeness = |known: &&str| strsim::normalized_damerau_levenshtein(f, known);
-    let known =
-        known_functions().into_iter().filter(|known| known.len() > 2 && likeness(known) >= ALIKE);
-    known.max_by(|one, other| likeness(one).total_cmp(&likeness(other)))
+    let similarity = |known: &&str| strsim::normalized_damerau_levenshtein(f, known);
+    let known = known_functions()
+        .into_iter()
+        .filter(|known| known.len() > 2 && similarity(known) >= MIN_SIMILARITY);
+    known.max_by(|one, other| similarity(one).total_cmp(&similarity(other)))
 }
 
 #[cfg(test)]
@@ -56,16 +58,16 @@ mod tests {
     }
 
     #[test]
-    fn only_what_nothing_has_is_named() {
-        let told = why(&["write", "raed"]);
-        assert!(told.contains("the operation `raed` (did you mean `read`?);"), "{told}");
-        let told = why(&["read", "frobnicate", "xyz"]);
-        assert!(told.contains("the operations `frobnicate`, `xyz`;"), "{told}");
-        let told = why(&["transfer", "acquire"]);
-        assert!(told.contains("no model has `acquire` and `transfer` together"), "{told}");
+    fn only_unknown_functions_are_listed() {
+        let message = why(&["write", "raed"]);
+        assert!(message.contains("the operation `raed` (did you mean `read`?);"), "{message}");
+        let message = why(&["read", "frobnicate", "xyz"]);
+        assert!(message.contains("the operations `frobnicate`, `xyz`;"), "{message}");
+        let message = why(&["transfer", "acquire"]);
+        assert!(message.contains("no model has `acquire` and `transfer` together"), "{message}");
     }
 
-    /// Each function that something has, with two letters in the wrong order.
+    /// Swaps two letters in the name of each known function.
     #[test]
     fn every_function_is_recognised_when_it_is_misspelt() {
         for f in known_functions().into_iter().filter(|f| f.len() > 3) {

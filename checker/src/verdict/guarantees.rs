@@ -1,8 +1,8 @@
-//! Guarantees: what a system promises its clients, and so by what it is judged.
+//! The guarantees that a system claims, and the result of checking each one.
 //!
-//! Breaking a guarantee that the system gives is a violation; breaking another one is information, and
-//! shown as that. An eventual store is not linearizable and says so: an example of it is part of every
-//! report, and no reason to fail.
+//! Violating a claimed guarantee gives the verdict VIOLATION. Violations of other guarantees are
+//! reported for information only. For example, an eventually consistent store does not claim
+//! linearizability, so its report includes a counterexample without failing the test.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -18,53 +18,53 @@ use crate::transactions::{self, Isolation, Level, Order, UnknownLevel};
 
 use super::OperationLine;
 
-/// The name of the one guarantee that is judged by an order of all operations.
+/// The name of the linearizability guarantee.
 pub const LINEARIZABLE: &str = "linearizable";
 
-/// What is written where nothing is guaranteed.
+/// The text form of an empty set of guarantees.
 const NONE: &str = "none";
 
-/// What a system guarantees. Its text names the guarantees, as in `convergence, no-lost-writes`, or says
-/// `none`. Where the system orders writes by clocks that are not perfect, that stands behind it, as in
-/// `convergence by hybrid clocks`.
+/// The guarantees that a system claims. The text form lists their names, as in `convergence,
+/// no-lost-writes`, or is `none`. If the system orders writes by imperfect clocks, a suffix names
+/// them, as in `convergence by hybrid clocks`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Guarantees {
-    /// One order explains all that clients see.
+    /// Whether the system claims linearizability.
     pub linearizable: bool,
-    /// What it guarantees beside that, or instead.
+    /// Guarantees claimed in addition to, or instead of, linearizability.
     pub others: Vec<Guarantee>,
-    /// The isolation of its transactions, where that is not implied: a linearizable system has strictly
-    /// serializable ones.
+    /// The claimed isolation level. If this is `None`, a linearizable system must be strictly
+    /// serializable.
     pub isolation: Option<Level>,
-    /// By which clocks it orders writes.
+    /// The kind of clocks by which the system orders writes.
     pub clocks: Clocks,
 }
 
 impl Guarantees {
-    /// The strongest, which implies all others.
+    /// Returns linearizability, which implies all other guarantees.
     pub fn linearizable() -> Self {
         Guarantees { linearizable: true, ..Guarantees::these([], Clocks::PERFECT) }
     }
 
-    /// Linearizable operations, and transactions of this isolation.
+    /// Returns linearizability for single operations, and the level `isolation` for transactions.
     pub fn isolated(isolation: Level) -> Self {
         Guarantees { isolation: Some(isolation), ..Guarantees::linearizable() }
     }
 
-    /// These alone.
+    /// Returns only the guarantees in `others`, without linearizability.
     pub fn these(others: impl IntoIterator<Item = Guarantee>, clocks: Clocks) -> Self {
         let others = others.into_iter().collect();
         Guarantees { linearizable: false, others, isolation: None, clocks }
     }
 
-    /// The isolation of its transactions, if it guarantees any.
+    /// Returns the claimed or implied isolation level, if there is one.
     pub fn level(&self) -> Option<Level> {
         self.isolation.or_else(|| self.linearizable.then_some(Level::STRICT_SERIALIZABLE))
     }
 
-    /// What every replicated store guarantees that keeps what it is told: in the end all is there, and
-    /// the same everywhere. It is all that is left where followers answer reads from what they have.
+    /// Returns the guarantees of any durable replicated store: eventually every write is present,
+    /// and all replicas agree. Only these remain if followers serve reads from their local state.
     pub fn lasting() -> Self {
         let lasting = [
             Guarantee::Convergence,
@@ -75,12 +75,12 @@ impl Guarantees {
         Guarantees::these(lasting, Clocks::PERFECT)
     }
 
-    /// Whether it is nothing at all.
+    /// Returns `true` if no guarantee is claimed.
     pub fn is_nothing(&self) -> bool {
         !self.linearizable && self.others.is_empty() && self.isolation.is_none()
     }
 
-    /// The names, without the clocks.
+    /// Returns the names of the guarantees, separated by commas and without the clock suffix.
     pub fn names(&self) -> String {
         let strongest = self.linearizable.then(|| LINEARIZABLE.to_owned()).into_iter();
         let others = self.others.iter().map(ToString::to_string);
@@ -90,14 +90,14 @@ impl Guarantees {
     }
 }
 
-/// What is written behind the names, for clocks that are not perfect.
+/// The suffixes of the text form for imperfect clocks.
 const CLOCKS: [(Clocks, &str); 2] =
     [(Clocks::Hybrid, " by hybrid clocks"), (Clocks::Unknown, " by unknown clocks")];
 
-/// A text that names no guarantees.
+/// The error returned when parsing an unknown guarantee name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "there is no guarantee `{name}`; there are {LINEARIZABLE}, {known}, `all` and `{NONE}`, and for \
+    "unknown guarantee `{name}`; expected {LINEARIZABLE}, {known}, `all` or `{NONE}`; for \
      transactions: {levels}"
 )]
 pub struct UnknownGuarantee {
@@ -109,10 +109,10 @@ pub struct UnknownGuarantee {
 impl FromStr for Guarantees {
     type Err = UnknownGuarantee;
 
-    /// Reads `linearizable`, or names with commas, or `all`, or `none`.
+    /// Parses a comma-separated list of guarantees, or `all`, or `none`.
     fn from_str(text: &str) -> Result<Self, UnknownGuarantee> {
         let clocks =
-            CLOCKS.iter().find_map(|(clocks, words)| Some((*clocks, text.strip_suffix(words)?)));
+            CLOCKS.iter().find_map(|(clocks, suffix)| Some((*clocks, text.strip_suffix(suffix)?)));
         let (clocks, names) = clocks.unwrap_or((Clocks::PERFECT, text));
         let mut guarantees = Guarantees::these([], clocks);
         if names == "all" {
@@ -127,7 +127,8 @@ impl FromStr for Guarantees {
                 guarantees.linearizable = true;
                 continue;
             }
-            // `causal` is that of single objects; the level has a longer name too.
+            // Try single-object guarantees first, so that `causal` means that one. The isolation
+            // level also has a longer name.
             if let Ok(guarantee) = name.parse() {
                 guarantees.others.push(guarantee);
                 continue;
@@ -146,7 +147,7 @@ impl FromStr for Guarantees {
 impl fmt::Display for Guarantees {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let clocks = CLOCKS.iter().find(|(clocks, _)| *clocks == self.clocks);
-        write!(f, "{}{}", self.names(), clocks.map_or("", |(_, words)| words))
+        write!(f, "{}{}", self.names(), clocks.map_or("", |(_, suffix)| suffix))
     }
 }
 
@@ -164,20 +165,20 @@ impl TryFrom<String> for Guarantees {
     }
 }
 
-/// What a history says of a guarantee.
+/// The result of checking one guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kept {
-    /// Nothing speaks against it.
+    /// No violation was found.
     Held,
-    /// It was broken.
+    /// The guarantee was violated.
     Violated,
-    /// Nobody can tell.
+    /// The check could not decide.
     Unknown,
 }
 
 impl Kept {
-    /// The word for it.
+    /// Returns the name used in reports and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Kept::Held => "held",
@@ -187,48 +188,48 @@ impl Kept {
     }
 }
 
-/// A guarantee, and what a history says of it.
+/// A guarantee, and the result of checking it on a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Row {
-    /// Its name.
+    /// The guarantee's name.
     pub guarantee: Cow<'static, str>,
-    /// Whether the system gives it: then it is a violation to break it.
+    /// Whether the system claims the guarantee. Only claimed guarantees affect the verdict.
     pub given: bool,
-    /// Whether it held.
+    /// Whether the guarantee held.
     pub verdict: Kept,
-    /// How often it was put to the test.
+    /// Number of times that the history exercised the guarantee.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tested: Option<u64>,
-    /// Why it is violated, or unknown.
+    /// The reason why the guarantee is violated or undecided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
-    /// The operations that prove a violation, by invocation.
+    /// The operations that prove a violation, in invocation order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<OperationLine>,
-    /// What the literature calls the violation, if it has a name.
+    /// The standard name of the anomaly, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<Anomaly>,
-    /// Where operations come before each other in a circle, that circle.
+    /// The cycle of ordering constraints that proves the violation, if there is one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cycle: Vec<Before>,
-    /// The transactions that cannot all precede each other, and why, where an isolation level is broken.
+    /// The transactions that violate an isolation level, and the dependencies between them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactions: Option<Box<transactions::Violation>>,
 }
 
-/// One operation comes before another.
+/// An ordering constraint between two operations.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Before {
-    /// The earlier one.
+    /// The operation that must come first.
     pub from: OperationLine,
-    /// The later one.
+    /// The operation that must come second.
     pub to: OperationLine,
-    /// Why.
+    /// The reason for the constraint.
     pub reason: Reason,
 }
 
 impl Row {
-    /// Whether a guarantee held, without a reason.
+    /// Creates a row with a result but no details.
     pub fn new(guarantee: &'static str, given: bool, verdict: Kept) -> Self {
         let (tested, why, anomaly) = (None, None, None);
         let (operations, cycle) = (Vec::new(), Vec::new());
@@ -237,7 +238,7 @@ impl Row {
         Row { guarantee, given, verdict, tested, why, operations, anomaly, cycle, transactions }
     }
 
-    /// What was found out about a guarantee, with the operations that prove it.
+    /// Creates a row from `finding`, including the operations that prove a violation.
     pub fn of(guarantee: &'static str, given: bool, finding: Finding, history: &History) -> Self {
         let line = |id: &OpId| OperationLine::of(history, *id);
         let row = Row::new(guarantee, given, Kept::Held);
@@ -262,13 +263,14 @@ impl Row {
         }
     }
 
-    /// Whether it held, and that it need not have where the system does not give it.
+    /// Returns the result as text. Appends `(not guaranteed)` if an unclaimed guarantee did not
+    /// hold.
     pub fn outcome(&self) -> String {
-        let excused = !self.given && self.verdict != Kept::Held;
-        format!("{}{}", self.verdict.as_str(), if excused { " (not guaranteed)" } else { "" })
+        let is_unclaimed = !self.given && self.verdict != Kept::Held;
+        format!("{}{}", self.verdict.as_str(), if is_unclaimed { " (not guaranteed)" } else { "" })
     }
 
-    /// In a line: `held, tested 512 times`, or why not.
+    /// Returns a one-line summary, such as `held, tested 512 times`, or the result with its reason.
     pub fn remark(&self) -> String {
         let outcome = self.outcome();
         match (&self.why, self.tested) {
@@ -281,21 +283,21 @@ impl Row {
     }
 }
 
-/// How a history is judged by guarantees.
+/// Settings for checking a history against guarantees.
 #[derive(Clone, Copy, Debug)]
 pub struct Judgement<'a> {
-    /// Those that the system gives.
+    /// The guarantees that the system claims.
     pub guarantees: &'a Guarantees,
-    /// Whether to judge by the others too.
+    /// Whether to check the unclaimed guarantees too.
     pub all: bool,
-    /// What is known of registers before their first write.
+    /// Options for the checks, such as the initial value of registers.
     pub options: &'a Options,
 }
 
 impl Judgement<'_> {
-    /// A row for whether the history is linearizable, if that is known, and one for each guarantee that
-    /// the system gives. With `all`, one for every guarantee, unless the history is linearizable, which
-    /// implies them.
+    /// Returns a row for `linearizability`, if it is given, and one for each claimed guarantee.
+    /// With `all`, returns a row for every guarantee, unless the history is linearizable, which
+    /// implies them all.
     pub fn rows(&self, history: &History, linearizability: Option<&Verdict>) -> Vec<Row> {
         self.rows_within(history, linearizability, &Budget::unlimited())
     }
@@ -308,14 +310,14 @@ impl Judgement<'_> {
         budget: &Budget,
     ) -> Vec<Row> {
         let given = self.guarantees;
-        let strongest =
-            linearizability.map(|verdict| strongest(given.linearizable, history, verdict));
+        let strongest = linearizability
+            .map(|verdict| linearizability_row(given.linearizable, history, verdict));
         let mut rows: Vec<Row> = strongest.into_iter().collect();
         let all = self.all && rows.iter().all(|row| row.verdict != Kept::Held);
-        let is_asked = |guarantee: &Guarantee| all || given.others.contains(guarantee);
-        let asked: Vec<Guarantee> = Guarantee::ALL.into_iter().filter(is_asked).collect();
+        let is_requested = |guarantee: &Guarantee| all || given.others.contains(guarantee);
+        let requested: Vec<Guarantee> = Guarantee::ALL.into_iter().filter(is_requested).collect();
         for consistency::Row { promise: guarantee, finding } in
-            consistency::judge_within(history, &asked, self.options, budget)
+            consistency::judge_within(history, &requested, self.options, budget)
         {
             let is_given = given.others.contains(&guarantee);
             rows.push(Row::of(guarantee.as_str(), is_given, finding, history));
@@ -324,7 +326,7 @@ impl Judgement<'_> {
     }
 }
 
-pub(super) fn strongest(given: bool, history: &History, verdict: &Verdict) -> Row {
+pub(super) fn linearizability_row(given: bool, history: &History, verdict: &Verdict) -> Row {
     let finding = match verdict {
         Verdict::Valid(_) => Finding::Held { tested: history.len() as u64 },
         Verdict::Unknown(bound) => Finding::Unknown { why: bound.to_string() },
@@ -336,12 +338,15 @@ pub(super) fn strongest(given: bool, history: &History, verdict: &Verdict) -> Ro
     Row::of(LINEARIZABLE, given, finding, history)
 }
 
-/// By the properties of a collection. Some follow from a guarantee of the system's own. What all reads of a bank have
-/// in common is guaranteed from snapshot isolation on, because with less an update may be lost. All others are
-/// kept by any system that guarantees something.
+/// Checks the properties of a collection, and returns a row for each.
+///
+/// Snapshot isolation or stronger claims every required property. Otherwise, a property that
+/// corresponds to a guarantee is claimed if that guarantee is. The remaining properties are claimed
+/// by any system that claims something, except those of a bank, because weaker isolation allows
+/// lost updates.
 ///
 /// # Errors
-/// When an operation is none of the collection's.
+/// If an operation does not belong to the collection.
 pub fn collection_rows(
     history: &History,
     collection: &Collection,
@@ -372,19 +377,19 @@ pub(super) fn collection_rows_within(
     Ok(properties.map(row).collect())
 }
 
-/// Returns the rows of the guarantees that the system gives.
+/// Returns the rows of the claimed guarantees.
 fn given(rows: &[Row]) -> impl Iterator<Item = &Row> {
     rows.iter().filter(|row| row.given)
 }
 
-/// The first guarantee that the system gives and that was broken.
+/// Returns the first claimed guarantee that was violated.
 pub fn broken(rows: &[Row]) -> Option<&Row> {
     given(rows).find(|row| row.verdict == Kept::Violated)
 }
 
-/// What only the end of a history tells: until then, what is missing may be late, and the order of writes is
-/// taken from the last of the final reads.
-const IN_THE_END: [&str; 8] = [
+/// Guarantees that can be checked only at the end of a history. Until then, a missing write may
+/// just be late, and the order of writes is inferred from the last of the final reads.
+const NEEDS_FINAL_STATE: [&str; 8] = [
     "monotonic-writes",
     "writes-follow-reads",
     "convergence",
@@ -397,17 +402,17 @@ const IN_THE_END: [&str; 8] = [
 
 /// Whether a violation of `guarantee` is certain only once the system has reached its final state.
 pub(super) fn needs_final_state(guarantee: &str) -> bool {
-    IN_THE_END.contains(&guarantee)
+    NEEDS_FINAL_STATE.contains(&guarantee)
 }
 
-/// The first guarantee that the system gives and that stays broken, whatever else happens.
+/// Returns the first claimed guarantee with a violation that no later events can undo.
 pub fn broken_for_good(rows: &[Row]) -> Option<&Row> {
     given(rows).find(|row| row.verdict == Kept::Violated && !needs_final_state(&row.guarantee))
 }
 
-/// Marks as undecided the violations that a run which was cut short cannot prove: a missing write may only have
-/// been late.
-pub(super) fn doubt_final_state(rows: &mut [Row]) {
+/// Marks as undecided the violations that an incomplete run cannot prove, because a missing write
+/// may just have been late.
+pub(super) fn mark_final_state_undecided(rows: &mut [Row]) {
     for row in rows {
         if row.verdict == Kept::Violated && needs_final_state(&row.guarantee) {
             let why = Some("the run ended before the final reads were complete".to_owned());
@@ -419,8 +424,8 @@ pub(super) fn doubt_final_state(rows: &mut [Row]) {
 
 /// Adds to `rows` the results for other keys of the same history. Of two violations, the first is kept.
 pub(super) fn merge(rows: &mut Vec<Row>, others: Vec<Row>) {
-    let weight = |row: &Row| match (row.verdict, row.why.as_deref()) {
-        // Keys without final reads say nothing, as long as some other key has them.
+    let severity = |row: &Row| match (row.verdict, row.why.as_deref()) {
+        // Ignore keys without final reads, as long as some other key has them.
         (Kept::Unknown, Some(consistency::NOT_READ | consistency::NOT_READ_TWICE)) => 0,
         (Kept::Held, _) => 1,
         (Kept::Unknown, _) => 2,
@@ -429,23 +434,24 @@ pub(super) fn merge(rows: &mut Vec<Row>, others: Vec<Row>) {
     for other in others {
         match rows.iter_mut().find(|row| row.guarantee == other.guarantee) {
             None => rows.push(other),
-            Some(row) if weight(&other) > weight(row) => *row = other,
+            Some(row) if severity(&other) > severity(row) => *row = other,
             Some(row) => row.tested = row.tested.map(|own| own + other.tested.unwrap_or(0)),
         }
     }
 }
 
-/// The first guarantee that the system gives and that nobody can decide.
+/// Returns the first claimed guarantee that could not be decided.
 pub fn undecided(rows: &[Row]) -> Option<&Row> {
     given(rows).find(|row| row.verdict == Kept::Unknown)
 }
 
-/// Whether the history puts none of the guarantees to the test that the system gives.
+/// Returns `true` if there are claimed guarantees, and the history exercised none of them.
 pub fn untested(rows: &[Row]) -> bool {
     given(rows).next().is_some() && given(rows).all(|row| row.tested == Some(0))
 }
 
-/// Says why a history checked as `model` is no evidence: it exercised no guarantee, or not the main one.
+/// Explains why a history checked as `model` is not evidence of correctness: it exercised no
+/// guarantee, or not the main one.
 pub(super) fn why_unexercised(rows: &[Row], model: &str) -> Option<String> {
     let main = match model.parse() {
         Ok(Collection::Bank { .. }) => "constant-total",
@@ -457,7 +463,7 @@ pub(super) fn why_unexercised(rows: &[Row], model: &str) -> Option<String> {
     };
     match given(rows).find(|row| row.guarantee == main && row.tested == Some(0)) {
         Some(_) if main == LINEARIZABLE => {
-            Some("nothing was tested: no operation observed what another had done".to_owned())
+            Some("nothing was tested: no operation observed the effect of another".to_owned())
         }
         _ if untested(rows) => Some(UNTESTED.to_owned()),
         Some(_) => Some(format!("{main} was not tested: no operation could have violated it")),
@@ -465,16 +471,16 @@ pub(super) fn why_unexercised(rows: &[Row], model: &str) -> Option<String> {
     }
 }
 
-/// What to say where that is so.
-pub const UNTESTED: &str = "nothing was tested: no operation could have broken a guarantee";
+/// The message for a history that exercised no claimed guarantee.
+pub const UNTESTED: &str = "nothing was tested: no operation could have violated a guarantee";
 
-/// What to say of a guarantee that was broken, or could not be decided. That no order explains what was
-/// seen needs no name.
+/// Describes a guarantee that was violated or could not be decided. The message starts with the
+/// guarantee's name, except for linearizability.
 pub fn sentence(row: &Row) -> String {
     let why = row.why.as_deref().unwrap_or_default();
     match (&*row.guarantee, row.verdict) {
         (LINEARIZABLE, _) => why.to_owned(),
-        (guarantee, Kept::Violated) => format!("{guarantee} is broken: {why}"),
+        (guarantee, Kept::Violated) => format!("{guarantee} is violated: {why}"),
         (guarantee, _) => format!("{guarantee}: {why}"),
     }
 }
@@ -484,7 +490,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_says_how_often_it_was_tested() {
+    fn remark_includes_the_test_count() {
         let remark = |tested| {
             Row { tested: Some(tested), ..Row::new(LINEARIZABLE, true, Kept::Held) }.remark()
         };
@@ -495,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn guarantees_are_written_and_read() {
+    fn guarantees_round_trip_through_text() {
         for text in [
             "linearizable",
             "none",
@@ -509,10 +515,10 @@ mod tests {
             let guarantees: Guarantees = text.parse().expect(text);
             assert_eq!(guarantees.to_string(), text);
         }
-        // As a verdict on a queue has it.
-        let messages: Guarantees = "no-lost-messages".parse().expect("it is printed");
+        // Reports on queues print this alias.
+        let messages: Guarantees = "no-lost-messages".parse().expect("a known alias");
         assert_eq!(messages.to_string(), "no-lost-writes");
-        let all: Guarantees = "all".parse().expect("all of them");
+        let all: Guarantees = "all".parse().expect("`all` is accepted");
         assert!(all.linearizable && all.others.len() == Guarantee::ALL.len());
         let error = "linearizable,speed".parse::<Guarantees>().unwrap_err().to_string();
         assert!(error.contains("`speed`") && error.contains("linearizable, sequential"), "{error}");

@@ -1,11 +1,11 @@
-//! What newcomers get wrong, where a violation shows it.
+//! Hints for violations that may be caused by a common configuration mistake.
 
 use crate::explain::{Cause, Explanation};
 use crate::history::{History, Operation, Outcome, Value};
 use crate::linearizability::{Budget, Limit, Options, Verdict, check};
 use crate::model::{Model, NilRead};
 
-/// What the cause of a violation may be, if not the store.
+/// Suggests a cause of the violation other than a bug in the store, such as a wrong initial value.
 pub(super) fn hint(
     history: &History,
     model: &Model,
@@ -28,30 +28,32 @@ pub(super) fn hint(
             .find(|it| *it != key && it.name() == name)
     {
         return Some(format!(
-            "{key} and {other} are different keys; if they are one, write it in one way"
+            "{key} and {other} are different keys; if they are the same key, write it consistently"
         ));
     }
-    let saw = seen(operation);
+    let observed = observed_value(operation);
     let name = model.name();
     if let Some(value) = better_initial(history, model, operation, budget) {
         return Some(format!(
-            "the history is linearizable if {value} is the initial value; if so, say --model '{name}({value})'"
+            "the history is linearizable if {value} is the initial value; \
+             if so, use --model '{name}({value})'"
         ));
     }
     let is_initial = explanation.cause == Cause::ValueFromNowhere && initial.is_nil();
-    if is_initial && !was_replaced(history, explanation) {
+    if is_initial && !has_earlier_write(history, explanation) {
         return Some(format!(
-            "nothing had been written before; if {saw} is the initial value, say --model '{name}({saw})'"
+            "nothing had been written yet; if {observed} is the initial value, \
+             use --model '{name}({observed})'"
         ));
     }
-    let is_nil = saw.is_nil() && *nil == NilRead::Absent && initial.is_nil();
+    let is_nil = observed.is_nil() && *nil == NilRead::Absent && initial.is_nil();
     is_nil.then(|| {
-        format!("if nil stands for an answer that is not known, say --model '{name}(nil=unknown)'")
+        format!("if nil means that the result is unknown, use --model '{name}(nil=unknown)'")
     })
 }
 
-/// The value that an operation found in its register, or would have needed to find.
-fn seen(operation: Operation<'_>) -> Value {
+/// Returns the value that a read returned, or that a compare-and-set expected.
+fn observed_value(operation: Operation<'_>) -> Value {
     match (operation.f(), operation.input().as_list()) {
         ("cas", Some([expected, _])) => expected.clone(),
         _ => operation.output(),
@@ -73,9 +75,10 @@ fn better_initial(
     let observers = history.operations().filter(|it| {
         it.key() == key && it.outcome() == Outcome::Ok && !matches!(it.f(), "write" | "w")
     });
-    let mut candidates = vec![seen(stuck)];
-    for value in
-        observers.take(if history.len() > OPERATIONS_MAX { 0 } else { CANDIDATES_MAX }).map(seen)
+    let mut candidates = vec![observed_value(stuck)];
+    for value in observers
+        .take(if history.len() > OPERATIONS_MAX { 0 } else { CANDIDATES_MAX })
+        .map(observed_value)
     {
         if !candidates.contains(&value) {
             candidates.push(value);
@@ -84,8 +87,8 @@ fn better_initial(
     let (limit, explanation_limit) = (Limit::Steps(100_000), Limit::Steps(0));
     let options =
         Options { limit, explanation_limit, memory: budget.memory(), ..Options::default() };
-    let timely = candidates.into_iter().take_while(|_| !budget.is_over());
-    timely.filter(|value| !value.is_nil()).find(|value| {
+    let within_budget = candidates.into_iter().take_while(|_| !budget.is_over());
+    within_budget.filter(|value| !value.is_nil()).find(|value| {
         let mut other = model.clone();
         if let Model::Register { initial, .. } | Model::CasRegister { initial, .. } = &mut other {
             *initial = value.clone();
@@ -94,22 +97,24 @@ fn better_initial(
     })
 }
 
-/// How to say that a transaction read initial values.
+/// Suggests the `--model` option that makes the values read by the marked transaction the initial
+/// values.
 fn initial_values(history: &History, explanation: &Explanation) -> String {
-    let saw = history.operation(explanation.operation).output();
+    let observed = history.operation(explanation.operation).output();
     let read = |step: &Value| match step.as_list() {
         Some([f, register, value]) if matches!(f.as_text(), Some("read" | "r")) => {
             Some(format!("{register}={value}"))
         }
         _ => None,
     };
-    let read: Vec<String> = saw.as_list().unwrap_or_default().iter().filter_map(read).collect();
+    let read: Vec<String> =
+        observed.as_list().unwrap_or_default().iter().filter_map(read).collect();
     let read = read.join(", ");
-    format!("if these are the initial values, say --model 'multi-register({read})'")
+    format!("if these are the initial values, use --model 'multi-register({read})'")
 }
 
-/// Whether something was certainly written before the operation that cannot be placed began.
-fn was_replaced(history: &History, explanation: &Explanation) -> bool {
+/// Returns `true` if a write completed before the operation that cannot be linearized was invoked.
+fn has_earlier_write(history: &History, explanation: &Explanation) -> bool {
     let stuck = history.operation(explanation.operation);
     let key = stuck.key();
     history.operations().any(|operation| {

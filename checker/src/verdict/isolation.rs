@@ -1,4 +1,4 @@
-//! Transactions, judged by isolation levels, in the same rows as other guarantees.
+//! Checks transactions against isolation levels, and reports the results as guarantee rows.
 
 use std::time::{Duration, Instant};
 
@@ -14,18 +14,18 @@ use crate::transactions::{
 use super::OperationLine;
 use super::guarantees::{Kept, Row};
 
-/// What came out for a history of transactions.
+/// The result of checking a history of transactions.
 #[derive(Debug)]
 pub struct Judged {
-    /// A row for each level that was asked for.
+    /// One row for each requested level.
     pub rows: Vec<Row>,
-    /// The answers for all levels up to the strongest of them.
+    /// The results for all levels up to the strongest requested one.
     pub report: Report,
-    /// The line on which each transaction ended, by its position in the history.
+    /// The line on which each transaction completed, indexed by its position in the history.
     pub lines: Vec<u32>,
-    /// How many transactions there are.
+    /// Number of transactions.
     pub transactions: usize,
-    /// What the verifier says of the orders that prove what holds, if it was asked, and how long that took.
+    /// The result and duration of verifying the witnesses, if verification was requested.
     pub verified: Option<(Result<(), Contradiction>, Duration)>,
 }
 
@@ -58,11 +58,11 @@ impl Judged {
             return format!("\n{report}");
         }
         let required = self.rows.iter().filter(|row| row.given);
-        let broken = required.filter_map(|row| row.transactions.as_deref());
-        let proof = broken.min_by_key(|violation| violation.level.isolation).map(|violation| {
+        let violations = required.filter_map(|row| row.transactions.as_deref());
+        let proof = violations.min_by_key(|violation| violation.level.isolation).map(|violation| {
             let holds: Vec<String> = report.strongest().iter().map(Level::to_string).collect();
-            let holds = if holds.is_empty() { "nothing".to_owned() } else { holds.join(", ") };
-            format!("{violation}what holds: {holds}\n")
+            let holds = if holds.is_empty() { "none".to_owned() } else { holds.join(", ") };
+            format!("{violation}strongest levels that hold: {holds}\n")
         });
         proof.unwrap_or_default()
     }
@@ -89,8 +89,9 @@ pub fn forbidding(anomaly: &str) -> Result<Level, String> {
         "G2" | "G-update" | "predicate-read-miss" => Isolation::Serializable,
         _ => {
             return Err(
-                "there are G0, G1a, G1b, G1c, G-single, G-nonadjacent, lost-update, G2-item, \
-                        write-skew, G2 and the other names of Elle, each also with -process or -realtime behind it"
+                "expected G0, G1a, G1b, G1c, G-single, G-nonadjacent, lost-update, G2-item, \
+                 write-skew, G2 or another Elle anomaly, \
+                 optionally followed by -process or -realtime"
                     .to_owned(),
             );
         }
@@ -98,20 +99,20 @@ pub fn forbidding(anomaly: &str) -> Result<Level, String> {
     Ok(Level::new(isolation, order))
 }
 
-/// Judges recorded operations as transactions. `given` are the levels that the system guarantees, `others`
-/// those that are only of interest.
+/// Checks the operations of `history` as transactions. `given` lists the levels that the system
+/// claims, and `others` the levels that are checked for information.
 ///
 /// # Errors
-/// When an operation is no transaction, or two write the same value.
+/// If an operation is not a transaction, or if two transactions write the same value.
 pub fn judge(
     history: &history::History,
     (given, others): (&[Level], &[Level]),
     certify: bool,
 ) -> Result<Judged, Refusal> {
     let transactions = History::from_operations(history)?;
-    let mut judged = judge_transactions(&transactions, (given, others), certify);
-    add_operations(&mut judged.rows, history);
-    Ok(judged)
+    let mut checked = judge_transactions(&transactions, (given, others), certify);
+    add_operations(&mut checked.rows, history);
+    Ok(checked)
 }
 
 /// Adds to each violation the operations of `history` that take part in it.
@@ -127,7 +128,7 @@ pub(super) fn add_operations(rows: &mut [Row], history: &history::History) {
     }
 }
 
-/// The same for transactions that are no operations of a general history.
+/// Like [`judge`], for a history that is already in the form of transactions.
 pub fn judge_transactions(
     history: &History,
     (given, others): (&[Level], &[Level]),
@@ -146,7 +147,7 @@ pub(super) fn judge_within(
     certify: bool,
     budget: &Budget,
 ) -> (Judged, Vec<String>) {
-    let asked = || given.iter().chain(others);
+    let requested = || given.iter().chain(others);
     // Levels that are checked only for information get a part of the time.
     let required: Vec<Level> =
         given.iter().copied().chain(elle.iter().map(|it| it.basis())).collect();
@@ -172,7 +173,7 @@ pub(super) fn judge_within(
     });
     let tested = if is_tested { history.len() } else { 0 };
     let mut rows: Vec<Row> =
-        asked().map(|level| row(*level, given.contains(level), &decided, tested)).collect();
+        requested().map(|level| row(*level, given.contains(level), &decided, tested)).collect();
     rows.extend(elle.iter().map(|level| {
         let row =
             |verdict| Row { guarantee: level.to_string().into(), ..Row::new("", true, verdict) };
@@ -190,12 +191,13 @@ pub(super) fn judge_within(
     let late: Vec<String> = decided.late.iter().map(|(level, _)| level.to_string()).collect();
     let mut notes: Vec<String> = elle.iter().map(|level| level.note()).collect();
     if !late.is_empty() {
-        notes.push(format!("undecided in the time that --time-limit leaves: {}", late.join(", ")));
+        notes.push(format!("undecided within --time-limit: {}", late.join(", ")));
     }
     (Judged { rows, report: decided.report, lines, transactions: history.len(), verified }, notes)
 }
 
-/// The levels that are known best, from the weakest: what a report tells beside what was promised.
+/// Returns the best-known isolation levels, weakest first. Reports list them in addition to the
+/// claimed ones.
 pub fn well_known() -> [Level; 4] {
     let isolations =
         [Isolation::ReadCommitted, Isolation::SnapshotIsolation, Isolation::Serializable];
@@ -227,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn anomalies_are_judged_by_the_weakest_level_that_forbids_them() {
+    fn anomalies_map_to_the_weakest_level_that_forbids_them() {
         let level = |name: &str| forbidding(name).map(|level| level.to_string());
         assert_eq!(level("G1c").as_deref(), Ok("read-committed"));
         assert_eq!(level("G0-realtime").as_deref(), Ok("strict-read-uncommitted"));

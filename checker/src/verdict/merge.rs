@@ -9,7 +9,8 @@ use crate::history::{
     read_part,
 };
 
-/// Files whose last times differ by more than this factor do not count in the same unit.
+/// If the last timestamps of two files differ by more than this factor, the files are assumed to
+/// use different units.
 const UNIT_RATIO: i128 = 100_000;
 
 /// Returns a name for the files, and their events as one history. Each event keeps its line in its own file.
@@ -18,24 +19,25 @@ pub(super) fn load(
     spec: &Spec,
 ) -> Result<(String, Loaded), CheckError> {
     let names: Vec<String> = paths.iter().map(|path| path.as_ref().display().to_string()).collect();
-    let unfit =
+    let not_mergeable =
         |file: &String, why: &str| CheckError::NotMergeable { file: file.clone(), why: why.into() };
     let mut parts = Vec::new();
     for (path, file) in paths.iter().zip(&names) {
         let options = ReadOptions { share: None, ..spec.read };
         let part = read_part(path.as_ref(), options, spec.map.as_ref()).map_err(LoadError::from)?;
         if let Some(event) = part.events.iter().find(|event| event.time.is_none()) {
-            return Err(unfit(
+            return Err(not_mergeable(
                 file,
                 &format!("line {} has no time; every event needs one, from one clock", event.line),
             ));
         }
-        // Errors in pairing are reported here, where the file is known.
+        // Pair invocations with completions here, so that errors can name the file.
         History::from_events(&part.events)
             .map_err(|error| LoadError::History { file: file.clone(), error })?;
         parts.push(part);
     }
-    // Each file has its own unit: whole seconds are taken for nanoseconds if none of its times has a fraction.
+    // The unit is detected per file: whole seconds are mistaken for nanoseconds if no timestamp has
+    // a fraction.
     let end = |part: &Part| {
         part.origin + i128::from(part.events.iter().filter_map(|it| it.time).max().unwrap_or(0))
     };
@@ -45,28 +47,30 @@ pub(super) fn load(
         && !spec.map.as_ref().is_some_and(Mapping::has_unit)
     {
         let why = format!(
-            "its times seem to have another unit than those of {other}; name the unit of all files, as in --map time-unit=s"
+            "its times seem to use a different unit from those of {other}; \
+             set the unit for all files, as in --map time-unit=s"
         );
-        return Err(unfit(file, &why));
+        return Err(not_mergeable(file, &why));
     }
-    // `[key value]` pairs are recognised by the reads of a file, and a client may have none.
+    // `[key value]` pairs are detected from a file's reads, and one client's file may have none.
     let has_keys = |part: &Part| part.events.iter().any(|event| event.key.is_some());
     if spec.read.keyed.is_none()
         && parts.iter().any(has_keys)
         && let Some(part) = parts.iter().position(|part| !has_keys(part) && has_only_pairs(part))
     {
-        let why = "its values may be [key value] pairs; say --keyed true or --keyed false";
-        return Err(unfit(&names[part], why));
+        let why = "its values may be [key value] pairs; use --keyed true or --keyed false";
+        return Err(not_mergeable(&names[part], why));
     }
-    // The times of whole operations count from the first call of their own file.
+    // In formats with one record per operation, times are relative to the file's first invocation.
     let origin = parts.iter().map(|part| part.origin).min().unwrap_or(0);
     let format = parts.last().map_or(Format::Jsonl, |part| part.format);
     let (mut events, mut warnings, mut client_names) = (Vec::new(), Vec::new(), Vec::new());
     for (number, (part, file)) in parts.into_iter().zip(&names).enumerate() {
         for mut event in part.events {
             let time = u64::try_from(part.origin - origin + i128::from(event.time.unwrap_or(0)));
-            let far = |_| unfit(file, "its times are centuries after the others; use one clock");
-            event.time = Some(time.map_err(far)?);
+            let out_of_range =
+                |_| not_mergeable(file, "its times are centuries after the others; use one clock");
+            event.time = Some(time.map_err(out_of_range)?);
             events.push((number, event));
         }
         warnings.extend(part.warnings.iter().map(|warning| format!("in {file}, {warning}")));
@@ -104,7 +108,7 @@ pub(super) fn load(
     Ok((name, Loaded { history, format, warnings: Vec::new() }))
 }
 
-/// Whether clients invoke something in `part`, and every argument is a list of two.
+/// Returns `true` if `part` has client invocations, and every argument is a two-element list.
 fn has_only_pairs(part: &Part) -> bool {
     let is_call =
         |it: &&Event| it.kind == EventType::Invoke && matches!(it.process, Process::Client(_));

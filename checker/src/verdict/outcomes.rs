@@ -1,7 +1,7 @@
-//! How operations ended while clients were working, by function. Final reads are not counted.
+//! Counts of operation outcomes by function, excluding the final reads.
 //!
-//! A history in which every write failed is trivially consistent. Like Jepsen's `stats` checker, this notices
-//! a function that never succeeded.
+//! A history in which every write failed is trivially consistent. Like Jepsen's `stats` checker,
+//! this module detects a function that never succeeded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use super::{Finding, FindingKind};
 use crate::consistency::FINAL_READS;
 use crate::history::{Event, EventType, History, Outcome, Process, Value};
 
-/// How many distinct errors are counted for each function.
+/// Maximum number of distinct errors counted per function.
 const ERRORS_MAX: usize = 32;
-/// How many characters of an error are kept.
+/// Maximum number of characters kept of an error.
 const ERROR_LENGTH_MAX: usize = 200;
 
 /// Counts of operations by function.
@@ -26,7 +26,7 @@ pub struct Outcomes(BTreeMap<Arc<str>, Counts>);
 struct Counts {
     tried: u64,
     ok: u64,
-    /// How often each error occurred. Kept only while no operation has succeeded.
+    /// Number of occurrences of each error. Kept only while no operation has succeeded.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     errors: BTreeMap<String, u64>,
 }
@@ -53,8 +53,8 @@ impl Counts {
 }
 
 impl Outcomes {
-    /// A function counts as tried often from this many attempts on. A short run under faults may fail fewer
-    /// by chance.
+    /// Minimum number of attempts before a function that never succeeded is reported. In a short
+    /// run under faults, fewer attempts may all fail by chance.
     pub const OFTEN: u64 = 20;
 
     /// Counts the operations of a history.
@@ -72,7 +72,7 @@ impl Outcomes {
         Outcomes(named.filter(|(_, counts)| counts.tried > 0).collect())
     }
 
-    /// Returns how many operations were tried.
+    /// Returns the number of operations attempted.
     pub fn tried(&self) -> u64 {
         self.0.values().map(|counts| counts.tried).sum()
     }

@@ -1,16 +1,16 @@
-//! The report on a history whose model is a program.
+//! Checks a history against a model that an external program implements.
 
-use super::guarantees::strongest;
+use super::guarantees::linearizability_row;
 use super::{Counterexample, Findings, JudgeError, Outcomes, Report, Spec};
 use crate::history::History;
 use crate::linearizability::{Examined, Verdict};
 use crate::model::{ModelError, ModelProgram, ProgramCheck};
 
 impl Spec {
-    /// Checks that each key of `history` is linearizable by the model that `program` implements.
+    /// Checks that each key of `history` is linearizable for the model that `program` implements.
     ///
     /// # Errors
-    /// [`ModelError::Program`] when the program exits, hangs or answers nonsense.
+    /// [`ModelError::Program`] if the program exits, hangs or sends an invalid response.
     pub fn check_by_program(
         &self,
         program: &ModelProgram,
@@ -23,7 +23,7 @@ impl Spec {
         program.command().clone_into(&mut report.model);
         (report.keys, report.engines) = (parts, engines);
         (report.memory.history, report.memory.engines) = (history.bytes(), memory);
-        let (mut row, mut certified) = (strongest(true, history, &verdict), None);
+        let (mut row, mut certified) = (linearizability_row(true, history, &verdict), None);
         match verdict {
             Verdict::Valid(witness) => {
                 certified = self.certify.then(|| check.certify(&witness));

@@ -18,33 +18,34 @@ use crate::linearizability::{Bound, Engine, Witness};
 pub struct Report {
     /// The name of the history.
     pub file: String,
-    /// Its format.
+    /// The history's file format.
     pub format: String,
-    /// The model that it was checked against.
+    /// The model that the history was checked against.
     pub model: String,
     /// The number of operations.
     pub operations: usize,
     /// The number of objects that were checked separately: keys, or the elements of a set.
     pub keys: usize,
-    /// How many of those objects each engine decided.
+    /// The number of those objects that each engine checked.
     pub engines: BTreeMap<Engine, usize>,
-    // These three follow from `findings`, and only `conclude` sets them.
+    // These three are derived from `findings`, and only `conclude` sets them.
     verdict: VerdictWord,
     why: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     untested: bool,
     #[serde(default)]
     findings: Findings,
-    /// An assumption that the verdict may rest on, such as the initial value or the meaning of `nil`.
+    /// An assumption that the verdict may depend on, such as the initial value or the meaning of
+    /// `nil`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
     /// For transactions, which levels hold and why the others do not, as text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub proof: String,
-    /// Whether the independent verifier accepted the order, if it was asked.
+    /// Whether the independent verifier accepted the witness, if verification was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certified: Option<bool>,
-    /// Why the history is not linearizable, if it is not.
+    /// The counterexample, if the history is not linearizable.
     #[serde(default, rename = "finding", skip_serializing_if = "Option::is_none")]
     pub counterexample: Option<Counterexample>,
     /// The limit that the search reached, if it reached one.
@@ -62,13 +63,13 @@ pub struct Report {
     /// Absent only in reports stored by releases that had no findings.
     #[serde(default)]
     outcomes: Option<Outcomes>,
-    /// How long each step took.
+    /// The duration of each phase.
     pub milliseconds: Milliseconds,
-    /// How much memory the check held.
+    /// The check's memory use.
     pub memory: Memory,
-    /// Irregularities in the file, such as a last line that is cut off.
+    /// Irregularities in the file, such as a truncated last line.
     pub warnings: Vec<String>,
-    /// What the history was checked as. Not serialized.
+    /// The object, collection or transaction model that was used. Not serialized.
     #[serde(skip)]
     pub subject: Option<Subject>,
     /// The operations, which the counterexample refers to. Empty after [`Spec::check_as`](super::Spec::check_as),
@@ -79,27 +80,27 @@ pub struct Report {
     waived: Vec<FindingKind>,
 }
 
-/// How long the steps of a check took.
+/// The duration of each phase of a check, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Milliseconds {
-    /// Reading the history.
+    /// Time spent reading the history.
     pub read: f64,
-    /// Checking it.
+    /// Time spent checking the history.
     pub check: f64,
-    /// Verifying the order that was found.
+    /// Time spent verifying the witness.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certify: Option<f64>,
 }
 
 impl Milliseconds {
-    /// Returns the sum of all steps.
+    /// Returns the sum of all phases.
     pub fn total(self) -> f64 {
         self.read + self.check + self.certify.unwrap_or(0.0)
     }
 }
 
-/// The memory that a check held, in bytes, by its own accounting. Zero where it was not measured.
+/// The memory that a check used, in bytes, by its own accounting. Zero if it was not measured.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Memory {
@@ -169,12 +170,12 @@ impl Report {
         &self.findings
     }
 
-    /// Returns how the operations ended while clients were working.
+    /// Returns the counts of operation outcomes, excluding the final reads.
     pub fn outcomes(&self) -> Option<&Outcomes> {
         self.outcomes.as_ref()
     }
 
-    /// Returns a violation that stands whatever is appended to the history.
+    /// Returns a violation that no later events can undo.
     pub fn certain_violation(&self) -> Option<&Finding> {
         self.findings.iter().find(|finding| finding.is_certain_violation())
     }
@@ -196,7 +197,7 @@ impl Report {
     pub fn merge(&mut self, mut other: Report) -> bool {
         self.upgrade();
         other.upgrade();
-        let is_swapped = other.weight() > self.weight();
+        let is_swapped = other.merge_priority() > self.merge_priority();
         if is_swapped {
             mem::swap(self, &mut other);
         }
@@ -214,7 +215,7 @@ impl Report {
             also.extend(more.explanation.key);
             also.extend(more.explanation.also_violated);
         }
-        // An order of one share says nothing about the others.
+        // A witness for one shard does not cover the others.
         self.witness = None;
         guarantees::merge(&mut self.guarantees, other.guarantees);
         self.outcomes.get_or_insert_default().merge(other.outcomes.unwrap_or_default());
@@ -223,20 +224,21 @@ impl Report {
         is_swapped
     }
 
-    /// Ranks the reports of shares: the earliest violation comes first, then a limit that was reached.
-    fn weight(&self) -> (Reverse<u32>, bool, bool) {
+    /// Ranks the reports of shards for merging: the earliest violation wins, and then a limit that
+    /// was reached.
+    fn merge_priority(&self) -> (Reverse<u32>, bool, bool) {
         let place = self.counterexample.as_ref().map_or(u32::MAX, |it| it.explanation.place.event);
         (Reverse(place), guarantees::broken(&self.guarantees).is_some(), self.bound.is_some())
     }
 
-    /// Adds what the history says beside the guarantees, and computes the verdict.
+    /// Adds the history's outcome counts and recorded findings, and computes the verdict.
     pub(super) fn add_history(&mut self, outcomes: Outcomes, recorded: Findings) {
         self.outcomes = Some(outcomes);
         self.findings.extend(recorded);
         self.conclude();
     }
 
-    /// Derives the findings of the guarantees and outcomes afresh, and computes the verdict.
+    /// Recomputes the findings that derive from guarantees and outcomes, and then the verdict.
     pub(super) fn conclude(&mut self) {
         use FindingKind::{AlwaysFailed, Guarantee, NotExercised, Undecided};
         self.upgrade();
@@ -249,7 +251,7 @@ impl Report {
         let recorded = mem::take(&mut self.findings).into_iter().filter(|it| !is_derived(it));
         let mut findings: Findings = recorded.collect();
         if findings.is_cut_short() {
-            guarantees::doubt_final_state(&mut self.guarantees);
+            guarantees::mark_final_state_undecided(&mut self.guarantees);
         }
         findings.extend(Findings::of_rows(&self.guarantees));
         let outcomes = self.outcomes.get_or_insert_default();
@@ -271,7 +273,8 @@ impl Report {
         self.findings = findings;
     }
 
-    /// Gives a report stored by a release without findings the row for linearizability that it left out.
+    /// Adds the linearizability row to a report from an older release, which stored neither
+    /// findings nor that row.
     fn upgrade(&mut self) {
         if self.outcomes.is_some() {
             return;

@@ -19,7 +19,7 @@ use crate::model::Model;
 use crate::model::ModelProgram;
 use crate::transactions::{self, ElleLevel, Isolation, Level, Order};
 
-/// How to read a history, and what it must satisfy.
+/// The settings of a check: how to read a history, and what it must satisfy.
 ///
 /// By default the format and the model are detected, objects must be linearizable, and transactions must be
 /// strictly serializable. Each setter corresponds to a flag of `rashomon check`, and accepts `None` for the
@@ -33,7 +33,7 @@ pub struct Spec {
     pub(super) clocks: Option<Clocks>,
     pub(super) levels: Vec<Level>,
     pub(super) elle_levels: Vec<ElleLevel>,
-    /// The model of the system's workload, and the guarantees that the system gives.
+    /// The model of the system's workload, and the guarantees that the system claims.
     pub(super) system: Option<(Subject, Guarantees)>,
     pub(super) read: ReadOptions,
     pub(super) map: Option<Mapping>,
@@ -43,11 +43,11 @@ pub struct Spec {
     keeps_operations: bool,
 }
 
-/// Which properties are checked for information, beyond those that decide the verdict.
+/// The properties that are checked for information, in addition to those that decide the verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Extra {
-    /// None.
+    /// No additional properties.
     #[default]
     Nothing,
     /// Linearizability, for objects.
@@ -83,7 +83,7 @@ impl Spec {
         false
     }
 
-    /// Sets the guarantees that objects must keep, in place of linearizability.
+    /// Sets the guarantees that objects must satisfy, in place of linearizability.
     #[must_use]
     pub fn guarantees(self, guarantees: impl Into<Option<Guarantees>>) -> Self {
         Spec { guarantees: guarantees.into(), ..self }
@@ -95,7 +95,7 @@ impl Spec {
         Spec { clocks: clocks.into(), ..self }
     }
 
-    /// Adds isolation levels that transactions must keep, in place of strict serializability.
+    /// Adds isolation levels that transactions must satisfy, in place of strict serializability.
     #[must_use]
     pub fn levels(mut self, levels: impl IntoIterator<Item = Level>) -> Self {
         for level in levels {
@@ -117,9 +117,9 @@ impl Spec {
         self
     }
 
-    /// Describes the system that produced the history: the model of its workload, and the guarantees that it
-    /// gives. They apply unless [`model`](Self::model), [`guarantees`](Self::guarantees) or
-    /// [`levels`](Self::levels) is set.
+    /// Describes the system that produced the history: the model of its workload, and the
+    /// guarantees that it claims. They apply unless [`model`](Self::model),
+    /// [`guarantees`](Self::guarantees) or [`levels`](Self::levels) is set.
     #[must_use]
     pub fn system(self, subject: Subject, guarantees: Guarantees) -> Self {
         Spec { system: Some((subject, guarantees)), ..self }
@@ -139,22 +139,23 @@ impl Spec {
         self
     }
 
-    /// Sets where records have their fields.
+    /// Sets the mapping from the fields of input records to the fields of events.
     #[must_use]
     pub fn map(self, map: impl Into<Option<Mapping>>) -> Self {
         Spec { map: map.into(), ..self }
     }
 
-    /// Checks only one share of the keys. [`Report::merge`] combines the reports of all shares.
+    /// Checks only one shard of the keys. [`Report::merge`] combines the reports of all shards.
     #[must_use]
     pub fn share(mut self, share: impl Into<Option<Share>>) -> Self {
         self.read.share = share.into();
         self
     }
 
-    /// Sets the limits of the check. The default counts steps, so that the verdict is the same on every
-    /// machine; the command uses `Options::within` 60 seconds. Time and memory also bind transactions and the
-    /// weaker guarantees. Without a time limit, these use fixed numbers of steps of their own.
+    /// Sets the limits of the check. The default counts steps, so that the verdict is the same on
+    /// every machine; the command line uses `Options::within` with 60 seconds. Time and memory
+    /// limits also apply to transactions and the weaker guarantees. Without a time limit, those use
+    /// their own fixed step limits.
     #[must_use]
     pub fn limits(self, limits: Options) -> Self {
         Spec { limits, ..self }
@@ -187,7 +188,7 @@ impl Spec {
             || self.has_levels()
     }
 
-    /// Returns the guarantees that objects must keep.
+    /// Returns the guarantees that objects must satisfy.
     pub fn required(&self) -> Guarantees {
         let given = self.guarantees.as_ref().or(self.system.as_ref().map(|(_, given)| given));
         let given = given.cloned().unwrap_or_else(Guarantees::linearizable);
@@ -208,7 +209,8 @@ impl Spec {
         }
         match self.load_file(path) {
             Ok(loaded) => self.check_loaded(file, loaded, began),
-            // Other checkers have short forms of transactions, such as `r(key,value,session,transaction)`.
+            // Fall back to the compact transaction formats of other checkers, such as
+            // `r(key,value,session,transaction)`.
             Err(error) => match transactions::read_file(path) {
                 Ok(history)
                     if !history.is_empty()
@@ -222,7 +224,7 @@ impl Spec {
         }
     }
 
-    /// Reads `reader` to its end and checks it. Messages call it `name`.
+    /// Reads `reader` to its end and checks it. Messages refer to it as `name`.
     ///
     /// # Errors
     /// As [`Self::check_file`].
@@ -294,13 +296,13 @@ impl Spec {
             .or_else(|| detect::suggest(history, self.dialect(format)));
         match subject {
             Some(Subject::Transactions(_)) => subject,
-            // Isolation levels that were asked for must not be ignored.
+            // Explicitly requested isolation levels must not be ignored.
             _ if self.has_levels() => Some(Subject::Transactions(Transactions::RwRegister)),
             _ => subject,
         }
     }
 
-    /// Returns the isolation levels that transactions must keep.
+    /// Returns the isolation levels that transactions must satisfy.
     pub(super) fn required_levels(&self) -> Vec<Level> {
         let is_long_fork = self.model.as_ref().and_then(ModelChoice::subject)
             == Some(&Subject::Transactions(Transactions::LongFork));

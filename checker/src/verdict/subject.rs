@@ -1,6 +1,6 @@
-//! What a history is judged as: one object, a whole collection, or transactions.
+//! The subject of a check: single objects, a collection, or transactions.
 //!
-//! A workload names it, and so does `--model` for a recorded history.
+//! A workload specifies its subject. For a recorded history, `--model` does.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,25 +10,27 @@ use crate::history::{History, Operation};
 use crate::model::{Model, ParseModelError};
 use crate::transactions;
 
-/// What a history is judged as.
+/// The kind of data structure that a history is checked as.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// Objects, each by a model, key by key.
+    /// Single objects, checked key by key against a model.
     Object(Model),
-    /// A collection, by its properties.
+    /// A collection, checked against its properties.
     Collection(Collection),
-    /// Transactions, by isolation levels.
+    /// Transactions, checked against isolation levels.
     Transactions(Transactions),
 }
 
-/// What transactions do.
+/// The kind of transactional workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transactions {
-    /// They append to lists: `[["append", k, v], ["r", k, [v, …]]]`.
+    /// Transactions that append to and read lists: `[["append", k, v], ["r", k, [v, …]]]`.
     ListAppend,
-    /// They write registers, each value once: `[["w", k, v], ["r", k, v]]`.
+    /// Transactions that read and write registers, writing each value once: `[["w", k, v], ["r", k,
+    /// v]]`.
     RwRegister,
-    /// They write one register, or read several that must not show two writes in different orders.
+    /// Transactions that write one register or read several. No two reads may see two writes in
+    /// opposite orders.
     LongFork,
 }
 
@@ -39,15 +41,16 @@ impl Transactions {
         (Transactions::LongFork, "long-fork"),
     ];
 
-    /// The names of all.
+    /// Returns the names of all kinds.
     pub fn names() -> [&'static str; 3] {
         Self::ALL.map(|(_, name)| name)
     }
 
-    /// What the transactions of a history do, if it is one of transactions.
+    /// Detects the kind of transactions in `history`. Returns `None` if it is not a history of
+    /// transactions.
     pub fn recognise(history: &History) -> Option<Self> {
         let first = history.operations().find(|operation| operation.f() != "init")?;
-        // Transactions of `read` and `write` are those of the model multi-register.
+        // Transactions whose steps are named `read` and `write` belong to the multi-register model.
         let has_long_names = functions(history, first).any(|f| matches!(f, "read" | "write"));
         if has_long_names || !transactions::History::is_transactional(history) {
             return None;
@@ -57,13 +60,13 @@ impl Transactions {
         Some(Transactions::new(history.operations().any(appends)))
     }
 
-    /// Transactions that append to lists, or do not.
+    /// Returns [`Self::ListAppend`] if `append` is set, and [`Self::RwRegister`] otherwise.
     pub fn new(append: bool) -> Self {
         if append { Transactions::ListAppend } else { Transactions::RwRegister }
     }
 }
 
-/// What the steps of a transaction do.
+/// Returns the function name of each step of `transaction`.
 fn functions<'h>(
     history: &'h History,
     transaction: Operation<'_>,
@@ -89,22 +92,22 @@ impl fmt::Display for Subject {
     }
 }
 
-/// A name that nothing has which a history can be judged as, or options that it does not have.
+/// The error returned when parsing an unknown model name or invalid model options.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseSubjectError {
-    /// Nothing has this name.
+    /// No model has this name.
     #[error(
-        "there is no model `{0}`; there are {models}; for collections {collections}; for transactions \
-         {transactions}",
+        "unknown model `{0}`; available models: {models}; for collections: {collections}; for \
+         transactions: {transactions}",
         models = Model::NAMES.join(", "),
         collections = Collection::NAMES.join(", "),
         transactions = Transactions::names().join(", ")
     )]
     Unknown(String),
-    /// The model does not have these options.
+    /// The model's options are invalid.
     #[error(transparent)]
     Model(ParseModelError),
-    /// The collection does not have these options.
+    /// The collection's options are invalid.
     #[error(transparent)]
     Collection(ParseCollectionError),
 }
@@ -135,7 +138,7 @@ mod tests {
     use crate::history::read_bytes;
 
     #[test]
-    fn transactions_are_what_their_steps_say_whatever_they_are_called() {
+    fn transactions_are_detected_by_their_steps_not_their_function_name() {
         let recognised = |f: &str, steps: &str| {
             let log = format!("0 :invoke :{f} {steps}\n0 :ok :{f} {steps}\n");
             let recording = read_bytes(log.as_bytes(), "history", None).expect("a log");
@@ -147,7 +150,7 @@ mod tests {
             assert_eq!(recognised(f, "[[:r 1 nil] [:append 1 2]]"), is("list-append"), "{f}");
             assert_eq!(recognised(f, "[[:r 1 nil] [:w 1 2]]"), is("rw-register"), "{f}");
         }
-        // Those of Jepsen's long-fork are called by what all of their steps do.
+        // Jepsen's long-fork workload names a transaction `read` or `write`, after its steps.
         assert_eq!(recognised("read", "[[:r 1 nil] [:r 2 nil]]"), is("rw-register"));
         assert_eq!(recognised("write", "[[:w 1 1]]"), is("rw-register"));
         assert_eq!(recognised("write", "5"), None);
@@ -161,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn subjects_are_written_and_read() {
+    fn subjects_round_trip_through_text() {
         for text in ["cas-register", "kv", "bank(total=0, negative)", "set-full", "list-append"] {
             let subject: Subject = text.parse().expect(text);
             assert_eq!(subject.to_string(), text);

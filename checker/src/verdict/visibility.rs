@@ -13,8 +13,8 @@ use crate::history::{History, Operation, Outcome, Value, ValueId};
 /// A checker of the order in which writes become visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Visibility {
-    /// `write` inserts an id and `read` returns all ids. A read that sees a write also sees every write that was
-    /// acknowledged before that one began.
+    /// `write` inserts an id and `read` returns all ids. A read that sees a write must also see
+    /// every write that was acknowledged before that write was invoked.
     Comments,
     /// `write` inserts a key's subkeys in order, and `read` returns `[key subkeys]` in reverse order, with `nil` for
     /// a missing one. No `nil` follows a subkey.

@@ -1,8 +1,9 @@
-//! A growing history, judged one key at a time.
+//! Checks a growing history one key at a time.
 //!
-//! Linearizability is local (Herlihy & Wing, TOPLAS 1990), and so are most weaker guarantees: a history keeps them if
-//! every key does. So events wait on the disk by key, and a key that has changed is judged again from its beginning, by
-//! the code that judges whole histories. Memory holds the events of one key, and a few words for each of the others.
+//! Linearizability is local (Herlihy & Wing, TOPLAS 1990), and so are most weaker guarantees: they
+//! hold for a history if they hold for every key. Events are therefore stored on disk by key. A key
+//! that has changed is rechecked from its start, by the same code that checks whole histories.
+//! Memory holds the events of one key, and a few words for each other key.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
@@ -20,23 +21,23 @@ use crate::verdict::guarantees::{self, Guarantees, Row};
 use crate::verdict::subject::Subject;
 use crate::verdict::{Finding, JudgeError, Report, Spec};
 
-/// For each new event so many old ones may be judged again, and for each look. Long keys have to wait for their turn,
-/// so that the clients keep their processors.
-const CREDIT_OF_EVENT: i64 = 8;
-const CREDIT_OF_LOOK: i64 = 4_000;
+/// Number of old events that may be rechecked per new event, and per call to `add`. This throttles
+/// the rechecking of long keys, which leaves CPU time for the clients.
+const CREDIT_PER_EVENT: i64 = 8;
+const CREDIT_PER_POLL: i64 = 4_000;
 
-/// Judges a history while it grows.
+/// An incremental checker that checks a growing history key by key.
 #[derive(Debug)]
 pub struct ByKey {
     subject: Subject,
     spec: Spec,
     keys: IndexMap<Option<Value>, Key>,
     file: KeyFile,
-    /// The key that each process is busy with, by its place.
-    busy: BTreeMap<u64, usize>,
-    /// The keys that have changed since they were judged.
+    /// Index of the key of each process's pending operation.
+    pending_key: BTreeMap<u64, usize>,
+    /// Indices of the keys that have changed since they were last checked.
     changed: VecDeque<usize>,
-    /// How many events may be judged now.
+    /// Number of events that may be rechecked now.
     credit: i64,
     /// The events that affect every key: the start of the final reads, and findings that cut the run short.
     common: Vec<Event>,
@@ -52,7 +53,8 @@ struct Key {
 }
 
 impl ByKey {
-    /// Whether these guarantees hold of a history exactly if they do of each key.
+    /// Returns `true` if this checker supports `model`, and `guarantees` hold for a history exactly
+    /// when they hold for each key.
     pub fn can_judge(model: &Model, guarantees: &Guarantees) -> bool {
         use Model::{CasRegister, Counter, GrowOnlySet, Kv, Register};
         let is_local = |it: &Guarantee| it.is_local() || Guarantee::beside().contains(it);
@@ -61,10 +63,11 @@ impl ByKey {
             && (guarantees.linearizable || !guarantees.others.is_empty())
     }
 
-    /// An empty history, whose events are to wait in this directory.
+    /// Creates a checker for an empty history, which stores events in a temporary file in
+    /// `directory`.
     ///
     /// # Errors
-    /// When no temporary file can be made.
+    /// If the temporary file cannot be created.
     pub fn new(
         model: Model,
         guarantees: Guarantees,
@@ -76,7 +79,7 @@ impl ByKey {
             spec: Spec::new().guarantees(guarantees).limits(limits).certify(true),
             keys: IndexMap::new(),
             file: KeyFile::new(directory)?,
-            busy: BTreeMap::new(),
+            pending_key: BTreeMap::new(),
             changed: VecDeque::new(),
             credit: 0,
             common: Vec::new(),
@@ -85,49 +88,49 @@ impl ByKey {
         })
     }
 
-    /// The numbers of operations and keys so far.
+    /// Returns the numbers of operations and keys so far.
     pub fn size(&self) -> (u64, usize) {
         (self.operations, self.keys.len())
     }
 
-    /// Whether a guarantee is broken, whatever will follow.
+    /// Returns `true` if a violation was found that no later events can undo.
     pub fn is_broken(&self) -> bool {
         self.broken.is_some()
     }
 
-    /// Returns the violation that stands whatever follows, if one was found.
+    /// Returns a violation that no later events can undo, if one was found.
     pub fn violation(&self) -> Option<&Finding> {
         self.broken.as_ref().map(|(_, finding)| finding)
     }
 
-    /// Adds the next events, if any, and judges keys that have changed.
+    /// Adds `events`, which may be empty, and rechecks keys that have changed.
     ///
     /// # Errors
-    /// When the events are no history of the model, or the disk is full.
+    /// If the events are not a valid history for the model, or the disk is full.
     pub fn add(&mut self, events: &[Event]) -> Result<(), JudgeError> {
-        for (place, events) in self.sort(events) {
-            let key = &mut self.keys[place];
+        for (index, events) in self.group_by_key(events) {
+            let key = &mut self.keys[index];
             key.last = Some(self.file.append(key.last, &events)?);
             if !mem::replace(&mut key.has_changed, true) {
-                self.changed.push_back(place);
+                self.changed.push_back(index);
             }
         }
-        self.credit = self.credit.min(0) + CREDIT_OF_LOOK + CREDIT_OF_EVENT * events.len() as i64;
+        self.credit = self.credit.min(0) + CREDIT_PER_POLL + CREDIT_PER_EVENT * events.len() as i64;
         while self.credit > 0
             && !self.is_broken()
-            && let Some(place) = self.changed.pop_front()
+            && let Some(index) = self.changed.pop_front()
         {
-            self.keys[place].has_changed = false;
-            let (events, report) = self.judge(place)?;
+            self.keys[index].has_changed = false;
+            let (events, report) = self.check_key(index)?;
             self.credit -= events.len() as i64;
-            self.broken = report.certain_violation().map(|finding| (place, finding.clone()));
+            self.broken = report.certain_violation().map(|finding| (index, finding.clone()));
         }
         Ok(())
     }
 
-    /// The events of clients by the places of their keys.
-    fn sort(&mut self, events: &[Event]) -> BTreeMap<usize, Vec<Event>> {
-        let mut sorted: BTreeMap<usize, Vec<Event>> = BTreeMap::new();
+    /// Groups client events by the index of their key.
+    fn group_by_key(&mut self, events: &[Event]) -> BTreeMap<usize, Vec<Event>> {
+        let mut groups: BTreeMap<usize, Vec<Event>> = BTreeMap::new();
         for event in events {
             let Process::Client(process) = event.process else {
                 let cuts_short =
@@ -138,30 +141,30 @@ impl ByKey {
                 continue;
             };
             // A completion need not name its key.
-            let place = self.busy.remove(&process).unwrap_or_else(|| {
+            let index = self.pending_key.remove(&process).unwrap_or_else(|| {
                 let entry = self.keys.entry(event.key.clone());
-                let place = entry.index();
+                let index = entry.index();
                 entry.or_default();
-                place
+                index
             });
             if event.kind == EventType::Invoke {
-                self.busy.insert(process, place);
+                self.pending_key.insert(process, index);
                 self.operations += 1;
             }
-            sorted.entry(place).or_default().push(event.clone());
+            groups.entry(index).or_default().push(event.clone());
         }
-        sorted
+        groups
     }
 
-    /// The verdict, when no more events come.
+    /// Checks all keys and returns the result. Call this after the last event.
     ///
     /// # Errors
     /// As [`Self::add`].
     pub fn finish(&mut self) -> Result<Found, JudgeError> {
         let mut rows: Vec<Row> = Vec::new();
-        let (broken, count) = (self.broken.as_ref().map(|(place, _)| *place), self.keys.len());
-        for place in broken.into_iter().chain((0..count).filter(|place| Some(*place) != broken)) {
-            let (events, report) = self.judge(place)?;
+        let (broken, count) = (self.broken.as_ref().map(|(index, _)| *index), self.keys.len());
+        for index in broken.into_iter().chain((0..count).filter(|index| Some(*index) != broken)) {
+            let (events, report) = self.check_key(index)?;
             if guarantees::broken(&report.guarantees).is_some() {
                 return Ok(Found::Violation(events));
             }
@@ -171,8 +174,8 @@ impl ByKey {
     }
 
     /// Reads all events of a key, and checks them.
-    fn judge(&mut self, place: usize) -> Result<(Vec<Event>, Report), JudgeError> {
-        let mut events = self.file.read(self.keys[place].last)?;
+    fn check_key(&mut self, index: usize) -> Result<(Vec<Event>, Report), JudgeError> {
+        let mut events = self.file.read(self.keys[index].last)?;
         for common in &self.common {
             events.insert(events.partition_point(|it| it.line < common.line), common.clone());
         }

@@ -1,10 +1,11 @@
-//! Checks a growing history key by key, so that it may be larger than memory. The settled part of a linearizable
-//! register is forgotten ([`Online`]), and the events of other keys wait on disk ([`ByKey`]).
+//! Checks a growing history key by key, so that it may be larger than memory. For linearizable
+//! registers, the settled prefix is discarded ([`Online`]). For other keys, events are stored on
+//! disk ([`ByKey`]).
 
 use std::path::Path;
 use std::{env, io};
 
-use super::order::{Agreement, Delay};
+use super::order::{OrderMonitor, ReorderBuffer};
 use super::{ByKey, Tail};
 use crate::history::{Event, Process, ReadError};
 use crate::linearizability::Options;
@@ -14,53 +15,55 @@ use crate::verdict::check::is_named_client;
 use crate::verdict::guarantees::{Guarantees, Kept, LINEARIZABLE, Row};
 use crate::verdict::{Finding, FindingKind, JudgeError};
 
-/// What was found while the history grew.
+/// The result of checking a growing history.
 #[derive(Debug)]
 pub enum Found {
-    /// No violation: each guarantee has held, or could not be decided.
+    /// No violation was found: each guarantee held or is undecided.
     Rows(Vec<Row>),
-    /// A violation; these are all events of its key.
+    /// A violation was found. Holds the events of the affected key.
     Violation(Vec<Event>),
 }
 
-/// Why such a file cannot be judged.
+/// An error in reading or checking a growing history.
 #[derive(Debug, thiserror::Error)]
 pub enum GrowingError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("cannot read {file}")]
     File {
         /// The file.
         file: String,
-        /// Why not.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// A line of it is no event.
+    /// A line is not a valid event.
     #[error(transparent)]
     Line(#[from] ReadError),
-    /// An operation is by a process with a name.
+    /// An operation belongs to a process with a name instead of a number. Holds the file and the
+    /// line.
     #[error(
-        "{0}:{1}: only numbered processes are clients; say --map process=process to number them all"
+        "{0}:{1}: only numbered processes are clients; use --map process=process to number them all"
     )]
     NamedClient(String, u32),
-    /// A key of it cannot be judged.
-    #[error("cannot judge {0}")]
+    /// A key in the named file cannot be checked.
+    #[error("cannot check {0}")]
     Key(String, #[source] Box<JudgeError>),
-    /// Its events cannot be judged like this.
+    /// The online register checker rejected the events.
     #[error("{file}: {source}")]
     Online {
         /// The file.
         file: String,
-        /// Why not; part of this error's own message.
+        /// The underlying error, which is included in this error's message.
         #[source]
         source: OnlineError,
     },
 }
 
-/// All that happened to a key so far: what was forgotten, too.
+/// Rereads the file, and returns all events of the key in `violation`, including those that were
+/// discarded.
 ///
 /// # Errors
-/// When the file cannot be read again.
-fn all_of_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingError> {
+/// If the file cannot be read again.
+fn reread_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingError> {
     let (mut tail, mut all) = (Tail::open(path)?, Vec::new());
     let is_of_key =
         |event: &Event| matches!(event.process, Process::Client(_)) && event.key == violation.key;
@@ -71,21 +74,22 @@ fn all_of_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingE
     Ok(all)
 }
 
-/// Such a file, with the verdict on it so far.
+/// A growing history file, and the state of its check.
 #[derive(Debug)]
 pub struct Growing {
     tail: Tail,
-    judge: Judge,
-    delay: Delay,
-    /// What [`ByKey`] needs, should it have to take over.
+    checker: Checker,
+    reorder_buffer: ReorderBuffer,
+    /// The settings for [`ByKey`], in case the check has to switch to it.
     settings: (Model, Guarantees, Options),
 }
 
 #[derive(Debug)]
-enum Judge {
-    /// With the first violation, after which nothing is checked. It goes by the order of lines, so it serves only
-    /// while that agrees with the order of times.
-    Registers(Box<Online>, Option<Violation>, Agreement),
+enum Checker {
+    /// The online register checker, and the first violation, after which nothing is checked. It
+    /// relies on the order of lines, so it is used only while that agrees with the order of
+    /// timestamps.
+    Registers(Box<Online>, Option<Violation>, OrderMonitor),
     Keys(Box<ByKey>),
 }
 
@@ -100,74 +104,81 @@ fn by_key(
 }
 
 impl Growing {
-    /// Begins to judge by what [`ByKey::can_judge`].
+    /// Starts checking `tail`. [`ByKey::can_judge`] must accept `model` and `guarantees`.
     ///
     /// # Errors
-    /// When no temporary file can be made.
+    /// If a temporary file cannot be created.
     pub fn new(
         tail: Tail,
         model: Model,
         guarantees: Guarantees,
         options: Options,
     ) -> Result<Self, GrowingError> {
-        let judge = match Online::new(model.clone(), options) {
+        let checker = match Online::new(model.clone(), options) {
             Ok(online) if guarantees.others.is_empty() => {
-                Judge::Registers(Box::new(online), None, Agreement::default())
+                Checker::Registers(Box::new(online), None, OrderMonitor::default())
             }
-            _ => Judge::Keys(by_key(&tail, (model.clone(), guarantees.clone(), options))?),
+            _ => Checker::Keys(by_key(&tail, (model.clone(), guarantees.clone(), options))?),
         };
-        Ok(Growing { tail, judge, delay: Delay::default(), settings: (model, guarantees, options) })
+        Ok(Growing {
+            tail,
+            checker,
+            reorder_buffer: ReorderBuffer::default(),
+            settings: (model, guarantees, options),
+        })
     }
 
-    /// The numbers of operations and keys so far.
+    /// Returns the numbers of operations and keys so far.
     pub fn size(&self) -> (u64, usize) {
-        match &self.judge {
-            Judge::Registers(online, ..) => (online.operations(), online.keys()),
-            Judge::Keys(keys) => keys.size(),
+        match &self.checker {
+            Checker::Registers(online, ..) => (online.operations(), online.keys()),
+            Checker::Keys(keys) => keys.size(),
         }
     }
 
-    /// Whether a guarantee is broken, whatever will follow.
+    /// Returns `true` if a violation was found that no later events can undo.
     pub fn is_broken(&self) -> bool {
-        match &self.judge {
-            Judge::Registers(_, violation, _) => violation.is_some(),
-            Judge::Keys(keys) => keys.is_broken(),
+        match &self.checker {
+            Checker::Registers(_, violation, _) => violation.is_some(),
+            Checker::Keys(keys) => keys.is_broken(),
         }
     }
 
-    /// Returns the violation that stands whatever follows, if one was found.
+    /// Returns a violation that no later events can undo, if one was found.
     pub fn violation(&self) -> Option<Finding> {
-        match &self.judge {
-            Judge::Registers(_, violation, _) => violation.as_ref().map(|violation| {
+        match &self.checker {
+            Checker::Registers(_, violation, _) => violation.as_ref().map(|violation| {
                 let sentence = violation.explanation.sentence();
                 Finding::new(FindingKind::Guarantee, sentence).named(LINEARIZABLE)
             }),
-            Judge::Keys(keys) => keys.violation().cloned(),
+            Checker::Keys(keys) => keys.violation().cloned(),
         }
     }
 
-    /// Whether reading in parts has given what the reader of whole files would.
+    /// Returns `true` if incremental parsing has so far given the same events as parsing the whole
+    /// file would.
     pub(super) fn is_plain(&self) -> bool {
         self.tail.is_plain
     }
 
-    /// Whether a violation lacks the early events of its key, because they cannot be read again.
+    /// Returns `true` if a violation would lack the early events of its key, because the input
+    /// cannot be reread.
     pub fn forgets(&self) -> bool {
-        matches!(self.judge, Judge::Registers(..)) && self.tail.path.is_none()
+        matches!(self.checker, Checker::Registers(..)) && self.tail.path.is_none()
     }
 
-    /// Judges the next events, and returns them; `None` if nothing has been written since.
+    /// Reads, checks and returns the next events. Returns `None` if nothing new has been written.
     ///
     /// # Errors
-    /// When it cannot be read, or has something else than events of the model.
+    /// If the file cannot be read, or contains anything other than valid events for the model.
     pub fn more(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
         let read = self.tail.more()?;
-        let ready = self.delay.pass(read.as_deref().unwrap_or_default());
+        let ready = self.reorder_buffer.pass(read.as_deref().unwrap_or_default());
         self.add(&ready)?;
         Ok(read)
     }
 
-    /// Judges a last line that has no end, when no more is written.
+    /// Checks a final line that lacks a newline. Call this after writing has ended.
     ///
     /// # Errors
     /// As [`Self::more`].
@@ -175,10 +186,10 @@ impl Growing {
         self.last_events().map(drop)
     }
 
-    /// Does what [`Self::last`] does, and returns the events of that line.
+    /// Like [`Self::last`], but also returns the events of that line.
     pub(super) fn last_events(&mut self) -> Result<Vec<Event>, GrowingError> {
         let last = self.tail.last();
-        let rest = [self.delay.flush(), last.clone()].concat();
+        let rest = [self.reorder_buffer.flush(), last.clone()].concat();
         self.add(&rest).map(|()| last)
     }
 
@@ -187,49 +198,49 @@ impl Growing {
         if let Some(event) = events.iter().find(|it| is_named_client(it)) {
             return Err(GrowingError::NamedClient(file, event.line));
         }
-        if let (Judge::Registers(_, None, agreement), Some(path)) =
-            (&mut self.judge, &self.tail.path)
-            && !events.iter().all(|event| agreement.holds(event))
+        if let (Checker::Registers(_, None, order_monitor), Some(path)) =
+            (&mut self.checker, &self.tail.path)
+            && !events.iter().all(|event| order_monitor.holds(event))
         {
             let mut keys = by_key(&self.tail, self.settings.clone())?;
-            let mut again = Tail::open(path)?;
-            while let Some(mut earlier) = again.more()? {
+            let mut reread = Tail::open(path)?;
+            while let Some(mut earlier) = reread.more()? {
                 earlier.retain(|event| event.line < events[0].line);
                 keys.add(&earlier).map_err(|why| GrowingError::Key(file.clone(), why.into()))?;
             }
-            self.judge = Judge::Keys(keys);
+            self.checker = Checker::Keys(keys);
         }
-        match &mut self.judge {
-            Judge::Registers(_, Some(_), _) => {}
-            Judge::Registers(online, violation, _) => {
+        match &mut self.checker {
+            Checker::Registers(_, Some(_), _) => {}
+            Checker::Registers(online, violation, _) => {
                 let found = events.iter().find_map(|event| online.add(event).transpose());
                 let found = found.or_else(|| online.look().transpose()).transpose();
                 *violation = found.map_err(|source| GrowingError::Online { file, source })?;
             }
-            Judge::Keys(keys) => {
+            Checker::Keys(keys) => {
                 keys.add(events).map_err(|why| GrowingError::Key(file, why.into()))?;
             }
         }
         Ok(())
     }
 
-    /// The verdict, when no more is written.
+    /// Returns the result. Call this after writing has ended.
     ///
     /// # Errors
     /// As [`Self::more`].
     pub fn finish(mut self) -> Result<Found, GrowingError> {
-        let held = self.delay.flush();
+        let held = self.reorder_buffer.flush();
         self.add(&held)?;
         let Tail { name: file, path, .. } = self.tail;
-        let (mut online, violation) = match self.judge {
-            Judge::Registers(online, violation, _) => (online, violation),
-            Judge::Keys(mut keys) => {
+        let (mut online, violation) = match self.checker {
+            Checker::Registers(online, violation, _) => (online, violation),
+            Checker::Keys(mut keys) => {
                 return keys.finish().map_err(|why| GrowingError::Key(file, why.into()));
             }
         };
         let violation = if violation.is_some() { Ok(violation) } else { online.finish() };
         Ok(match (violation.map_err(|source| GrowingError::Online { file, source })?, path) {
-            (Some(violation), Some(path)) => Found::Violation(all_of_key(&path, &violation)?),
+            (Some(violation), Some(path)) => Found::Violation(reread_key(&path, &violation)?),
             (Some(violation), None) => Found::Violation(violation.events),
             (None, _) => Found::Rows(vec![match online.undecided() {
                 Some(bound) => Row {

@@ -32,7 +32,7 @@ pub use growing::{Found, Growing, GrowingError};
 pub use repeated::Repeated;
 pub use tail::Tail;
 
-use order::HOLD;
+use order::MAX_HOLD;
 use spool::Spool;
 
 use super::subject::Subject;
@@ -42,7 +42,7 @@ use crate::history::{
 };
 use crate::model::{Model, NilRead};
 
-/// How long to wait before looking for more events.
+/// The interval between polls for new events.
 pub const INTERVAL: Duration = Duration::from_millis(200);
 
 /// A history that is being checked while it grows.
@@ -59,17 +59,18 @@ struct Source {
     spec: Spec,
     name: String,
     path: PathBuf,
-    /// The copy that `path` is, if the history comes from a pipe.
+    /// The temporary copy at `path`, if the history comes from a pipe.
     spool: Option<Spool>,
 }
 
 #[derive(Debug)]
 enum Mode {
     Keys(Box<Keys>),
-    Whole(Whole),
+    WholeFile(WholeFile),
 }
 
-/// Checks each key separately, in bounded memory. Serves clean JSON lines; for anything else [`Whole`] takes over.
+/// Checks each key separately, in bounded memory. Supports only standard JSON lines; any other
+/// input falls back to [`WholeFile`].
 #[derive(Debug)]
 struct Keys {
     model: Model,
@@ -80,11 +81,11 @@ struct Keys {
 
 /// Checks the whole file again whenever it has grown.
 #[derive(Debug)]
-struct Whole {
+struct WholeFile {
     repeated: Repeated,
     next: Instant,
     size: (u64, usize),
-    /// A violation, and when it becomes certain unless a later line explains it.
+    /// A suspected violation, and the time at which it is reported unless later lines resolve it.
     suspect: Option<(Finding, Instant)>,
 }
 
@@ -103,10 +104,11 @@ impl Spec {
         })
     }
 
-    /// Starts to check a pipe, which a thread copies to a temporary file. Messages call it `name`.
+    /// Starts to check a pipe, which a thread copies to a temporary file. Messages refer to it as
+    /// `name`.
     ///
     /// # Errors
-    /// When no temporary file can be made.
+    /// If the temporary file cannot be created.
     pub fn follow_reader(
         &self,
         reader: impl Read + Send + 'static,
@@ -118,18 +120,18 @@ impl Spec {
     }
 
     /// Returns the model, if the history may be read line by line and checked key by key.
-    fn model_of_keys(&self) -> Option<Model> {
+    fn per_key_model(&self) -> Option<Model> {
         let registers = Model::CasRegister { initial: Value::Nil, nil: NilRead::Absent };
         let subject = self.named_subject(&History::default(), Format::Jsonl);
         let Subject::Object(model) = subject.unwrap_or(Subject::Object(registers)) else {
             return None;
         };
         let required = self.required();
-        let has_our_lines = self.map.is_none()
+        let is_standard_jsonl = self.map.is_none()
             && self.read.format.is_none_or(|format| format == Format::Jsonl)
             && self.read.keyed != Some(true);
         let is_known = self.system.is_some() || self.model.is_some() || required.others.is_empty();
-        let is_suitable = has_our_lines
+        let is_suitable = is_standard_jsonl
             && is_known
             && !self.has_model_program()
             && !self.has_levels()
@@ -157,8 +159,9 @@ impl Source {
         self.spec.check_reader(copy, &self.name)
     }
 
-    /// Whether `event` shows that only the reader of whole files can tell what the history is.
-    fn needs_whole(&self, event: &Event) -> bool {
+    /// Returns `true` if `event` shows that the format or the model can only be detected from the
+    /// whole file.
+    fn needs_whole_file(&self, event: &Event) -> bool {
         let spec = &self.spec;
         if spec.system.is_some() || event.kind != EventType::Invoke {
             return false;
@@ -172,7 +175,7 @@ impl Source {
 }
 
 impl Keys {
-    /// Checks the next events. Returns `Err` if this is not the way to check the history.
+    /// Checks the next events. Returns `Err` if the history cannot be checked key by key.
     fn poll(&mut self, source: &Source) -> Result<Option<Vec<Event>>, ()> {
         let events = self.growing.more().map_err(drop)?;
         self.count(events.as_deref().unwrap_or_default(), source).map(|()| events)
@@ -183,9 +186,11 @@ impl Keys {
             self.counter.add(event);
             self.recorded.extend(Finding::of_event(event));
         }
-        // A run writes its history itself.
+        // A history written by a run is known to be in the standard format.
         let is_plain = source.spec.system.is_some() || self.growing.is_plain();
-        (is_plain && !events.iter().any(|event| source.needs_whole(event))).then_some(()).ok_or(())
+        (is_plain && !events.iter().any(|event| source.needs_whole_file(event)))
+            .then_some(())
+            .ok_or(())
     }
 
     fn violation(&self) -> Option<Finding> {
@@ -200,7 +205,7 @@ impl Keys {
         self.count(&last, source).ok()?;
         let Keys { model, growing, counter, recorded } = self;
         let ((operations, keys), outcomes) = (growing.size(), counter.outcomes().clone());
-        // Without operations, the reader of whole files says what is wrong with the file.
+        // If there are no operations, let the whole-file reader report what is wrong.
         match growing.finish().ok().filter(|_| operations > 0)? {
             Found::Rows(rows) => {
                 let subject = Subject::Object(model);
@@ -214,16 +219,17 @@ impl Keys {
                 let loaded = Loaded { history, format: Format::Jsonl, warnings: Vec::new() };
                 let mut report = source.spec.check_loaded(name, loaded, began).ok()?;
                 report.add_history(outcomes, recorded);
-                // If later lines have explained the violation, the other keys remain to be checked.
+                // If later lines have resolved the violation, the other keys still need to be
+                // checked.
                 (report.verdict() == VerdictWord::Violation).then_some(report)
             }
         }
     }
 }
 
-impl Whole {
+impl WholeFile {
     fn new(path: &Path) -> Self {
-        Whole {
+        WholeFile {
             repeated: Repeated::new(path.to_owned()),
             next: Instant::now(),
             size: (0, 0),
@@ -231,7 +237,7 @@ impl Whole {
         }
     }
 
-    /// Checks the file if it has grown and its turn has come. Returns whether it did.
+    /// Checks the file if it has grown and the next check is due. Returns `true` if it did.
     fn poll(&mut self, source: &Source) -> Result<bool, CheckError> {
         if Instant::now() < self.next {
             return Ok(false);
@@ -253,8 +259,11 @@ impl Whole {
         };
         self.size = (report.operations as u64, report.keys);
         let first = report.history.operations().next();
-        let hold =
-            if first.is_some_and(|it| it.call_time().is_none()) { Duration::ZERO } else { HOLD };
+        let hold = if first.is_some_and(|it| it.call_time().is_none()) {
+            Duration::ZERO
+        } else {
+            MAX_HOLD
+        };
         let due = self.suspect.take().map_or(Instant::now() + hold, |(_, due)| due);
         self.suspect = report.certain_violation().map(|finding| (finding.clone(), due));
         Ok(true)
@@ -267,7 +276,7 @@ impl Whole {
 
 impl Stream {
     fn new(source: Source) -> Result<Self, CheckError> {
-        let mode = match source.spec.model_of_keys() {
+        let mode = match source.spec.per_key_model() {
             Some(model) => {
                 let Source { spec, path, .. } = &source;
                 let growing =
@@ -275,7 +284,7 @@ impl Stream {
                 let (counter, recorded) = Default::default();
                 Mode::Keys(Box::new(Keys { model, growing, counter, recorded }))
             }
-            None => Mode::Whole(Whole::new(&source.path)),
+            None => Mode::WholeFile(WholeFile::new(&source.path)),
         };
         Ok(Stream { source, mode, violation: None, has_ended: false })
     }
@@ -292,12 +301,12 @@ impl Stream {
             Mode::Keys(keys) => match keys.poll(&self.source) {
                 Ok(events) => (events, keys.violation()),
                 Err(()) => {
-                    self.mode = Mode::Whole(Whole::new(&self.source.path));
+                    self.mode = Mode::WholeFile(WholeFile::new(&self.source.path));
                     (Some(Vec::new()), None)
                 }
             },
-            Mode::Whole(_) if is_complete => (None, None),
-            Mode::Whole(whole) => (whole.poll(&self.source)?.then(Vec::new), whole.violation()),
+            Mode::WholeFile(_) if is_complete => (None, None),
+            Mode::WholeFile(whole) => (whole.poll(&self.source)?.then(Vec::new), whole.violation()),
         };
         self.violation = self.violation.take().or(violation);
         self.has_ended = is_complete && events.is_none();
@@ -309,7 +318,7 @@ impl Stream {
         self.has_ended
     }
 
-    /// Returns the first violation that stands whatever follows.
+    /// Returns the first violation that no later events can undo.
     pub fn violation(&self) -> Option<&Finding> {
         self.violation.as_ref()
     }
@@ -318,7 +327,7 @@ impl Stream {
     pub fn size(&self) -> (u64, usize) {
         match &self.mode {
             Mode::Keys(keys) => keys.growing.size(),
-            Mode::Whole(whole) => whole.size,
+            Mode::WholeFile(whole) => whole.size,
         }
     }
 
@@ -326,7 +335,7 @@ impl Stream {
     pub fn into_growing(self) -> Option<Growing> {
         match self.mode {
             Mode::Keys(keys) => Some(keys.growing),
-            Mode::Whole(_) => None,
+            Mode::WholeFile(_) => None,
         }
     }
 
@@ -338,7 +347,7 @@ impl Stream {
     pub fn finish(self) -> Result<Report, CheckError> {
         let report = match self.mode {
             Mode::Keys(keys) => keys.finish(&self.source),
-            Mode::Whole(_) => None,
+            Mode::WholeFile(_) => None,
         };
         report.map_or_else(|| self.source.check(), Ok)
     }

@@ -1,5 +1,6 @@
-//! Lines of a history need not be in order of time, and equal times do not order operations. So a prefix of the
-//! lines may show a violation that a later line explains.
+//! Handles lines that are out of timestamp order. Lines need not be sorted by time, and equal times
+//! do not order operations, so a prefix of the file may show a violation that a later line
+//! resolves.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -8,36 +9,36 @@ use rustc_hash::FxHashMap;
 
 use crate::history::{Event, EventType, Process, Value};
 
-/// How long an event waits for lines that may belong before it.
-pub(super) const HOLD: Duration = Duration::from_secs(2);
-/// The least disorder that is expected, in the units of the history's clock.
-const DISORDER_MIN: u64 = 1_000;
+/// Maximum time that an event is buffered, waiting for lines with earlier timestamps.
+pub(super) const MAX_HOLD: Duration = Duration::from_secs(2);
+/// Minimum width of the reordering window, in the units of the history's clock.
+const MIN_WINDOW: u64 = 1_000;
 
-/// Holds back the newest events, until no later line is likely to be as old as they are.
+/// Buffers the newest events until no later line is likely to have an earlier or equal timestamp.
 #[derive(Debug, Default)]
-pub(super) struct Delay {
+pub(super) struct ReorderBuffer {
     held: VecDeque<(Event, Instant)>,
     latest: u64,
-    /// The most by which a line has been older than one before it.
-    disorder: u64,
+    /// The largest amount by which a line's timestamp has been behind that of an earlier line.
+    max_lag: u64,
 }
 
-impl Delay {
-    /// Adds events, and returns those that need not wait any longer, in their order.
+impl ReorderBuffer {
+    /// Adds `events`, and returns the buffered events that are ready, in their original order.
     pub(super) fn pass(&mut self, events: &[Event]) -> Vec<Event> {
         let now = Instant::now();
         for event in events {
             if let Some(time) = event.time {
                 self.latest = self.latest.max(time);
-                self.disorder = self.disorder.max(self.latest - time);
+                self.max_lag = self.max_lag.max(self.latest - time);
             }
             self.held.push_back((event.clone(), now));
         }
         // Every event that is released must be older than every event that is still held.
-        let mut limit = self.latest.saturating_sub(self.disorder.max(DISORDER_MIN));
+        let mut limit = self.latest.saturating_sub(self.max_lag.max(MIN_WINDOW));
         let (mut ready, mut oldest) = (self.held.len(), u64::MAX);
         for (position, (event, arrived)) in self.held.iter().enumerate().rev() {
-            let Some(time) = event.time.filter(|_| now - *arrived < HOLD) else { continue };
+            let Some(time) = event.time.filter(|_| now - *arrived < MAX_HOLD) else { continue };
             oldest = oldest.min(time);
             if time >= limit {
                 (ready, limit) = (position, limit.min(oldest));
@@ -52,9 +53,9 @@ impl Delay {
     }
 }
 
-/// Notices when the order of lines and the order of times disagree about two operations on one key.
+/// Detects when line order and timestamp order disagree about two operations on one key.
 #[derive(Debug, Default)]
-pub(super) struct Agreement {
+pub(super) struct OrderMonitor {
     /// The key of each process's pending operation.
     pending: FxHashMap<u64, Option<Value>>,
     keys: FxHashMap<Option<Value>, Latest>,
@@ -67,8 +68,8 @@ struct Latest {
     completion: Option<(u64, Option<u64>)>,
 }
 
-impl Agreement {
-    /// Takes the next event. Returns `false` if its line and its time order it differently.
+impl OrderMonitor {
+    /// Records the next event. Returns `false` if its line and its timestamp order it differently.
     pub(super) fn holds(&mut self, event: &Event) -> bool {
         let (Process::Client(process), Some(time)) = (&event.process, event.time) else {
             return true;

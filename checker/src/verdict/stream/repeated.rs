@@ -1,4 +1,4 @@
-//! Checks a growing file as a whole, again and again, where its keys cannot be checked separately.
+//! Repeatedly checks a whole growing file, for histories whose keys cannot be checked separately.
 
 use std::mem;
 use std::path::{Path, PathBuf};
@@ -8,31 +8,31 @@ use super::INTERVAL;
 use crate::history::Rotated;
 use crate::threads;
 
-/// A file that is judged as a whole whenever it has grown, on one core and a quarter of the time: the
-/// clients need the others.
+/// A file that is rechecked as a whole whenever it has grown. Checks use one core for at most a
+/// quarter of the time, to leave CPU for the clients.
 #[derive(Debug)]
 pub struct Repeated {
     path: PathBuf,
     size: u64,
-    /// How long to wait before the next judgement.
+    /// The time to wait before the next check.
     pub rest: Duration,
 }
 
 impl Repeated {
-    /// A file that nobody has judged.
+    /// Starts tracking the file at `path`, which has not been checked yet.
     pub fn new(path: PathBuf) -> Self {
         Repeated { path, size: 0, rest: INTERVAL }
     }
 
-    /// Judges the file, if it has grown since the last time.
-    pub fn judge<T: Send>(&mut self, judge: impl FnOnce(&Path) -> T + Send) -> Option<T> {
+    /// Calls `check` on the file if its size has changed since the last call.
+    pub fn judge<T: Send>(&mut self, check: impl FnOnce(&Path) -> T + Send) -> Option<T> {
         let size = Rotated::size(&self.path).unwrap_or(0);
         if mem::replace(&mut self.size, size) == size {
             return None;
         }
         let began = Instant::now();
-        let judged = threads::on_one_core(|| judge(&self.path));
+        let result = threads::on_one_core(|| check(&self.path));
         self.rest = INTERVAL.max(3 * began.elapsed());
-        Some(judged)
+        Some(result)
     }
 }

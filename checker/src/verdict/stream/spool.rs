@@ -7,11 +7,11 @@ use std::thread::{self, JoinHandle};
 
 use tempfile::TempPath;
 
-/// The copy, which is deleted when this is dropped.
+/// The temporary copy of a pipe. The file is deleted on drop.
 #[derive(Debug)]
 pub(super) struct Spool {
     path: TempPath,
-    /// `None` once the input has ended.
+    /// The copying thread, or `None` once the input has ended.
     copying: Option<JoinHandle<io::Result<u64>>>,
 }
 

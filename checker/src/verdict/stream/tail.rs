@@ -10,10 +10,11 @@ use flate2::bufread::GzDecoder;
 use super::GrowingError;
 use crate::history::{Event, Format, MAX_LINE, ReadError, ReadOptions, Rotated, read_bytes_with};
 
-/// How many bytes are read at a time.
+/// Number of bytes read at a time.
 const CHUNK: usize = 1 << 20;
 
-/// The length from which a line is left to the reader of whole files, which has the limit.
+/// Lines of this many bytes or more are left to the whole-file reader, which enforces the length
+/// limit.
 const LONG_LINE: usize = 64 << 20;
 
 /// Whether the first of these lines have only the standard fields, with times in nanoseconds. What other fields and
@@ -50,36 +51,37 @@ fn count_lines(lines: &[u8]) -> u32 {
     lines.iter().filter(|byte| **byte == b'\n').count() as u32
 }
 
-fn is_packed(path: &Path) -> bool {
+fn is_compressed(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "gz")
 }
 
-/// What a growing file holds that is packed as a run packs its history: gzip members, each of them whole.
+/// A reader that decompresses a growing file of complete gzip members, the format in which a run
+/// writes its history.
 #[derive(Debug)]
-struct Members<R> {
+struct GzipMembers<R> {
     source: R,
-    packed: Vec<u8>,
-    unpacked: VecDeque<u8>,
+    compressed: Vec<u8>,
+    decompressed: VecDeque<u8>,
 }
 
-impl<R: Read> Members<R> {
+impl<R: Read> GzipMembers<R> {
     fn new(source: R) -> Self {
-        Members { source, packed: Vec::new(), unpacked: VecDeque::new() }
+        GzipMembers { source, compressed: Vec::new(), decompressed: VecDeque::new() }
     }
 
-    /// Unpacks the next member if all of it is there.
+    /// Decompresses the next member. Returns `false` if it is not complete yet.
     fn next(&mut self) -> io::Result<bool> {
-        let mut member = GzDecoder::new(&*self.packed);
-        let mut unpacked = Vec::new();
-        match member.by_ref().take(MAX_LINE as u64 + 1).read_to_end(&mut unpacked) {
+        let mut member = GzDecoder::new(&*self.compressed);
+        let mut decompressed = Vec::new();
+        match member.by_ref().take(MAX_LINE as u64 + 1).read_to_end(&mut decompressed) {
             Ok(length) if length > MAX_LINE => Err(io::Error::other(format!(
                 "a gzip member expands to more than {} MiB; check the file without --follow",
                 MAX_LINE >> 20
             ))),
             Ok(_) => {
                 let rest = member.into_inner().len();
-                self.packed.drain(..self.packed.len() - rest);
-                self.unpacked.extend(unpacked);
+                self.compressed.drain(..self.compressed.len() - rest);
+                self.decompressed.extend(decompressed);
                 Ok(true)
             }
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
@@ -88,31 +90,32 @@ impl<R: Read> Members<R> {
     }
 }
 
-impl<R: Read> Read for Members<R> {
+impl<R: Read> Read for GzipMembers<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.unpacked.is_empty() {
-            // More is read only when it is needed: a member is far smaller than a chunk.
-            let is_whole = !self.packed.is_empty() && self.next()?;
+        while self.decompressed.is_empty() {
+            // Read more only when necessary, because a member is far smaller than a chunk.
+            let is_whole = !self.compressed.is_empty() && self.next()?;
             if !is_whole
-                && (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.packed)? == 0
+                && (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.compressed)? == 0
             {
                 return Ok(0);
             }
         }
-        self.unpacked.read(buffer)
+        self.decompressed.read(buffer)
     }
 }
 
-/// The events of a file in JSON lines, as far as they are there.
+/// An incremental reader of the events in a growing file of JSON lines.
 pub struct Tail {
     source: Box<dyn Read + Send>,
     pub(super) name: String,
-    /// Where it can be read again.
+    /// The path for rereading the input, if it has one.
     pub(super) path: Option<PathBuf>,
-    /// The beginning of a line whose end is not written yet.
+    /// The start of an incomplete last line.
     rest: Vec<u8>,
     lines: u32,
-    /// Whether all lines so far mean the same in parts as they do in the whole file.
+    /// Whether parsing the lines incrementally has so far given the same result as parsing the
+    /// whole file would.
     pub(super) is_plain: bool,
 }
 
@@ -130,22 +133,22 @@ impl Tail {
     pub fn open(path: &Path) -> Result<Self, GrowingError> {
         let file = path.display().to_string();
         let source: Box<dyn Read + Send> = match Rotated::open(path) {
-            Ok(source) if is_packed(path) => Box::new(Members::new(source)),
+            Ok(source) if is_compressed(path) => Box::new(GzipMembers::new(source)),
             Ok(source) => Box::new(source),
             Err(source) => return Err(GrowingError::File { file, source }),
         };
         Ok(Tail { path: Some(path.to_owned()), ..Tail::new(source, file) })
     }
 
-    /// Begins to read a source with this name.
+    /// Starts reading `source`. Messages refer to it as `name`.
     pub fn new(source: Box<dyn Read + Send>, name: String) -> Self {
         Tail { source, name, path: None, rest: Vec::new(), lines: 0, is_plain: true }
     }
 
-    /// The next events; `None` if nothing has been written since.
+    /// Returns the next events, or `None` if nothing new has been written.
     ///
     /// # Errors
-    /// When it cannot be read, or has something else than events.
+    /// If the input cannot be read, or contains a line that is not an event.
     pub fn more(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
         let before = self.rest.len();
         let read = (&mut self.source).take(CHUNK as u64).read_to_end(&mut self.rest);
@@ -162,7 +165,7 @@ impl Tail {
         Ok(Some(events))
     }
 
-    /// The event of a last line without an end, if all of it is there.
+    /// Parses a final line that lacks a newline. Returns nothing if the line is incomplete.
     pub(super) fn last(&mut self) -> Vec<Event> {
         events(&mem::take(&mut self.rest), &self.name, self.lines).unwrap_or_default().0
     }
@@ -181,7 +184,7 @@ mod tests {
 
     use super::*;
 
-    /// A file that has grown by one of these parts each time that its end was reached.
+    /// A simulated file that grows by one part each time the reader reaches its end.
     struct Parts(VecDeque<Vec<u8>>);
 
     impl Read for Parts {
@@ -198,39 +201,42 @@ mod tests {
     }
 
     fn gzip(member: &[u8]) -> Vec<u8> {
-        let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-        packed.write_all(member).and_then(|()| packed.finish()).expect("a vector takes everything")
+        let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
+        compressed
+            .write_all(member)
+            .and_then(|()| compressed.finish())
+            .expect("writing to a vector cannot fail")
     }
 
     #[test]
-    fn a_packed_file_that_is_long_already_is_not_held_in_memory() {
+    fn a_large_compressed_file_is_not_held_in_memory() {
         let mut noise = vec![0; 1 << 16];
         ChaCha8Rng::seed_from_u64(1).fill_bytes(&mut noise);
         let member = gzip(&noise);
         let file = member.repeat(64);
-        let (mut members, mut buffer) = (Members::new(&file[..]), vec![0; CHUNK]);
-        while members.read(&mut buffer).expect("it is sound") > 0 {
-            assert!(members.packed.len() < 2 * CHUNK, "{} bytes", members.packed.len());
+        let (mut members, mut buffer) = (GzipMembers::new(&file[..]), vec![0; CHUNK]);
+        while members.read(&mut buffer).expect("the gzip data is valid") > 0 {
+            assert!(members.compressed.len() < 2 * CHUNK, "{} bytes", members.compressed.len());
         }
     }
 
     proptest! {
         #[test]
-        fn a_packed_file_is_read_while_it_grows(
+        fn a_compressed_file_is_read_while_it_grows(
             members in vec(vec(any::<u8>(), 1..300), 0..6),
             sizes in vec(1_usize..200, 1..20),
         ) {
-            let mut packed: Vec<u8> = members.iter().flat_map(|member| gzip(member)).collect();
+            let mut compressed: Vec<u8> = members.iter().flat_map(|member| gzip(member)).collect();
             let mut parts = VecDeque::new();
             for size in sizes {
-                let rest = packed.split_off(size.min(packed.len()));
-                parts.push_back(std::mem::replace(&mut packed, rest));
+                let rest = compressed.split_off(size.min(compressed.len()));
+                parts.push_back(std::mem::replace(&mut compressed, rest));
             }
-            parts.push_back(packed);
-            let (looks, mut read) = (parts.len() + 1, Vec::new());
-            let mut growing = Members::new(Parts(parts));
-            for _ in 0..looks {
-                growing.read_to_end(&mut read).expect("it is sound");
+            parts.push_back(compressed);
+            let (polls, mut read) = (parts.len() + 1, Vec::new());
+            let mut growing = GzipMembers::new(Parts(parts));
+            for _ in 0..polls {
+                growing.read_to_end(&mut read).expect("the gzip data is valid");
             }
             prop_assert_eq!(read, members.concat());
         }
