@@ -1,37 +1,40 @@
-//! Which of several values side by side may have seen which: the causal order of one key, as vector
-//! clocks (Fidge 1988, Mattern 1989) over the processes that used the key.
+//! The causal order of the writes to one key with siblings, as vector clocks (Fidge 1988, Mattern
+//! 1989) over the processes that used the key.
 //!
-//! A store with siblings replaces what the writer had seen, and nothing else (Dynamo, section 4.4).
-//! What that was is the client's context, which a history does not show; but whatever a context
-//! covers came to the client by what it read and wrote of the key before, so it is covered by the
-//! order computed here: session order and reads-from together, and what a failed compare-and-set
-//! found. This order is the generous bound.
-//! [`Contexts`] is the other one: what a write certainly had seen is what the latest read of its
-//! process returned.
+//! In a store with siblings, a write replaces exactly the values that its writer had seen (Dynamo,
+//! section 4.4). The client's context records those values, but a history does not contain
+//! contexts, so this module computes two bounds:
+//!
+//! - [`Causality`] is the upper bound. A context can only cover values that reached the client
+//!   through its earlier operations on the key, so it is contained in the transitive closure of
+//!   session order, reads-from, and the values that failed compare-and-sets observed.
+//! - [`Contexts`] is the lower bound. A write has certainly seen the values that the latest read of
+//!   its process returned.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::objects::{Glimpse, Object, Read};
+use super::objects::{FailedCas, Object, Read};
 use crate::history::ValueId;
 use crate::linearizability::{Budget, Resource};
 
-/// What happens to what sessions know.
+/// An operation that advances a session's vector clock.
 enum Step<'a> {
     Write(usize),
     Read(&'a Read<'a>),
-    Glimpse(Glimpse),
+    FailedCas(FailedCas),
 }
 
-/// What each write may have seen: the generous bound.
+/// Upper bound on the writes that each write may have seen.
 #[derive(Debug)]
 pub(super) struct Causality {
-    /// Of each write: how many writes of each session are covered, itself included.
+    /// Vector clock of each write: the number of writes it covers in each session, including
+    /// itself.
     clocks: Vec<Vec<u32>>,
-    /// Of each write: its session, and its number within it, from 1.
-    places: Vec<(usize, u32)>,
-    /// What leaves nothing to be seen of what it replaced, by invocation: deletes, and
-    /// compare-and-sets, which replace what they found, seen by their clients or not. When, and what
-    /// all up to this one cover together.
+    /// Session of each write, and its 1-based position among that session's writes.
+    positions: Vec<(usize, u32)>,
+    /// Operations that leave no trace of the values they remove, in invocation order: deletes, and
+    /// compare-and-sets, which replace the current value whether or not the client has read it.
+    /// Each entry holds the invocation rank and the joined clock of all removals up to that one.
     removals: Vec<(u32, Vec<u32>)>,
 }
 
@@ -42,19 +45,20 @@ impl Causality {
             let number = sessions.len();
             sessions.entry(process).or_insert(number);
         }
-        // A write counts from its invocation, a read from its answer: so whatever one depends on
-        // comes before it, unless a read saw the future, which is another promise's affair.
+        // Writes are ordered by invocation and reads by completion, so every operation comes after
+        // its dependencies. The exception is a read of a future write, which another guarantee
+        // checks.
         let writes =
             (0..object.writes.len()).map(|at| (object.writes[at].span.call, Step::Write(at)));
         let reads = object.reads.iter().map(|read| (read.span.ret, Step::Read(read)));
-        let glimpses = object.glimpses.iter().map(|it| (it.span.ret, Step::Glimpse(*it)));
-        let mut steps: Vec<(u32, Step<'_>)> = writes.chain(reads).chain(glimpses).collect();
+        let failed_cas = object.failed_cas.iter().map(|it| (it.span.ret, Step::FailedCas(*it)));
+        let mut steps: Vec<(u32, Step<'_>)> = writes.chain(reads).chain(failed_cas).collect();
         steps.sort_unstable_by_key(|(rank, _)| *rank);
         let width = sessions.len();
         budget.fits((width + 2 * object.writes.len()) * width * size_of::<u32>())?;
         let mut current = vec![vec![0; width]; width];
         let mut clocks = vec![Vec::new(); object.writes.len()];
-        let mut places = vec![(0, 0); object.writes.len()];
+        let mut positions = vec![(0, 0); object.writes.len()];
         let mut everything = vec![0; width];
         for (_, step) in steps {
             budget.work(width)?;
@@ -62,18 +66,18 @@ impl Causality {
                 Step::Write(at) => {
                     let session = sessions[&object.writes[*at].span.process];
                     current[session][session] += 1;
-                    places[*at] = (session, current[session][session]);
+                    positions[*at] = (session, current[session][session]);
                     clocks[*at].clone_from(&current[session]);
                     everything[session] = current[session][session];
                     continue;
                 }
                 Step::Read(read) => (read.span.process, &*read.seen),
-                Step::Glimpse(Glimpse { span, seen }) => {
+                Step::FailedCas(FailedCas { span, seen }) => {
                     (span.process, seen.as_ref().map_or(&[][..], std::slice::from_ref))
                 }
             };
             let known = &mut current[sessions[&process]];
-            if matches!(step, Step::Glimpse(Glimpse { seen: None, .. })) {
+            if matches!(step, Step::FailedCas(FailedCas { seen: None, .. })) {
                 join(known, &everything);
             }
             for writer in seen.iter().flat_map(|value| object.writers(*value)) {
@@ -92,11 +96,11 @@ impl Causality {
                 removals.push((write.span.call, covered.clone()));
             }
         }
-        Ok(Causality { clocks, places, removals })
+        Ok(Causality { clocks, positions, removals })
     }
 
-    /// Whether one of these values, or something that removes and began before, is the write or may
-    /// have replaced it.
+    /// Returns whether `write` is in `seen`, or may have been replaced by a value in `seen` or by a
+    /// removal invoked before rank `before`.
     pub(super) fn covers(
         &self,
         object: &Object<'_>,
@@ -104,20 +108,20 @@ impl Causality {
         before: u32,
         write: usize,
     ) -> bool {
-        let (session, number) = self.places[write];
+        let (session, number) = self.positions[write];
         let covers = |clock: &[u32]| clock.get(session).is_some_and(|seen| *seen >= number);
         let writers = seen.iter().flat_map(|value| object.writers(*value));
-        let begun = self.removals.partition_point(|(call, _)| *call < before);
+        let invoked = self.removals.partition_point(|(call, _)| *call < before);
         writers.into_iter().any(|writer| covers(&self.clocks[*writer]))
-            || begun.checked_sub(1).is_some_and(|last| covers(&self.removals[last].1))
+            || invoked.checked_sub(1).is_some_and(|last| covers(&self.removals[last].1))
     }
 }
 
-/// The process of every operation.
+/// Returns the process of each operation on `object`.
 fn processes(object: &Object<'_>) -> impl Iterator<Item = u64> {
     let writes = object.writes.iter().map(|write| write.span.process);
     let reads = object.reads.iter().map(|read| read.span.process);
-    writes.chain(reads).chain(object.glimpses.iter().map(|glimpse| glimpse.span.process))
+    writes.chain(reads).chain(object.failed_cas.iter().map(|cas| cas.span.process))
 }
 
 fn join(into: &mut [u32], other: &[u32]) {
@@ -126,14 +130,14 @@ fn join(into: &mut [u32], other: &[u32]) {
     }
 }
 
-/// What each write certainly had seen: the strict bound.
+/// Lower bound on the writes that each write has seen.
 ///
-/// Clients hand back the context of their latest read of the key, so a write replaces at least what
-/// that read returned, and what those values had replaced in turn. A compare-and-set replaces what it
-/// found, and nothing else.
+/// Clients send the context of their latest read of the key with each write. A write therefore
+/// replaces at least the values that this read returned and, transitively, the values that those
+/// replaced. A compare-and-set replaces only its expected value.
 #[derive(Debug)]
 pub(super) struct Contexts {
-    /// Of each write: the writes that it certainly replaced by itself.
+    /// For each write, the writes that it is known to have replaced directly.
     direct: Vec<Vec<usize>>,
 }
 
@@ -158,9 +162,9 @@ impl Contexts {
         Contexts { direct: direct.collect() }
     }
 
-    /// Everything from some place on that a write certainly replaced, by itself or through what it
-    /// replaced, with the write through which it did so. Whoever replaced something began later, so
-    /// nothing before that place leads to anything behind it.
+    /// Returns the writes at index `from` or later that `write` is known to have replaced, directly
+    /// or transitively, each paired with its direct replacer. A replacer is always invoked later
+    /// than the write it replaces, so the search can stop at indexes below `from`.
     pub(super) fn replaced(&self, write: usize, from: usize) -> Vec<(usize, usize)> {
         let mut seen = FxHashSet::default();
         let mut replaced: Vec<(usize, usize)> = Vec::new();
@@ -177,7 +181,7 @@ impl Contexts {
     }
 }
 
-/// The one write of a value, if there is just one.
+/// Returns the index of the write of `value`, if there is exactly one.
 pub(super) fn unique(object: &Object<'_>, value: ValueId) -> Option<usize> {
     match object.writers(value) {
         [write] => Some(*write),

@@ -1,72 +1,77 @@
-//! No lost acknowledged write, and no resurrection of what was deleted: what the final reads show.
+//! Checks the final reads for lost acknowledged writes and for resurrected deleted values.
 //!
-//! **Registers.** A write may rightly be gone if another one replaced it. Which of two replaced the
-//! other is for the store to decide unless it is certain ([`versions`](super::versions)); a write
-//! that ended before another began is certainly older only if the store orders writes as they
-//! happen, or by clocks that are less far apart than the two writes. So: an acknowledged write is
-//! lost if whatever every node shows in the end was brought by writes that are certainly older than
-//! it. Last-write-wins with clocks that drift freely may lose it and be within its rights, and then
-//! only what a compare-and-set had replaced, or the absence of any value, proves a loss. (Kingsbury,
-//! "The trouble with timestamps", 2013.)
+//! **Registers.** A write may legitimately be missing if another write overwrote it. The store
+//! chooses the order of two writes unless that order is certain ([`versions`](super::versions)). A
+//! write that completed before another was invoked is certainly older only if the store orders
+//! writes in real time, or by clocks whose skew is smaller than the gap between the writes. An
+//! acknowledged write is therefore lost if every final read returns a value whose writes are all
+//! certainly older. Last-write-wins with unbounded clock skew may legitimately drop a write; in
+//! that case, only a value that a compare-and-set replaced, or the absence of any value, proves a
+//! loss (Kingsbury, "The trouble with timestamps", 2013).
 //!
-//! **Values side by side.** A value is replaced only by whoever had seen it (Dynamo, section 4.4):
-//! so an acknowledged value is lost if no node shows it, or anything whose writer may have seen it,
-//! and no such writer deleted the key.
+//! **Siblings.** Only a writer that has seen a value can replace it (Dynamo, section 4.4). An
+//! acknowledged value is lost if no node returns it or a value whose writer may have seen it, and
+//! no such writer deleted the key.
 //!
-//! **Collections and counters.** Every acknowledged element is in; a sum is that of the acknowledged
-//! additions and some of the indeterminate ones.
+//! **Collections and counters.** A collection must contain every acknowledged element. A counter
+//! must equal the sum of the acknowledged additions and some subset of the indeterminate ones.
 //!
-//! A delete that is lost in this way is a *resurrection*: Riak's doomstones and Cassandra's
-//! tombstones collected too early.
+//! A lost delete is a *resurrection*, as with Riak's doomstones, or Cassandra's tombstones when
+//! they are collected too early.
 
 use std::collections::BTreeSet;
 
 use rustc_hash::FxHashSet;
 
 use super::causality::{Causality, Contexts, unique};
-use super::convergence::no_end;
+use super::convergence::no_final_reads;
 use super::objects::{Kind, Object, Objects, Read, Write};
 use super::versions::Versions;
-use super::{Finding, Gathering, Options, Violation};
+use super::{Finding, Options, Tally, Violation};
 use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Resource};
 
-/// Which writes are asked about.
+/// The kind of write to check for loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Of {
-    /// Those that brought something.
+pub(super) enum Target {
+    /// Writes that store a value.
     Writes,
-    /// Those that removed.
+    /// Deletes.
     Deletes,
 }
 
-pub(super) fn judge(objects: &Objects<'_>, of: Of, options: &Options, budget: &Budget) -> Finding {
-    if !objects.has_end {
-        return no_end();
+pub(super) fn check(
+    objects: &Objects<'_>,
+    target: Target,
+    options: &Options,
+    budget: &Budget,
+) -> Finding {
+    if !objects.has_final_reads {
+        return no_final_reads();
     }
-    let mut gathering = Gathering::default();
+    let mut tally = Tally::default();
     let mut has_reads = false;
     for object in &objects.all {
-        let last = object.last_reads();
-        if last.is_empty() {
+        let final_reads = object.final_reads();
+        if final_reads.is_empty() {
             continue;
         }
         has_reads = true;
-        if let Some(why) = object.puzzle() {
-            gathering.doubt(|| format!("{}{why}", objects.prefix(object)));
+        if let Some(why) = object.unsupported_reason() {
+            tally.mark_unknown(|| format!("{}{why}", objects.prefix(object)));
             continue;
         }
-        let case = Case { objects, object, last: &last, of };
-        gathering.tested += object.writes.iter().filter(|it| case.counts(it)).count() as u64;
-        let violation = match (&object.kind, of) {
-            (Kind::Register, _) => gathering.within(case.register(options, budget)),
-            (Kind::Siblings, Of::Writes) => {
+        let loss = LossCheck { objects, object, final_reads: &final_reads, target };
+        tally.tested += object.writes.iter().filter(|it| loss.must_survive(it)).count() as u64;
+        let violation = match (&object.kind, target) {
+            (Kind::Register, _) => tally.within(loss.register(options, budget)),
+            (Kind::Siblings, Target::Writes) => {
                 let causality = Causality::of(object, budget);
-                gathering.within(causality.map(|causality| case.side_by_side(&causality)))
+                tally.within(causality.map(|causality| loss.siblings(&causality)))
             }
-            (Kind::Siblings, Of::Deletes) => case.deleted_by_who_had_seen(),
-            (Kind::Collection { .. }, Of::Writes) => case.elements(),
-            (Kind::Counter, Of::Writes) => case.sum(),
+            (Kind::Siblings, Target::Deletes) => loss.resurrected_sibling(),
+            (Kind::Collection { .. }, Target::Writes) => loss.elements(),
+            (Kind::Counter, Target::Writes) => loss.sum(),
             _ => None,
         };
         if let Some(violation) = violation {
@@ -74,12 +79,12 @@ pub(super) fn judge(objects: &Objects<'_>, of: Of, options: &Options, budget: &B
         }
     }
     if !has_reads {
-        gathering.doubt(|| super::NOT_READ.to_owned());
+        tally.mark_unknown(|| super::NOT_READ.to_owned());
     }
-    gathering.finish()
+    tally.finish()
 }
 
-/// The most ranges that [`possible_sums`] keeps apart.
+/// Maximum number of separate ranges that [`possible_sums`] tracks.
 const RANGES_MAX: usize = 4_096;
 
 /// Returns the sums of `certain` and any subset of `optional`, as ascending inclusive ranges. Beyond
@@ -107,39 +112,42 @@ fn possible_sums(certain: i128, mut optional: Vec<i128>) -> Vec<(i128, i128)> {
     ranges
 }
 
-/// One object that was read in the end.
-struct Case<'a, 'h> {
+/// One object and its final reads.
+struct LossCheck<'a, 'h> {
     objects: &'a Objects<'h>,
     object: &'a Object<'h>,
-    last: &'a [&'a Read<'h>],
-    of: Of,
+    final_reads: &'a [&'a Read<'h>],
+    target: Target,
 }
 
-impl Case<'_, '_> {
-    /// Whether a write is asked about, and had ended before all final reads.
-    fn counts(&self, write: &Write<'_>) -> bool {
+impl LossCheck<'_, '_> {
+    /// Returns whether `write` is of the kind being checked, and was acknowledged before every
+    /// final read was invoked.
+    fn must_survive(&self, write: &Write<'_>) -> bool {
         let span = write.span;
         span.is_acknowledged
-            && write.is_delete() == (self.of == Of::Deletes)
-            && self.last.iter().all(|read| span.ret < read.span.call)
+            && write.is_delete() == (self.target == Target::Deletes)
+            && self.final_reads.iter().all(|read| span.ret < read.span.call)
     }
 
     fn register(&self, options: &Options, budget: &Budget) -> Result<Option<Violation>, Resource> {
         let mut versions = Versions::of(self.object);
         versions.order_by_clock(self.objects, options.clocks);
-        // What is certainly newer than all that every final read may have seen.
-        let asked = self.object.writes.iter().enumerate().filter(|(_, it)| self.counts(it));
-        let mut lost: FxHashSet<usize> = asked.map(|(at, _)| at).collect();
+        // A write is lost if it is certainly newer than every write that a final read may have
+        // observed.
+        let expected =
+            self.object.writes.iter().enumerate().filter(|(_, it)| self.must_survive(it));
+        let mut lost: FxHashSet<usize> = expected.map(|(at, _)| at).collect();
         let mut candidates = BTreeSet::new();
-        for read in self.last {
+        for read in self.final_reads {
             let writers = self.object.writers(read.value());
             if writers.is_empty() && !read.seen.is_empty() {
-                // A value from nowhere, which says nothing of age.
+                // The value was never written, so its age is unknown.
                 return Ok(None);
             }
             candidates.extend(writers);
         }
-        // The newest candidate usually leaves nothing.
+        // Start with the newest candidate, which usually empties `lost`.
         for &candidate in candidates.iter().rev() {
             if lost.is_empty() {
                 return Ok(None);
@@ -150,56 +158,60 @@ impl Case<'_, '_> {
         }
         let Some(lost) = lost.into_iter().min() else { return Ok(None) };
         let write = &self.object.writes[lost];
-        let shown = self.shown();
-        let why = match self.of {
-            Of::Writes => "which is older",
-            Of::Deletes => "which was there before and is back",
+        let returned = self.describe_final_reads();
+        let why = match self.target {
+            Target::Writes => "which is older",
+            Target::Deletes => "a value from before the delete",
         };
-        let nothing = self.last.iter().all(|read| read.seen.is_empty());
+        let nothing = self.final_reads.iter().all(|read| read.seen.is_empty());
         let why = if nothing { String::new() } else { format!(", {why}") };
         let mut proof = vec![write.span.id];
-        for read in self.last {
+        for read in self.final_reads {
             proof.push(read.span.id);
             let writers = self.object.writers(read.value()).iter();
             proof.extend(writers.map(|write| self.object.writes[*write].span.id));
         }
-        Ok(Some(self.gone(write, &format!(", but in the end {shown}{why}"), proof)))
+        Ok(Some(self.violation(write, &format!(", but in the final reads {returned}{why}"), proof)))
     }
 
-    fn side_by_side(&self, causality: &Causality) -> Option<Violation> {
+    fn siblings(&self, causality: &Causality) -> Option<Violation> {
         let lost = self.object.writes.iter().enumerate().find(|(at, write)| {
             let covers =
                 |read: &&&Read<'_>| causality.covers(self.object, &read.seen, read.span.ret, *at);
-            self.counts(write) && !self.last.iter().any(|read| covers(&read))
+            self.must_survive(write) && !self.final_reads.iter().any(|read| covers(&read))
         });
         let (_, write) = lost?;
-        let why = format!(", but in the end {}, written by nobody who had seen it", self.shown());
+        let why = format!(
+            ", but in the final reads {}, and no write that could have seen it has replaced it",
+            self.describe_final_reads()
+        );
         let mut proof = vec![write.span.id];
-        proof.extend(self.last.iter().map(|read| read.span.id));
-        Some(self.gone(write, &why, proof))
+        proof.extend(self.final_reads.iter().map(|read| read.span.id));
+        Some(self.violation(write, &why, proof))
     }
 
-    fn deleted_by_who_had_seen(&self) -> Option<Violation> {
+    fn resurrected_sibling(&self) -> Option<Violation> {
         let contexts = Contexts::of(self.object);
-        let shown = self.last.iter().flat_map(|read| read.seen.iter());
-        let first = shown.filter_map(|value| unique(self.object, *value)).min()?;
-        let deletes = self.object.writes.iter().enumerate().filter(|(_, it)| self.counts(it));
+        let returned = self.final_reads.iter().flat_map(|read| read.seen.iter());
+        let first = returned.filter_map(|value| unique(self.object, *value)).min()?;
+        let deletes = self.object.writes.iter().enumerate().filter(|(_, it)| self.must_survive(it));
         for (at, delete) in deletes {
             for (old, by) in contexts.replaced(at, first) {
                 let value = self.object.writes[old].value;
-                let shows = |read: &&&Read<'_>| {
+                let returns_value = |read: &&&Read<'_>| {
                     read.seen.contains(&value) && unique(self.object, value).is_some()
                 };
-                if let Some(read) = self.last.iter().find(|read| shows(read)) {
+                if let Some(read) = self.final_reads.iter().find(|read| returns_value(read)) {
                     let ids = [old, by, at].map(|write| self.object.writes[write].span.id);
                     let mut proof = ids.to_vec();
                     proof.push(read.span.id);
-                    let back = self.objects.value(value);
+                    let resurrected = self.objects.value(value);
                     let why = format!(
-                        " having seen {back}, but in the end {back} is back: {}",
-                        self.objects.tell(read.span.id)
+                        " after seeing {resurrected}, but {resurrected} reappeared in a final \
+                         read: {}",
+                        self.objects.describe(read.span.id)
                     );
-                    return Some(self.gone(delete, &why, proof));
+                    return Some(self.violation(delete, &why, proof));
                 }
             }
         }
@@ -207,60 +219,64 @@ impl Case<'_, '_> {
     }
 
     fn elements(&self) -> Option<Violation> {
-        let shown: FxHashSet<ValueId> =
-            self.last.iter().flat_map(|read| read.seen.iter().copied()).collect();
+        let returned: FxHashSet<ValueId> =
+            self.final_reads.iter().flat_map(|read| read.seen.iter().copied()).collect();
         let mut writes = self.object.writes.iter();
-        let write = writes.find(|write| self.counts(write) && !shown.contains(&write.value))?;
+        let write =
+            writes.find(|write| self.must_survive(write) && !returned.contains(&write.value))?;
         let mut proof = vec![write.span.id];
-        proof.extend(self.last.iter().map(|read| read.span.id));
-        Some(self.gone(write, ", but it is nowhere in the end", proof))
+        proof.extend(self.final_reads.iter().map(|read| read.span.id));
+        Some(self.violation(write, ", but no final read contains it", proof))
     }
 
     fn sum(&self) -> Option<Violation> {
         let amounts = |is_certain: bool| {
             let writes = self.object.writes.iter();
-            writes.filter(move |write| self.counts(write) == is_certain).map(|write| write.amount)
+            writes
+                .filter(move |write| self.must_survive(write) == is_certain)
+                .map(|write| write.amount)
         };
         let sums = possible_sums(amounts(true).sum(), amounts(false).collect());
         let is_possible = |sum| sums.iter().any(|(low, high)| (low..=high).contains(&&sum));
-        if self.last.iter().any(|read| is_possible(read.number)) {
+        if self.final_reads.iter().any(|read| is_possible(read.number)) {
             return None;
         }
-        let (read, least, most) = (self.last.first()?, sums.first()?.0, sums.last()?.1);
-        let gap = match (least..=most).contains(&read.number) {
+        let (read, min_sum, max_sum) = (self.final_reads.first()?, sums.first()?.0, sums.last()?.1);
+        let gap = match (min_sum..=max_sum).contains(&read.number) {
             true => ", and no subset of the indeterminate additions gives that value",
             false => "",
         };
         let sentence = format!(
-            "{}in the end {}, but what was added comes to between {least} and {most}{gap}",
+            "{}in the final reads {}, but the additions sum to between {min_sum} and \
+             {max_sum}{gap}",
             self.objects.prefix(self.object),
-            self.objects.tell(read.span.id),
+            self.objects.describe(read.span.id),
         );
         Some(Violation::new(sentence, vec![read.span.id]))
     }
 
-    /// What the final reads saw: `n1, n2 show 4`.
-    fn shown(&self) -> String {
-        let mut told: Vec<(String, Vec<String>)> = Vec::new();
-        for read in self.last {
+    /// Describes the results of the final reads, such as `n1, n2 returned 4`.
+    fn describe_final_reads(&self) -> String {
+        let mut groups: Vec<(String, Vec<String>)> = Vec::new();
+        for read in self.final_reads {
             let values = read.seen.iter().map(|value| self.objects.value(*value));
             let values = values.collect::<Vec<_>>().join(" and ");
             let values = if values.is_empty() { "nothing".to_owned() } else { values };
             let node = crate::text::one_line(read.node.unwrap_or("the store"));
-            match told.iter_mut().find(|(known, _)| *known == values) {
+            match groups.iter_mut().find(|(known, _)| *known == values) {
                 Some((_, nodes)) => nodes.push(node),
-                None => told.push((values, vec![node])),
+                None => groups.push((values, vec![node])),
             }
         }
         let clause = |(values, nodes): (String, Vec<String>)| {
-            let verb = if nodes.len() == 1 { "shows" } else { "show" };
-            format!("{} {verb} {values}", nodes.join(", "))
+            format!("{} returned {values}", nodes.join(", "))
         };
-        told.into_iter().map(clause).collect::<Vec<_>>().join(" and ")
+        groups.into_iter().map(clause).collect::<Vec<_>>().join(" and ")
     }
 
-    fn gone(&self, write: &Write<'_>, why: &str, proof: Vec<OpId>) -> Violation {
-        let (prefix, what) = (self.objects.prefix(self.object), self.objects.tell(write.span.id));
+    fn violation(&self, write: &Write<'_>, why: &str, proof: Vec<OpId>) -> Violation {
+        let (prefix, what) =
+            (self.objects.prefix(self.object), self.objects.describe(write.span.id));
         Violation::new(format!("{prefix}{what}{why}"), proof)
     }
 }

@@ -1,30 +1,30 @@
-//! The weaker promises: what a store may keep where it is not linearizable.
+//! Consistency guarantees weaker than linearizability.
 //!
-//! Linearizable or not is one bit. An eventually consistent store promises less and can still break
-//! its word, so each promise is judged by itself, from the same recorded history. The sources: Terry
-//! et al., "Session Guarantees for Weakly Consistent Replicated Data" (PDIS 1994); Burckhardt,
-//! "Principles of Eventual Consistency" (2014), for arbitration and convergence; Bailis et al.,
-//! "Highly Available Transactions" (VLDB 2014), for what stays possible under partition; DeCandia
-//! et al., "Dynamo" (SOSP 2007), for values side by side.
+//! An eventually consistent store is not linearizable, but it still claims guarantees that it can
+//! violate. Each guarantee is checked separately on the same history. The definitions come from
+//! Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (PDIS 1994);
+//! Burckhardt, "Principles of Eventual Consistency" (2014), for arbitration and convergence; Bailis
+//! et al., "Highly Available Transactions" (VLDB 2014), for the guarantees achievable under
+//! partition; and DeCandia et al., "Dynamo" (SOSP 2007), for siblings.
 //!
-//! | module | what it is |
+//! | module | contents |
 //! |---|---|
-//! | `objects` | a history by key: what was written, read, and read in the end |
-//! | `versions` | the order in which the values of a register replaced each other, as far as it is certain |
-//! | `causality` | which of several values side by side had seen which |
-//! | `convergence`, `provenance`, `loss`, `sessions`, `concurrency` | the promises |
-//! | `ladder` | sequential, causal, PRAM, coherence, regular and safe registers |
-//! | [`mod@staleness`], [`atomicity`] | how far behind reads were, and how far from atomic registers |
+//! | `objects` | the writes, reads and final reads of each key |
+//! | `versions` | the known part of a register's version order |
+//! | `causality` | the causal order of the siblings of a key |
+//! | `convergence`, `provenance`, `loss`, `sessions`, `concurrency` | the individual guarantees |
+//! | `hierarchy` | sequential, causal, PRAM, coherence, regular and safe registers |
+//! | [`mod@staleness`], [`atomicity`] | staleness of reads; k-atomicity and Δ-atomicity |
 //!
-//! Only what no store that keeps the promise could do is a violation. Every answer can be given
-//! without knowing how the store works, but one thing must be told: whether it orders writes by
-//! clocks, and how far these may be apart ([`Options::clocks`]).
+//! A violation is reported only for behaviour that no store with the guarantee could produce. The
+//! checks treat the store as a black box, with one exception: the caller must state whether it
+//! orders writes by clocks, and the maximum skew of those clocks ([`Options::clocks`]).
 
 mod causality;
 mod concurrency;
 mod convergence;
 mod deprecated;
-mod ladder;
+mod hierarchy;
 mod loss;
 mod objects;
 mod provenance;
@@ -43,68 +43,72 @@ use serde::{Deserialize, Serialize};
 use crate::history::{History, OpId, Value, ValueId};
 use crate::linearizability::{Budget, Resource};
 use crate::model::{Model, NilRead};
-use ladder::{Ladder, Rung, regular};
+use hierarchy::{ConsistencyModel, Hierarchy, regular};
 use objects::Objects;
 
 #[doc(hidden)]
 pub use deprecated::*;
-pub use ladder::atomicity::{self, Atomicity, Bounds};
-pub use ladder::{Anomaly, Reason};
+pub use hierarchy::atomicity::{self, Atomicity, Bounds};
+pub use hierarchy::{Anomaly, Reason};
 pub use objects::{FINAL_READS, MISMATCH};
 pub use staleness::{Stale, Staleness, staleness};
 
-/// Something that a store may promise its clients.
+/// A consistency guarantee that a store may claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Guarantee {
-    /// One order of all operations explains what every process saw, and agrees with the order of each
-    /// (Lamport 1979).
+    /// A single total order of all operations explains every read and respects the order of each
+    /// process (Lamport 1979).
     Sequential,
-    /// Each process has an order of all writes and its own reads that agrees with causality (Ahamad et
+    /// Each process can order all writes and its own reads consistently with causality (Ahamad et
     /// al. 1995).
     CausalMemory,
-    /// What is read is explained by causality and one order of the writes of each key for all
-    /// (Burckhardt 2014; Bouajjani et al. 2017: CCv).
+    /// Reads are causally consistent, and all processes agree on one order of the writes to each
+    /// key (Burckhardt 2014; Bouajjani et al. 2017: CCv).
     CausalConvergence,
-    /// No read misses what it causally depends on (Bouajjani et al. 2017: CC).
+    /// No read misses a write that causally precedes it (Bouajjani et al. 2017: CC).
     Causal,
-    /// Each process has an order of all writes and its own reads that agrees with the order of each
+    /// Each process can order all writes and its own reads consistently with the order of every
     /// process (Lipton & Sandberg 1988).
     Pram,
-    /// Each key by itself is sequential (Goodman 1989).
+    /// Each key on its own is sequentially consistent (Goodman 1989).
     Coherence,
-    /// A read returns a write that was not overwritten when it began, or one beside it (Lamport 1986).
+    /// A read returns a concurrent write, or a write that had not been overwritten when the read
+    /// was invoked (Lamport 1986).
     Regular,
-    /// A read beside which nobody writes returns a write that was not overwritten (Lamport 1986).
+    /// A read that overlaps no write returns a write that has not been overwritten (Lamport 1986).
     Safe,
-    /// In the end all nodes answer alike (Burckhardt 2014, section 5.1: eventual visibility).
+    /// All nodes return the same value in the final reads (Burckhardt 2014, section 5.1: eventual
+    /// visibility).
     Convergence,
-    /// No acknowledged write is gone in the end, unless another one may have replaced it.
+    /// The final reads reflect every acknowledged write, unless another write may have overwritten
+    /// it.
     NoLostWrites,
-    /// What an acknowledged delete removed does not come back in the end.
+    /// A value removed by an acknowledged delete does not reappear in the final reads.
     NoResurrection,
-    /// No read returns what was never written, not yet written, or written only by writes that
-    /// failed.
+    /// No read returns a value that was never written, not yet written, or written only by failed
+    /// writes.
     NoValuesFromNowhere,
-    /// A process that wrote sees its write, or what replaced it (Terry et al. 1994).
+    /// A process reads its own latest write, or a newer value (Terry et al. 1994).
     ReadYourWrites,
-    /// A process that saw a value sees it again, or what replaced it (Terry et al. 1994).
+    /// A process never reads a value older than one that it has already read (Terry et al. 1994).
     MonotonicReads,
-    /// The writes of a process replace each other in the order in which it made them (Terry et al.
+    /// The writes of a process take effect in the order in which it issued them (Terry et al.
     /// 1994).
     MonotonicWrites,
-    /// A write comes after what its process had seen before (Terry et al. 1994).
+    /// A write is ordered after the writes that its process has already read (Terry et al. 1994).
     WritesFollowReads,
-    /// A value is not shown beside another one whose writer had seen it (Dynamo, section 4.4).
+    /// A read never returns two siblings if the writer of one had seen the other (Dynamo, section
+    /// 4.4).
     NoFalseConcurrency,
 }
 
-/// How many of the promises are rungs.
-const RUNGS: usize = 8;
+/// Number of consistency models at the start of [`Guarantee::ALL`].
+const MODEL_COUNT: usize = 8;
 
 impl Guarantee {
-    /// Every promise, in the order in which they are told: the rungs of the ladder, the stronger
-    /// ones first, and then what a store may keep beside them.
+    /// All guarantees in report order: the consistency models of the hierarchy, strongest first,
+    /// then the other guarantees.
     pub const ALL: [Guarantee; 17] = [
         Guarantee::Sequential,
         Guarantee::CausalMemory,
@@ -125,17 +129,17 @@ impl Guarantee {
         Guarantee::NoFalseConcurrency,
     ];
 
-    /// The rungs of the ladder, the stronger ones first.
+    /// Returns the consistency models of the hierarchy, strongest first.
     pub fn rungs() -> &'static [Guarantee] {
-        &Self::ALL[..RUNGS]
+        &Self::ALL[..MODEL_COUNT]
     }
 
-    /// What a store may keep beside the rungs.
+    /// Returns the guarantees that are not part of the hierarchy.
     pub fn beside() -> &'static [Guarantee] {
-        &Self::ALL[RUNGS..]
+        &Self::ALL[MODEL_COUNT..]
     }
 
-    /// Whether it is enough to judge each key by itself, whatever is known of the others.
+    /// Returns whether the guarantee can be checked for each key independently.
     pub fn is_local(self) -> bool {
         matches!(
             self,
@@ -161,7 +165,7 @@ impl Guarantee {
         }
     }
 
-    /// The name in reports, data and options: `convergence`, `no-lost-writes`, …
+    /// Returns the name used in reports, stored files and options, such as `no-lost-writes`.
     pub fn as_str(self) -> &'static str {
         match self {
             Guarantee::Sequential => "sequential",
@@ -191,214 +195,234 @@ impl fmt::Display for Guarantee {
     }
 }
 
-/// A name that no promise has.
+/// The error returned when parsing an unknown guarantee name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no promise `{0}`; there are {list}", list = Guarantee::ALL.map(Guarantee::as_str).join(", "))]
+#[error("unknown guarantee `{0}`; expected one of {list}", list = Guarantee::ALL.map(Guarantee::as_str).join(", "))]
 pub struct UnknownPromise(String);
 
 impl FromStr for Guarantee {
     type Err = UnknownPromise;
 
-    /// Reads its name, or the one that it has for messages or elements.
+    /// Parses the name of a guarantee, or of an equivalent collection property such as
+    /// `no-lost-messages`.
     fn from_str(name: &str) -> Result<Self, UnknownPromise> {
-        let found = Guarantee::ALL.into_iter().find(|promise| promise.as_str() == name);
+        let found = Guarantee::ALL.into_iter().find(|guarantee| guarantee.as_str() == name);
         let found = found.or_else(|| Guarantee::of_property(name));
         found.ok_or_else(|| UnknownPromise(name.to_owned()))
     }
 }
 
-/// By which clocks a store arranges the writes of a key: which of two is certainly the older one.
+/// The clocks by which a store orders the writes to a key. They determine when one write is
+/// certainly older than another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clocks {
-    /// By clocks that are at most this far apart: a write is older than one that began longer than
-    /// this after it had ended. Zero is for a store that arranges writes as they happen.
+    /// Clocks with at most this skew. A write is older than any write invoked more than this long
+    /// after it completed. Zero means that the store orders writes in real time.
     Within(Duration),
-    /// By hybrid logical clocks (Kulkarni et al., "Logical Physical Clocks", OPODIS 2014), however far
-    /// apart the physical ones are: what a node wrote or read is older than what it writes later.
+    /// Hybrid logical clocks (Kulkarni et al., "Logical Physical Clocks", OPODIS 2014) with any
+    /// physical skew. A value that a node has written or read is older than the node's later
+    /// writes.
     Hybrid,
-    /// Nothing is known: only a compare-and-set tells which of two values is older.
+    /// No assumption about clocks. Only a compare-and-set shows which of two values is older.
     Unknown,
 }
 
 impl Clocks {
-    /// Writes are arranged as they happen.
+    /// Clocks without skew: writes are ordered in real time.
     pub const PERFECT: Clocks = Clocks::Within(Duration::ZERO);
 }
 
-/// What must be known to judge, beside the history.
+/// Assumptions about the store that the history does not record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// By which clocks the store arranges the writes of a key.
+    /// The clocks by which the store orders the writes to a key.
     pub clocks: Clocks,
     /// The value of a register before its first write.
     pub initial: Value,
-    /// What a read of `nil` says.
+    /// The meaning of a read that returns `nil`.
     pub nil: NilRead,
 }
 
 impl Default for Options {
-    /// Perfect clocks; registers are absent at first, and so is what reads as `nil`.
+    /// Returns options with perfect clocks, registers that are initially absent, and `nil` meaning
+    /// absent.
     fn default() -> Self {
         Options { clocks: Clocks::PERFECT, initial: Value::Nil, nil: NilRead::Absent }
     }
 }
 
 impl Options {
-    /// For objects of a model, in a store with these clocks.
+    /// Returns the options for objects of `model` in a store that uses `clocks`.
     pub fn of(model: &Model, clocks: Clocks) -> Self {
         match model {
             Model::Register { initial, nil } | Model::CasRegister { initial, nil } => {
                 Options { clocks, initial: initial.clone(), nil: *nil }
             }
-            // Where nobody has counted yet, the history does not show that it is a counter.
+            // A counter that was never incremented looks like a register, so it needs the initial
+            // value 0.
             Model::Counter => Options { clocks, initial: Value::Int(0), ..Options::default() },
             _ => Options { clocks, ..Options::default() },
         }
     }
 }
 
-/// What a history says of a promise.
+/// The result of checking one guarantee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "verdict")]
 pub enum Finding {
-    /// Nothing speaks against it.
+    /// No violation was found.
     Held {
-        /// How often the promise was put to the test: reads, or acknowledged writes, that could
-        /// have broken it.
+        /// Number of reads or acknowledged writes that could have violated the guarantee.
         tested: u64,
     },
-    /// It was broken.
+    /// The guarantee was violated.
     Violated(Violation),
-    /// The history does not tell.
+    /// The check could not decide whether the guarantee holds.
     Unknown {
-        /// Why not.
+        /// The reason, as a message for the user.
         why: String,
     },
 }
 
-/// Why it is unknown whether writes were lost. Any one key that was read ends this doubt.
+/// The reason for an unknown result when no key has a final read, so lost writes cannot be checked.
+/// A final read of any one key removes this reason.
 pub const NOT_READ: &str = "no key was read in the end";
-/// The same for convergence.
+/// The reason for an unknown convergence result when no key has final reads at two nodes.
 pub const NOT_READ_TWICE: &str = "no key was read at two nodes in the end";
 
-/// A promise that was broken.
+/// A violation of a guarantee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// What happened, and why that breaks the promise, with the lines of the history.
+    /// A description of the violation, with line numbers in the history.
     pub sentence: String,
-    /// The operations that prove it, by invocation.
+    /// The operations that prove the violation, in invocation order.
     pub proof: Vec<OpId>,
-    /// What the literature calls it, if it has a name.
+    /// The name of the anomaly in the literature, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<Anomaly>,
-    /// Where operations come before each other in a circle, that circle, the shortest that was found:
-    /// each edge begins where the one before ends.
+    /// The shortest cycle of ordering constraints that was found, or empty if the violation is not
+    /// a cycle. Each edge starts where the previous one ends.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cycle: Vec<Edge>,
 }
 
-/// One operation comes before another.
+/// An ordering constraint between two operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Edge {
-    /// The earlier one.
+    /// The earlier operation.
     pub from: OpId,
-    /// The later one.
+    /// The later operation.
     pub to: OpId,
-    /// Why.
+    /// The reason why `from` precedes `to`.
     pub reason: Reason,
-    /// The read that shows it, where that is another operation.
+    /// The read that forces this order, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub by: Option<OpId>,
 }
 
-/// A promise with what a history says of it.
+/// A guarantee and the result of checking it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Row {
-    /// The promise.
+    /// The guarantee that was checked.
     pub promise: Guarantee,
-    /// What was found.
+    /// The result of the check.
     #[serde(flatten)]
     pub finding: Finding,
 }
 
-/// Judges a history by some promises; the rows are in their order.
-pub fn judge(history: &History, promises: &[Guarantee], options: &Options) -> Vec<Row> {
-    judge_within(history, promises, options, &Budget::unlimited())
+/// Checks `history` against each of `guarantees`, and returns one row for each, in the same order.
+pub fn judge(history: &History, guarantees: &[Guarantee], options: &Options) -> Vec<Row> {
+    judge_within(history, guarantees, options, &Budget::unlimited())
 }
 
 /// Like [`judge`], but a guarantee is unknown if deciding it exceeds `budget`.
 pub(crate) fn judge_within(
     history: &History,
-    promises: &[Guarantee],
+    guarantees: &[Guarantee],
     options: &Options,
     budget: &Budget,
 ) -> Vec<Row> {
-    if promises.is_empty() {
+    if guarantees.is_empty() {
         return Vec::new();
     }
     let objects = Objects::of(history, options);
     let initial = history.values().find(&options.initial);
-    let case = Case { objects: &objects, options, initial, ladder: OnceCell::new() };
-    let find = |promise| case.find(promise, &budget.for_object(PASSES * history.len()));
-    promises.iter().map(|&promise| Row { promise, finding: find(promise) }).collect()
+    let checker = Checker { objects: &objects, options, initial, hierarchy: OnceCell::new() };
+    let find = |guarantee| checker.find(guarantee, &budget.for_object(PASSES * history.len()));
+    guarantees.iter().map(|&promise| Row { promise, finding: find(promise) }).collect()
 }
 
 /// Scales the work that each guarantee may do after the deadline, to cover one block of vector clocks.
 const PASSES: usize = 4;
 
-/// A history, with what several promises need.
-struct Case<'a, 'h> {
+/// A history, with state that the checks of several guarantees share.
+struct Checker<'a, 'h> {
     objects: &'a Objects<'h>,
     options: &'a Options,
-    /// The value of a register before its first write, if the history knows it.
+    /// The initial value of registers, if that value occurs in the history.
     initial: Option<ValueId>,
-    ladder: OnceCell<Ladder<'a, 'h>>,
+    hierarchy: OnceCell<Hierarchy<'a, 'h>>,
 }
 
-impl Case<'_, '_> {
-    fn find(&self, promise: Guarantee, budget: &Budget) -> Finding {
-        let &Case { objects, options, initial, .. } = self;
-        let climb =
-            |rung| self.ladder.get_or_init(|| Ladder::new(objects, initial)).judge(rung, budget);
-        match promise {
-            Guarantee::Sequential => climb(Rung::Sequential),
-            Guarantee::CausalMemory => climb(Rung::CausalMemory),
-            Guarantee::CausalConvergence => climb(Rung::CausalConvergence),
-            Guarantee::Causal => climb(Rung::Causal),
-            Guarantee::Pram => climb(Rung::Pram),
-            Guarantee::Coherence => climb(Rung::Coherence),
-            Guarantee::Regular => regular::judge(objects, initial, regular::Of::Regular),
-            Guarantee::Safe => regular::judge(objects, initial, regular::Of::Safe),
-            Guarantee::Convergence => convergence::judge(objects),
-            Guarantee::NoLostWrites => loss::judge(objects, loss::Of::Writes, options, budget),
-            Guarantee::NoResurrection => loss::judge(objects, loss::Of::Deletes, options, budget),
-            Guarantee::NoValuesFromNowhere => provenance::judge(objects),
-            Guarantee::ReadYourWrites => {
-                sessions::judge(objects, sessions::SessionGuarantee::Ryw, options, budget)
+impl Checker<'_, '_> {
+    fn find(&self, guarantee: Guarantee, budget: &Budget) -> Finding {
+        let &Checker { objects, options, initial, .. } = self;
+        let check_model = |model| {
+            self.hierarchy.get_or_init(|| Hierarchy::new(objects, initial)).check(model, budget)
+        };
+        match guarantee {
+            Guarantee::Sequential => check_model(ConsistencyModel::Sequential),
+            Guarantee::CausalMemory => check_model(ConsistencyModel::CausalMemory),
+            Guarantee::CausalConvergence => check_model(ConsistencyModel::CausalConvergence),
+            Guarantee::Causal => check_model(ConsistencyModel::Causal),
+            Guarantee::Pram => check_model(ConsistencyModel::Pram),
+            Guarantee::Coherence => check_model(ConsistencyModel::Coherence),
+            Guarantee::Regular => regular::check(objects, initial, regular::Semantics::Regular),
+            Guarantee::Safe => regular::check(objects, initial, regular::Semantics::Safe),
+            Guarantee::Convergence => convergence::check(objects),
+            Guarantee::NoLostWrites => loss::check(objects, loss::Target::Writes, options, budget),
+            Guarantee::NoResurrection => {
+                loss::check(objects, loss::Target::Deletes, options, budget)
             }
-            Guarantee::MonotonicReads => {
-                sessions::judge(objects, sessions::SessionGuarantee::Mr, options, budget)
-            }
-            Guarantee::MonotonicWrites => {
-                sessions::judge(objects, sessions::SessionGuarantee::Mw, options, budget)
-            }
-            Guarantee::WritesFollowReads => {
-                sessions::judge(objects, sessions::SessionGuarantee::Wfr, options, budget)
-            }
-            Guarantee::NoFalseConcurrency => concurrency::judge(objects, budget),
+            Guarantee::NoValuesFromNowhere => provenance::check(objects),
+            Guarantee::ReadYourWrites => sessions::check(
+                objects,
+                sessions::SessionGuarantee::ReadYourWrites,
+                options,
+                budget,
+            ),
+            Guarantee::MonotonicReads => sessions::check(
+                objects,
+                sessions::SessionGuarantee::MonotonicReads,
+                options,
+                budget,
+            ),
+            Guarantee::MonotonicWrites => sessions::check(
+                objects,
+                sessions::SessionGuarantee::MonotonicWrites,
+                options,
+                budget,
+            ),
+            Guarantee::WritesFollowReads => sessions::check(
+                objects,
+                sessions::SessionGuarantee::WritesFollowReads,
+                options,
+                budget,
+            ),
+            Guarantee::NoFalseConcurrency => concurrency::check(objects, budget),
         }
     }
 }
 
-/// Gathers what several objects say: a violation is never masked, and what cannot be judged is
-/// never passed over.
+/// Combines the results of several objects that have no violation. The result is unknown if any
+/// object could not be checked.
 #[derive(Debug, Default)]
-struct Gathering {
+struct Tally {
     tested: u64,
     unknown: Option<String>,
 }
 
-impl Gathering {
+impl Tally {
     fn finish(self) -> Finding {
         match self.unknown {
             Some(why) => Finding::Unknown { why },
@@ -408,16 +432,16 @@ impl Gathering {
 
     /// Returns the violation of one object, if any, and records a limit that was reached.
     fn within(&mut self, result: Result<Option<Violation>, Resource>) -> Option<Violation> {
-        result.map_err(|limit| self.doubt(|| limit.undecided())).ok().flatten()
+        result.map_err(|limit| self.mark_unknown(|| limit.undecided())).ok().flatten()
     }
 
-    fn doubt(&mut self, why: impl FnOnce() -> String) {
+    fn mark_unknown(&mut self, why: impl FnOnce() -> String) {
         self.unknown.get_or_insert_with(why);
     }
 }
 
 impl Violation {
-    /// A violation that has no name and shows no cycle.
+    /// Creates a violation without an anomaly name or a cycle.
     pub fn new(sentence: String, mut proof: Vec<OpId>) -> Self {
         proof.sort_unstable();
         proof.dedup();

@@ -1,9 +1,8 @@
-//! A history by key, as the promises see it: what was written, what was read, and which reads show
-//! how things stood in the end.
+//! Groups a history by key into writes, reads and final reads.
 //!
-//! Final reads are those invoked after an event [`FINAL_READS`] of a named process: whoever made
-//! the history says there that every fault is undone and all clients are done. Jepsen has no such
-//! event, and flags each final read with `:final? true`.
+//! Final reads are the reads invoked after a [`FINAL_READS`] event of a named process. With that
+//! event, the producer of the history declares that all faults are healed and all clients have
+//! finished. Jepsen has no such event, and instead flags each final read with `:final? true`.
 
 use std::borrow::Cow;
 
@@ -14,11 +13,11 @@ use super::Options;
 use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 use crate::model::NilRead;
 
-/// The function of a named process's event after which every read is a final one.
+/// The `f` of the event that starts the final reads. A named process records it.
 pub const FINAL_READS: &str = crate::history::FINAL_READS;
 
-/// How the error of a compare-and-set begins that found another value, which follows. What it found
-/// its client has seen.
+/// Prefix of the error of a compare-and-set that found an unexpected value. The actual value
+/// follows the prefix, and counts as observed by the client.
 pub const MISMATCH: &str = "mismatch: the value was ";
 
 /// All objects of a history, in the order of their first operation.
@@ -26,98 +25,100 @@ pub const MISMATCH: &str = "mismatch: the value was ";
 pub(super) struct Objects<'h> {
     pub(super) history: &'h History,
     pub(super) all: Vec<Object<'h>>,
-    /// Whether final reads are marked.
-    pub(super) has_end: bool,
+    /// Whether the history marks any final reads.
+    pub(super) has_final_reads: bool,
 }
 
-/// What is done with a key.
+/// The data type of a key, inferred from its operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// One value that writes replace.
+    /// A single value that each write overwrites.
     Register,
-    /// Several values side by side where writes had not seen each other: a read returns a list.
+    /// Concurrent writes are kept as siblings, and a read returns a list of them.
     Siblings,
-    /// Elements that are put in and stay; whether all nodes must agree on their order.
+    /// A grow-only collection. If `is_ordered`, all nodes must agree on the order of its elements.
     Collection { is_ordered: bool },
-    /// A number that is added to.
+    /// A number that supports addition.
     Counter,
-    /// Something else, for this reason.
+    /// An unsupported type, with the reason.
     Other(String),
 }
 
-/// One key.
+/// The operations on one key.
 #[derive(Debug)]
 pub(super) struct Object<'h> {
     pub(super) key: Option<Value>,
     pub(super) kind: Kind,
-    /// What changed it or may have, by invocation.
+    /// Successful and indeterminate writes, in invocation order.
     pub(super) writes: Vec<Write<'h>>,
-    /// What certainly did not.
+    /// Writes that definitely had no effect.
     pub(super) failed: Vec<Write<'h>>,
-    /// What was answered, by invocation.
+    /// Successful reads, in invocation order.
     pub(super) reads: Vec<Read<'h>>,
-    /// What was seen by operations that failed.
-    pub(super) glimpses: Vec<Glimpse>,
-    /// The places of the writes of a value.
+    /// Values observed by failed compare-and-sets.
+    pub(super) failed_cas: Vec<FailedCas>,
+    /// For each value, the indexes of its writes in `writes`.
     writers: FxHashMap<ValueId, Vec<usize>>,
 }
 
-/// Who, when, and which operation.
+/// The identity, process, and invocation and completion ranks of an operation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
     pub(super) id: OpId,
     pub(super) process: u64,
     pub(super) call: u32,
-    /// [`NEVER`](crate::history::NEVER) for what nobody knows of.
+    /// Completion rank, or [`NEVER`](crate::history::NEVER) for an indeterminate operation.
     pub(super) ret: u32,
     pub(super) is_acknowledged: bool,
 }
 
-/// A change.
+/// An operation that modifies a key.
 #[derive(Clone, Debug)]
 pub(super) struct Write<'h> {
     pub(super) span: Span,
-    /// What it brings: a value, an element; `NIL` for a delete.
+    /// The value or element written; `NIL` for a delete.
     pub(super) value: ValueId,
-    /// What a compare-and-set found.
+    /// The expected value of a compare-and-set.
     pub(super) found: Option<ValueId>,
-    /// What a counter is added.
+    /// The amount added to a counter.
     pub(super) amount: i128,
-    /// Who did it, where that is certain.
+    /// The node that acknowledged the write, if known.
     pub(super) node: Option<&'h str>,
 }
 
 impl Write<'_> {
     pub(super) fn is_delete(&self) -> bool {
-        // Who adds without saying how much adds one.
+        // An increment without an argument also has a `NIL` value, but its amount is 1.
         self.value == ValueId::NIL && self.amount == 0
     }
 }
 
-/// What a failed operation showed its client.
+/// A failed compare-and-set, which may have revealed the current value to its client.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Glimpse {
+pub(super) struct FailedCas {
     pub(super) span: Span,
-    /// One value, or `NIL` for nothing; nobody knows what if there is none.
+    /// The observed value (`NIL` if the key was absent), or `None` if the history does not record
+    /// it.
     pub(super) seen: Option<ValueId>,
 }
 
-/// An answered read.
+/// A successful read.
 #[derive(Clone, Debug)]
 pub(super) struct Read<'h> {
     pub(super) span: Span,
-    /// What it saw: of a register one value or none.
+    /// The values returned; at most one for a register.
     pub(super) seen: Cow<'h, [ValueId]>,
-    /// What it saw of a counter.
+    /// The value returned, for a counter.
     pub(super) number: i128,
     pub(super) node: Option<&'h str>,
     pub(super) is_final: bool,
-    /// Whether its process stands for its node: Jepsen binds each client to a node, but does not record which.
-    is_of_own_node: bool,
+    /// Whether the process identifies the node. Jepsen binds each client to a node, but does not
+    /// record which.
+    process_identifies_node: bool,
 }
 
 impl Read<'_> {
-    /// What it saw of a register; `NIL` for nothing.
+    /// Returns the value read from a register, or `NIL` if the key was absent.
     pub(super) fn value(&self) -> ValueId {
         self.seen.first().copied().unwrap_or(ValueId::NIL)
     }
@@ -133,7 +134,8 @@ impl<'h> Objects<'h> {
         }
         let object = |(key, operations): (Option<ValueId>, Vec<Operation<'h>>)| {
             let key = key.map(|key| history.values().get(key));
-            // Unlike the event, a flag does not promise that the other clients are done.
+            // Unlike the event, a `:final?` flag does not imply that the other clients have
+            // finished.
             let changes = operations.iter().filter(|it| !is_read(it.f()));
             let last_change = changes
                 .map(|it| if it.outcome() == Outcome::Ok { it.ret() } else { it.call() })
@@ -145,36 +147,37 @@ impl<'h> Objects<'h> {
             Object::of(history, key, &operations, options, is_final)
         };
         let all = keys.into_iter().map(object).collect();
-        let has_end = end.is_some() || history.operations().any(Operation::is_flagged_final);
-        Objects { history, all, has_end }
+        let has_final_reads =
+            end.is_some() || history.operations().any(Operation::is_flagged_final);
+        Objects { history, all, has_final_reads }
     }
 
-    /// An operation in the past tense: `process 3 wrote 5 (line 12)`.
-    pub(super) fn tell(&self, id: OpId) -> String {
-        format!("{} {}", self.history.operation(id).client(), self.deed(id))
+    /// Describes an operation, such as `process 3 wrote 5 (line 12)`.
+    pub(super) fn describe(&self, id: OpId) -> String {
+        format!("{} {}", self.history.operation(id).client(), self.describe_action(id))
     }
 
-    /// The same without who did it: `wrote 5 (line 12)`.
-    pub(super) fn deed(&self, id: OpId) -> String {
+    /// Describes an operation without its process, such as `wrote 5 (line 12)`.
+    pub(super) fn describe_action(&self, id: OpId) -> String {
         let operation = self.history.operation(id);
         let (input, output) = (operation.input(), operation.output());
-        let done = match operation.f() {
+        let action = match operation.f() {
             "read" | "get" | "r" => format!("read {output}"),
             "write" | "put" | "w" => format!("wrote {input}"),
             "cas" => match input.as_list() {
-                Some([expected, new]) => format!("replaced {expected} by {new}"),
+                Some([expected, new]) => format!("replaced {expected} with {new}"),
                 _ => format!("replaced {input}"),
             },
             "append" => format!("appended {input}"),
             "add" => format!("added {input}"),
-            "delete" => "deleted it".to_owned(),
-            f => format!("did {f} {input}"),
+            "delete" => "deleted the value".to_owned(),
+            f => format!("performed {f} {input}"),
         };
         let place = operation.return_place().unwrap_or(operation.call_place());
-        format!("{done} ({place})")
+        format!("{action} ({place})")
     }
 
-    /// `key x: `, or nothing where there are no keys.
+    /// Returns the message prefix `key x: `, or an empty string if the object has no key.
     pub(super) fn prefix(&self, object: &Object<'_>) -> String {
         object
             .key
@@ -182,7 +185,7 @@ impl<'h> Objects<'h> {
             .map_or(String::new(), |key| format!("key {}: ", crate::explain::key_name(key)))
     }
 
-    /// A value of a register as it is told: `nothing` for none.
+    /// Formats a register value for a message. `NIL` is printed as `nothing`.
     pub(super) fn value(&self, value: ValueId) -> String {
         match value {
             ValueId::NIL => "nothing".to_owned(),
@@ -206,24 +209,24 @@ impl<'h> Object<'h> {
             writes: Vec::new(),
             failed: Vec::new(),
             reads: Vec::new(),
-            glimpses: Vec::new(),
+            failed_cas: Vec::new(),
             writers: FxHashMap::default(),
         };
         if !matches!(object.kind, Kind::Other(_)) {
             for &operation in operations {
-                object.take(history, operation, options, is_final(operation));
+                object.add_operation(history, operation, options, is_final(operation));
             }
         }
         crate::sort::by_key(&mut object.writes, |write| write.span.call);
         crate::sort::by_key(&mut object.reads, |read| read.span.call);
-        for (place, write) in object.writes.iter().enumerate() {
-            object.writers.entry(write.value).or_default().push(place);
+        for (index, write) in object.writes.iter().enumerate() {
+            object.writers.entry(write.value).or_default().push(index);
         }
-        object.forget_initial(history, options);
+        object.normalise_initial_reads(history, options);
         object
     }
 
-    fn take(
+    fn add_operation(
         &mut self,
         history: &'h History,
         operation: Operation<'h>,
@@ -240,20 +243,20 @@ impl<'h> Object<'h> {
         let values = history.values();
         if is_read(operation.f()) {
             let output = operation.output_id();
-            let says_nothing = output == ValueId::NIL && options.nil == NilRead::Unknown;
-            if operation.outcome() != Outcome::Ok || says_nothing {
+            let is_uninformative = output == ValueId::NIL && options.nil == NilRead::Unknown;
+            if operation.outcome() != Outcome::Ok || is_uninformative {
                 return;
             }
-            let lists = matches!(self.kind, Kind::Siblings | Kind::Collection { .. });
+            let returns_list = matches!(self.kind, Kind::Siblings | Kind::Collection { .. });
             let seen = match values.items(output) {
-                Some(items) if lists => Cow::Borrowed(items),
+                Some(items) if returns_list => Cow::Borrowed(items),
                 _ if output == ValueId::NIL => Cow::Borrowed(&[][..]),
                 _ => Cow::Owned(vec![output]),
             };
             let number = operation.output().as_int().map_or(0, i128::from);
             let node = operation.answered_by();
-            let is_of_own_node = node.is_none() && operation.is_flagged_final();
-            self.reads.push(Read { span, seen, number, node, is_final, is_of_own_node });
+            let process_identifies_node = node.is_none() && operation.is_flagged_final();
+            self.reads.push(Read { span, seen, number, node, is_final, process_identifies_node });
             return;
         }
         let input = operation.input_id();
@@ -271,13 +274,14 @@ impl<'h> Object<'h> {
             return;
         }
         if write.found.is_some() {
-            self.glimpses.push(Glimpse { span, seen: found_instead(history, operation) });
+            self.failed_cas.push(FailedCas { span, seen: found_instead(history, operation) });
         }
         self.failed.push(write);
     }
 
-    /// What was there at first and was never written is no value that somebody brought.
-    fn forget_initial(&mut self, history: &History, options: &Options) {
+    /// Treats reads of the initial value as reads of an absent key, unless some write stores that
+    /// value too.
+    fn normalise_initial_reads(&mut self, history: &History, options: &Options) {
         let Some(initial) = history.values().find(&options.initial) else { return };
         if self.kind != Kind::Register
             || initial == ValueId::NIL
@@ -290,28 +294,31 @@ impl<'h> Object<'h> {
         }
     }
 
-    /// The places of the writes of a value.
+    /// Returns the indexes of the writes of `value`.
     pub(super) fn writers(&self, value: ValueId) -> &[usize] {
         self.writers.get(&value).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the places of the writes of `value` that began before `rank`.
+    /// Returns the indexes of the writes of `value` that were invoked before `rank`.
     pub(super) fn writers_before(&self, value: ValueId, rank: u32) -> &[usize] {
         let writers = self.writers(value);
         &writers[..writers.partition_point(|write| self.writes[*write].span.call < rank)]
     }
 
-    /// The latest final read of every node.
-    pub(super) fn last_reads(&self) -> Vec<&Read<'h>> {
+    /// Returns the last final read at each node.
+    pub(super) fn final_reads(&self) -> Vec<&Read<'h>> {
         let mut last: IndexMap<_, &Read<'h>, FxBuildHasher> = IndexMap::default();
         for read in self.reads.iter().filter(|read| read.is_final) {
-            last.insert((read.node, read.is_of_own_node.then_some(read.span.process)), read);
+            last.insert(
+                (read.node, read.process_identifies_node.then_some(read.span.process)),
+                read,
+            );
         }
         last.into_values().collect()
     }
 
-    /// Why nothing can be said of the object, if that is so.
-    pub(super) fn puzzle(&self) -> Option<String> {
+    /// Returns the reason why this object cannot be checked, if its type is unsupported.
+    pub(super) fn unsupported_reason(&self) -> Option<String> {
         match &self.kind {
             Kind::Other(why) => Some(why.clone()),
             _ => None,
@@ -323,7 +330,7 @@ pub(super) fn is_read(f: &str) -> bool {
     matches!(f, "read" | "get" | "r")
 }
 
-/// What a compare-and-set found that failed, where its error tells.
+/// Returns the value that a failed compare-and-set found, if its error reports one.
 fn found_instead(history: &History, operation: Operation<'_>) -> Option<ValueId> {
     let error = operation.error()?;
     match error.as_text()?.strip_prefix(MISMATCH)? {
@@ -341,51 +348,56 @@ fn amount(operation: Operation<'_>) -> i128 {
     }
 }
 
-/// What a key is, by what is done with it and what its reads return.
+/// Infers the data type of a key from its operations and the results of its reads.
 fn kind(history: &History, operations: &[Operation<'_>]) -> Kind {
     let values = history.values();
-    let mut has = Has::default();
-    // A key that is only read is what the others are: where they are counters it reads as 0.
+    let mut usage = Usage::default();
+    // A key that is only read takes its type from the other keys: among counters, it is a counter
+    // that reads as 0.
     if operations.iter().all(|it| is_read(it.f())) {
-        has.counts = history.functions().any(|f| matches!(f, "increment" | "decrement"));
+        usage.counts = history.functions().any(|f| matches!(f, "increment" | "decrement"));
     }
     for operation in operations {
         match operation.f() {
             f if is_read(f) && operation.outcome() == Outcome::Ok => {
-                has.text |= operation.output().as_text().is_some();
-                has.list_reads |= values.items(operation.output_id()).is_some();
-                has.numbers |= operation.output().as_int().is_some();
+                usage.text |= operation.output().as_text().is_some();
+                usage.list_reads |= values.items(operation.output_id()).is_some();
+                usage.numbers |= operation.output().as_int().is_some();
             }
             f if is_read(f) => {}
             "write" | "put" | "w" => {
-                has.writes = true;
-                has.list_writes |= values.items(operation.input_id()).is_some();
+                usage.writes = true;
+                usage.list_writes |= values.items(operation.input_id()).is_some();
             }
-            "cas" | "delete" => has.writes = true,
-            "append" => has.appends = true,
-            "add" => has.adds = true,
-            "increment" | "decrement" => has.counts = true,
-            f => return Kind::Other(format!("`{f}` is nothing that these promises speak of")),
+            "cas" | "delete" => usage.writes = true,
+            "append" => usage.appends = true,
+            "add" => usage.adds = true,
+            "increment" | "decrement" => usage.counts = true,
+            f => {
+                return Kind::Other(format!(
+                    "these guarantees do not apply to the operation `{f}`"
+                ));
+            }
         }
     }
-    match has {
-        Has { appends: true, writes: false, adds: false, counts: false, .. }
-            if has.numbers || has.text =>
+    match usage {
+        Usage { appends: true, writes: false, adds: false, counts: false, .. }
+            if usage.numbers || usage.text =>
         {
-            Kind::Other("what is appended is joined to text, not kept in a list".to_owned())
+            Kind::Other("`append` builds a string here; these guarantees need a list".to_owned())
         }
-        Has { appends: true, writes: false, adds: false, counts: false, .. } => {
+        Usage { appends: true, writes: false, adds: false, counts: false, .. } => {
             Kind::Collection { is_ordered: true }
         }
-        Has { appends: false, writes: false, adds, counts, .. }
-            if counts || (adds && has.numbers) =>
+        Usage { appends: false, writes: false, adds, counts, .. }
+            if counts || (adds && usage.numbers) =>
         {
             Kind::Counter
         }
-        Has { adds: true, appends: false, writes: false, .. } => {
+        Usage { adds: true, appends: false, writes: false, .. } => {
             Kind::Collection { is_ordered: false }
         }
-        Has {
+        Usage {
             appends: false,
             adds: false,
             counts: false,
@@ -393,13 +405,15 @@ fn kind(history: &History, operations: &[Operation<'_>]) -> Kind {
             list_writes: false,
             ..
         } => Kind::Siblings,
-        Has { appends: false, adds: false, counts: false, .. } => Kind::Register,
-        _ => Kind::Other("values are written and added to the same key".to_owned()),
+        Usage { appends: false, adds: false, counts: false, .. } => Kind::Register,
+        _ => Kind::Other(
+            "the key mixes operations of different data types, such as write and add".to_owned(),
+        ),
     }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Has {
+struct Usage {
     writes: bool,
     appends: bool,
     adds: bool,

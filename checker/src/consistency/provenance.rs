@@ -1,36 +1,36 @@
-//! No values from nowhere: every value that a read returns was brought by a write that did not fail
-//! and had begun before the read was over.
+//! No values from nowhere: every value that a read returns comes from a write that did not fail and
+//! was invoked before the read completed.
 //!
-//! The weakest thing a store can promise: Adya's G1a (no aborted reads) for single operations, and
-//! no *thin air read* (Bouajjani et al., "On Verifying Causal Consistency", POPL 2017).
+//! This is the weakest guarantee. It forbids Adya's G1a (aborted reads) for single operations, and
+//! *thin-air reads* (Bouajjani et al., "On Verifying Causal Consistency", POPL 2017).
 
 use super::objects::{Kind, Object, Objects, Read, Write};
-use super::{Finding, Gathering, Violation};
+use super::{Finding, Tally, Violation};
 use crate::history::ValueId;
 
-pub(super) fn judge(objects: &Objects<'_>) -> Finding {
-    let mut gathering = Gathering::default();
+pub(super) fn check(objects: &Objects<'_>) -> Finding {
+    let mut tally = Tally::default();
     for object in &objects.all {
-        if let Some(why) = object.puzzle() {
-            gathering.doubt(|| format!("{}{why}", objects.prefix(object)));
+        if let Some(why) = object.unsupported_reason() {
+            tally.mark_unknown(|| format!("{}{why}", objects.prefix(object)));
         }
         let bounds = if object.kind == Kind::Counter { bounds(object) } else { Vec::new() };
         for read in &object.reads {
-            gathering.tested += 1;
+            tally.tested += 1;
             let violation = match object.kind {
-                Kind::Counter => count(objects, object, &bounds, read),
-                _ => read.seen.iter().find_map(|value| trace(objects, object, read, *value)),
+                Kind::Counter => check_counter(objects, object, &bounds, read),
+                _ => read.seen.iter().find_map(|value| check_value(objects, object, read, *value)),
             };
             if let Some(violation) = violation {
                 return Finding::Violated(violation);
             }
         }
     }
-    gathering.finish()
+    tally.finish()
 }
 
-/// Where a value that was read does not come from.
-fn trace(
+/// Returns a violation if no write explains the `value` that `read` returned.
+fn check_value(
     objects: &Objects<'_>,
     object: &Object<'_>,
     read: &Read<'_>,
@@ -43,25 +43,25 @@ fn trace(
         return None;
     }
     let failed: Option<&Write<'_>> = object.failed.iter().find(|write| write.value == value);
-    let (what, value) = (objects.tell(read.span.id), objects.value(value));
+    let (reader, value) = (objects.describe(read.span.id), objects.value(value));
     let prefix = objects.prefix(object);
     let mut proof = vec![read.span.id];
     let why = match (later, failed) {
         (Some(later), _) => {
             proof.push(later.span.id);
-            format!("but only after that {}", objects.tell(later.span.id))
+            format!("but {value} was only written later: {}", objects.describe(later.span.id))
         }
         (None, Some(failed)) => {
             proof.push(failed.span.id);
             let place = objects.history.operation(failed.span.id).call_place();
-            format!("but {value} was never written, the attempt of {place} had failed")
+            format!("but {value} was never written: the attempt to write it failed ({place})")
         }
-        (None, None) => format!("but nobody ever wrote {value}"),
+        (None, None) => format!("but {value} was never written"),
     };
-    Some(Violation::new(format!("{prefix}{what}, {why}"), proof))
+    Some(Violation::new(format!("{prefix}{reader}, {why}"), proof))
 }
 
-/// Returns the least and the greatest sum that the first 0, 1, 2, … additions can bring about.
+/// Returns the minimum and maximum sum that the first 0, 1, 2, … additions can produce.
 fn bounds(object: &Object<'_>) -> Vec<(i128, i128)> {
     let sums = object.writes.iter().scan((0, 0), |(least, most), write| {
         *least += write.amount.min(0);
@@ -71,20 +71,22 @@ fn bounds(object: &Object<'_>) -> Vec<(i128, i128)> {
     [(0, 0)].into_iter().chain(sums).collect()
 }
 
-/// A counter cannot be beyond what all additions together could bring about.
-fn count(
+/// Returns a violation if a counter read is outside the range of the additions invoked before it
+/// completed.
+fn check_counter(
     objects: &Objects<'_>,
     object: &Object<'_>,
     bounds: &[(i128, i128)],
     read: &Read<'_>,
 ) -> Option<Violation> {
-    let begun = object.writes.partition_point(|write| write.span.call < read.span.ret);
-    let (least, most) = bounds[begun];
+    let invoked = object.writes.partition_point(|write| write.span.call < read.span.ret);
+    let (least, most) = bounds[invoked];
     if (least..=most).contains(&read.number) {
         return None;
     }
-    let (what, prefix) = (objects.tell(read.span.id), objects.prefix(object));
-    let sentence =
-        format!("{prefix}{what}, but what was added by then comes to between {least} and {most}");
+    let (reader, prefix) = (objects.describe(read.span.id), objects.prefix(object));
+    let sentence = format!(
+        "{prefix}{reader}, but the additions invoked by then sum to between {least} and {most}"
+    );
     Some(Violation::new(sentence, vec![read.span.id]))
 }

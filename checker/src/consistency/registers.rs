@@ -1,47 +1,52 @@
-//! Session guarantees of registers, as demands on the order of their values.
+//! Checks the session guarantees of a register as constraints on its version order.
 //!
-//! What a process saw and wrote of a key, one after the other, gives one edge for each guarantee:
-//! wrote *a*, then read *b* (read your writes); read *a*, then read *b* (monotonic reads); wrote
-//! *a*, then wrote *b* (monotonic writes); read *a*, then wrote *b* (writes follow reads): in each
-//! case *b* is not older than *a*. A guarantee alone holds if its own edges leave an order. For the
-//! last two the order must also end with what is left in the end, since nothing else shows it.
+//! Each guarantee turns a pair of operations of one process on the key into an edge that means "*b*
+//! is not older than *a*":
 //!
-//! A read whose value was written more than once has several sources. It is judged alone then: it
-//! is a violation if each of them is certainly too old.
+//! - read your writes: write *a*, then read *b*
+//! - monotonic reads: read *a*, then read *b*
+//! - monotonic writes: write *a*, then write *b*
+//! - writes follow reads: read *a*, then write *b*
+//!
+//! A guarantee holds if its edges create no cycle. For the last two, the order must also end with
+//! the value of the final reads, which is the only evidence of how the writes were ordered.
+//!
+//! A read of a value that was written more than once has several possible sources. Such a read is
+//! checked on its own, and is a violation if every source is certainly too old.
 
 use petgraph::graph::NodeIndex;
 use rustc_hash::FxHashMap;
 
 use super::objects::{Object, Objects, Read, Span};
 use super::sessions::SessionGuarantee;
-use super::versions::{Step, Version, Versions, Why};
-use super::{Clocks, Gathering, Violation};
+use super::versions::{Constraint, Step, Version, Versions};
+use super::{Clocks, Tally, Violation};
 use crate::history::{OpId, ValueId};
 
-/// Where a value that was read comes from.
+/// The source of the value that a read returned.
 #[derive(Clone, Debug)]
 enum Source<'a> {
-    /// From here, a node of the graph.
+    /// Exactly this node of the version graph.
     Known(NodeIndex),
-    /// From one of these writes, or from before all writes.
+    /// One of these writes or, for an absent key, possibly the initial state.
     OneOf(&'a [usize]),
-    /// From nowhere, which another promise forbids.
+    /// No write explains the value, which violates another guarantee.
     Nowhere,
 }
 
 fn source<'a>(object: &'a Object<'_>, versions: &Versions<'_, '_>, read: &Read<'_>) -> Source<'a> {
     let value = read.value();
-    let begun = object.writers_before(value, read.span.ret);
-    match (value, begun) {
+    let invoked = object.writers_before(value, read.span.ret);
+    match (value, invoked) {
         (ValueId::NIL, []) => Source::Known(versions.initial()),
-        (ValueId::NIL, _) => Source::OneOf(begun),
+        (ValueId::NIL, _) => Source::OneOf(invoked),
         (_, []) => Source::Nowhere,
         (_, [write]) => Source::Known(versions.node(*write)),
-        (_, _) => Source::OneOf(begun),
+        (_, _) => Source::OneOf(invoked),
     }
 }
 
-/// What a session did to the key, in its order.
+/// One operation of a session on the key, by its index among the writes or the reads.
 #[derive(Clone, Copy, Debug)]
 enum Access {
     Wrote(usize),
@@ -50,14 +55,14 @@ enum Access {
 
 fn sessions(object: &Object<'_>) -> Vec<Vec<Access>> {
     let mut sessions: FxHashMap<u64, Vec<(u32, Access)>> = FxHashMap::default();
-    let mut take = |span: Span, access| {
+    let mut record = |span: Span, access| {
         sessions.entry(span.process).or_default().push((span.call, access));
     };
     for (at, write) in object.writes.iter().enumerate() {
-        take(write.span, Access::Wrote(at));
+        record(write.span, Access::Wrote(at));
     }
     for (at, read) in object.reads.iter().enumerate() {
-        take(read.span, Access::Read(at));
+        record(read.span, Access::Read(at));
     }
     let mut sessions: Vec<Vec<(u32, Access)>> = sessions.into_values().collect();
     sessions.iter_mut().for_each(|accesses| accesses.sort_unstable_by_key(|(call, _)| *call));
@@ -67,94 +72,102 @@ fn sessions(object: &Object<'_>) -> Vec<Vec<Access>> {
     sessions.into_iter().map(accesses).collect()
 }
 
-/// Judges one guarantee of a register.
-pub(super) fn judge(
+/// Checks one session guarantee on one register.
+pub(super) fn check(
     objects: &Objects<'_>,
     object: &Object<'_>,
     guarantee: SessionGuarantee,
     clocks: Clocks,
-    gathering: &mut Gathering,
+    tally: &mut Tally,
 ) -> Option<Violation> {
-    let mut court = Court {
+    let mut checker = SessionChecker {
         objects,
         object,
         versions: Versions::of(object),
         clocks,
         tested: 0,
         ambiguous: None,
-        alone: None,
+        stale_read: None,
     };
     match guarantee {
-        SessionGuarantee::Ryw | SessionGuarantee::Mr => {
-            court.versions.order_by_clock(objects, clocks);
+        SessionGuarantee::ReadYourWrites | SessionGuarantee::MonotonicReads => {
+            checker.versions.order_by_clock(objects, clocks);
         }
-        SessionGuarantee::Mw | SessionGuarantee::Wfr => court.end_with_what_is_left(),
+        SessionGuarantee::MonotonicWrites | SessionGuarantee::WritesFollowReads => {
+            checker.order_final_value_last()
+        }
     }
-    if court.versions.is_cyclic() {
-        // No order is left whatever sessions demand: another promise is broken, not this one.
+    if checker.versions.is_cyclic() {
+        // The version order is cyclic even without session constraints, so a different guarantee is
+        // violated.
         return None;
     }
     for accesses in sessions(object) {
-        court.demand(guarantee, &accesses);
+        checker.require(guarantee, &accesses);
     }
-    gathering.tested += court.tested;
-    if court.alone.is_some() {
-        return court.alone;
+    tally.tested += checker.tested;
+    if checker.stale_read.is_some() {
+        return checker.stale_read;
     }
-    if let Some(cycle) = court.versions.cycle() {
-        return Some(court.tell(&cycle));
+    if let Some(cycle) = checker.versions.cycle() {
+        return Some(checker.violation(&cycle));
     }
-    if let Some(read) = court.ambiguous {
-        let what = objects.tell(read);
-        gathering.doubt(|| {
-            format!("{}{what}, which was written more than once", objects.prefix(object))
+    if let Some(read) = checker.ambiguous {
+        let reader = objects.describe(read);
+        tally.mark_unknown(|| {
+            format!(
+                "{}{reader}, which is ambiguous: that value was written more than once",
+                objects.prefix(object)
+            )
         });
     }
     None
 }
 
-struct Court<'a, 'h> {
+struct SessionChecker<'a, 'h> {
     objects: &'a Objects<'h>,
     object: &'a Object<'h>,
     versions: Versions<'a, 'h>,
     clocks: Clocks,
     tested: u64,
-    /// A read of a value that was written more than once.
+    /// The first read of a value that was written more than once.
     ambiguous: Option<OpId>,
-    /// A read that is impossible by itself.
-    alone: Option<Violation>,
+    /// A violation by a read whose possible sources are all too old.
+    stale_read: Option<Violation>,
 }
 
-impl<'a> Court<'a, '_> {
-    fn demand(&mut self, guarantee: SessionGuarantee, accesses: &[Access]) {
+impl<'a> SessionChecker<'a, '_> {
+    fn require(&mut self, guarantee: SessionGuarantee, accesses: &[Access]) {
         match guarantee {
-            SessionGuarantee::Ryw => self.read_your_writes(accesses),
-            SessionGuarantee::Mr => self.monotonic_reads(accesses),
-            SessionGuarantee::Mw => self.chained(accesses, true),
-            SessionGuarantee::Wfr => self.chained(accesses, false),
+            SessionGuarantee::ReadYourWrites => self.read_your_writes(accesses),
+            SessionGuarantee::MonotonicReads => self.monotonic_reads(accesses),
+            SessionGuarantee::MonotonicWrites => self.order_writes_after(accesses, true),
+            SessionGuarantee::WritesFollowReads => self.order_writes_after(accesses, false),
         }
     }
 
-    /// Every earlier write of one's own comes before what is read, unless it is what is read.
+    /// Orders each earlier write of the session before the value read, unless the read returned
+    /// that write.
     fn read_your_writes(&mut self, accesses: &[Access]) {
-        // The own writes so far, and after each of them a link that all of them lead to.
+        // The session's writes so far, each with a link node that it and all earlier ones precede.
         let mut own: Vec<(usize, NodeIndex)> = Vec::new();
-        // For each position in `own` that was read, how many own writes there were when it was read last.
-        let mut demanded = FxHashMap::default();
+        // For each position in `own` that was read, the length of `own` at the time of its last
+        // read.
+        let mut constrained = FxHashMap::default();
         for access in accesses {
             match *access {
                 Access::Wrote(write) if self.object.writes[write].span.is_acknowledged => {
                     let link = self.versions.link();
-                    let did = Why::Did(self.object.writes[write].span.id);
-                    self.versions.connect(self.versions.node(write), link, did);
+                    let why = Constraint::Access(self.object.writes[write].span.id);
+                    self.versions.connect(self.versions.node(write), link, why);
                     if let Some((_, before)) = own.last() {
-                        self.versions.connect(*before, link, Why::Chain);
+                        self.versions.connect(*before, link, Constraint::Chain);
                     }
                     own.push((write, link));
                 }
                 Access::Wrote(_) => {}
                 Access::Read(read) => {
-                    self.read_after(&own, &mut demanded, &self.object.reads[read]);
+                    self.read_after(&own, &mut constrained, &self.object.reads[read]);
                 }
             }
         }
@@ -163,7 +176,7 @@ impl<'a> Court<'a, '_> {
     fn read_after(
         &mut self,
         own: &[(usize, NodeIndex)],
-        demanded: &mut FxHashMap<usize, usize>,
+        constrained: &mut FxHashMap<usize, usize>,
         read: &Read<'_>,
     ) {
         let Some((last, link)) = own.last() else { return };
@@ -171,29 +184,29 @@ impl<'a> Court<'a, '_> {
         let id = |write: usize| self.object.writes[write].span.id;
         match self.source(read) {
             Source::Nowhere => {}
-            Source::OneOf(writes) => self.judge_alone(writes, *last, id(*last), read),
+            Source::OneOf(writes) => self.check_ambiguous_read(writes, *last, id(*last), read),
             Source::Known(node) => {
                 let write = self.versions.write(node);
                 let at = own.binary_search_by_key(&write, |(write, _)| Some(*write)).ok();
                 let Some(at) = at else {
-                    let why = Why::Session(id(*last), read.span.id);
-                    self.versions.demand(*link, node, why);
+                    let why = Constraint::Session(id(*last), read.span.id);
+                    self.versions.require(*link, node, why);
                     return;
                 };
                 if let Some(before) = at.checked_sub(1) {
-                    let why = Why::Session(id(own[before].0), read.span.id);
-                    self.versions.demand(own[before].1, node, why);
+                    let why = Constraint::Session(id(own[before].0), read.span.id);
+                    self.versions.require(own[before].1, node, why);
                 }
-                let from = demanded.insert(at, own.len()).unwrap_or(at + 1);
+                let from = constrained.insert(at, own.len()).unwrap_or(at + 1);
                 for (later, _) in &own[from..] {
-                    let why = Why::Session(id(*later), read.span.id);
-                    self.versions.demand(self.versions.node(*later), node, why);
+                    let why = Constraint::Session(id(*later), read.span.id);
+                    self.versions.require(self.versions.node(*later), node, why);
                 }
             }
         }
     }
 
-    /// What was read before comes before what is read.
+    /// Orders each value that the session read before the next value that it read.
     fn monotonic_reads(&mut self, accesses: &[Access]) {
         let mut before: Option<(NodeIndex, OpId)> = None;
         for access in accesses {
@@ -203,13 +216,13 @@ impl<'a> Court<'a, '_> {
             self.tested += u64::from(before.is_some());
             match (source, before) {
                 (Source::Known(node), Some((older, first))) if older != node => {
-                    self.versions.demand(older, node, Why::Session(first, read.span.id));
+                    self.versions.require(older, node, Constraint::Session(first, read.span.id));
                     before = Some((node, read.span.id));
                 }
                 (Source::Known(node), _) => before = Some((node, read.span.id)),
                 (Source::OneOf(writes), Some((older, first))) => {
                     if let Some(older) = self.versions.write(older) {
-                        self.judge_alone(writes, older, first, read);
+                        self.check_ambiguous_read(writes, older, first, read);
                     }
                 }
                 (Source::OneOf(_) | Source::Nowhere, _) => {}
@@ -217,8 +230,9 @@ impl<'a> Court<'a, '_> {
         }
     }
 
-    /// What was written, or read, before a write comes before it.
-    fn chained(&mut self, accesses: &[Access], writes: bool) {
+    /// Orders each write of the session after the session's earlier writes if `writes` is true, or
+    /// else after the values that it read earlier.
+    fn order_writes_after(&mut self, accesses: &[Access], writes: bool) {
         let mut before: Option<(NodeIndex, OpId)> = None;
         for access in accesses {
             let earlier = match *access {
@@ -226,7 +240,7 @@ impl<'a> Court<'a, '_> {
                     let (node, id) = (self.versions.node(write), self.object.writes[write].span.id);
                     if let Some((link, first)) = before {
                         self.tested += 1;
-                        self.versions.demand(link, node, Why::Session(first, id));
+                        self.versions.require(link, node, Constraint::Session(first, id));
                     }
                     (writes && self.object.writes[write].span.is_acknowledged).then_some((node, id))
                 }
@@ -241,30 +255,31 @@ impl<'a> Court<'a, '_> {
             };
             if let Some((node, id)) = earlier {
                 let link = self.versions.link();
-                self.versions.connect(node, link, Why::Did(id));
+                self.versions.connect(node, link, Constraint::Access(id));
                 if let Some((chain, _)) = before {
-                    self.versions.connect(chain, link, Why::Chain);
+                    self.versions.connect(chain, link, Constraint::Chain);
                 }
                 before = Some((link, id));
             }
         }
     }
 
-    /// If all final reads agree, what they saw is the newest of all that was acknowledged before.
-    fn end_with_what_is_left(&mut self) {
-        let last = self.object.last_reads();
+    /// If all final reads agree, orders their value after every write acknowledged before them.
+    fn order_final_value_last(&mut self) {
+        let last = self.object.final_reads();
         let Some(first) = last.first() else { return };
         if last.iter().any(|read| read.value() != first.value()) {
             return;
         }
-        let Source::Known(left) = self.source(first) else { return };
-        if left == self.versions.initial() {
+        let Source::Known(final_value) = self.source(first) else { return };
+        if final_value == self.versions.initial() {
             return;
         }
         for (at, write) in self.object.writes.iter().enumerate() {
             let node = self.versions.node(at);
-            if write.span.is_acknowledged && write.span.ret < first.span.call && node != left {
-                self.versions.connect(node, left, Why::Left(first.span.id));
+            if write.span.is_acknowledged && write.span.ret < first.span.call && node != final_value
+            {
+                self.versions.connect(node, final_value, Constraint::FinalRead(first.span.id));
             }
         }
     }
@@ -277,35 +292,44 @@ impl<'a> Court<'a, '_> {
         source
     }
 
-    /// A read of which only candidates are known, after something that it must not be older than.
-    fn judge_alone(&mut self, candidates: &[usize], than: usize, seen_by: OpId, read: &Read<'_>) {
+    /// Records a violation if all `candidates` for the source of `read` are certainly older than
+    /// the write `than`, which the session wrote or observed in the operation `seen_by`.
+    fn check_ambiguous_read(
+        &mut self,
+        candidates: &[usize],
+        than: usize,
+        seen_by: OpId,
+        read: &Read<'_>,
+    ) {
         let (objects, object) = (self.objects, self.object);
         let newer = &object.writes[than];
         let is_older = |write: &usize| object.writes[*write].is_older(newer, objects, self.clocks);
         // The newest candidate is the least likely to be older.
-        if self.alone.is_some() || !candidates.iter().rev().all(is_older) {
+        if self.stale_read.is_some() || !candidates.iter().rev().all(is_older) {
             return;
         }
-        let begun = objects.history.operation(newer.span.id).call_place();
+        let invoked = objects.history.operation(newer.span.id).call_place();
         let sentence = format!(
-            "{}{} and then {}, but whoever may have brought that was done before {} was begun ({begun})",
+            "{}{} and then {}, but every write that could explain this read completed before \
+             the write of {} was invoked ({invoked})",
             objects.prefix(object),
-            objects.tell(seen_by),
-            objects.deed(read.span.id),
+            objects.describe(seen_by),
+            objects.describe_action(read.span.id),
             objects.value(newer.value),
         );
         let mut proof = vec![seen_by, read.span.id, newer.span.id];
         proof.extend(candidates.iter().map(|write| object.writes[*write].span.id));
-        self.alone = Some(Violation::new(sentence, proof));
+        self.stale_read = Some(Violation::new(sentence, proof));
     }
 
-    /// A cycle in words: what a session did, and why that cannot be.
-    fn tell(&self, cycle: &[Step]) -> Violation {
+    /// Describes a cycle: first the session's operations, then the constraints that contradict
+    /// them.
+    fn violation(&self, cycle: &[Step]) -> Violation {
         let mut proof = Vec::new();
         let clauses: Vec<String> = cycle.iter().map(|step| self.clause(step, &mut proof)).collect();
         let sentence = match clauses.as_slice() {
-            [demand, others @ ..] if !others.is_empty() => {
-                format!("{demand}, but {}", others.join(", and "))
+            [require, others @ ..] if !others.is_empty() => {
+                format!("{require}, but {}", others.join(", and "))
             }
             clauses => clauses.join(", but "),
         };
@@ -324,17 +348,25 @@ impl<'a> Court<'a, '_> {
         }
         let (older, newer) = (name(step.older), name(step.newer));
         match step.why {
-            Why::Session(first, second) => {
+            Constraint::Session(first, second) => {
                 proof.extend([first, second]);
-                format!("{} and then {}", self.objects.tell(first), self.objects.deed(second))
+                format!(
+                    "{} and then {}",
+                    self.objects.describe(first),
+                    self.objects.describe_action(second)
+                )
             }
-            Why::Left(read) => {
+            Constraint::FinalRead(read) => {
                 proof.push(read);
-                format!("{newer} is left in the end, not {older}")
+                format!("the final value is {newer}, not {older}")
             }
-            Why::Replaced => format!("{newer} replaced {older}"),
-            Why::Clock => format!("{older} was written before {newer} was begun"),
-            Why::First | Why::Chain | Why::Did(_) => format!("{older} is older than {newer}"),
+            Constraint::Replaced => format!("{newer} replaced {older}"),
+            Constraint::Clock => {
+                format!("{older} was written before the write of {newer} was invoked")
+            }
+            Constraint::Initial | Constraint::Chain | Constraint::Access(_) => {
+                format!("{older} is older than {newer}")
+            }
         }
     }
 }

@@ -1,59 +1,56 @@
-//! Session guarantees: what one process may rely on while others do what they like.
+//! Session guarantees: properties that one process can rely on regardless of other processes.
 //!
-//! Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (PDIS 1994); a session
-//! is a process. Of registers they are demands on the order of values ([`registers`]); of values
-//! side by side, on what is shown or was replaced; of collections, that elements stay in sight.
+//! Follows Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (PDIS 1994),
+//! with one session per process. For registers, the guarantees constrain the version order
+//! ([`registers`]). For siblings, a value must stay visible until it is replaced. For collections,
+//! elements must stay visible.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::causality::Causality;
 use super::objects::{Kind, Object, Objects, Read};
-use super::{Finding, Gathering, Options, Violation, registers};
+use super::{Finding, Options, Tally, Violation, registers};
 use crate::history::{OpId, ValueId};
 use crate::linearizability::{Budget, Resource};
 
-/// The four guarantees.
+/// The four session guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SessionGuarantee {
-    /// Read your writes.
-    Ryw,
-    /// Monotonic reads.
-    Mr,
-    /// Monotonic writes.
-    Mw,
-    /// Writes follow reads.
-    Wfr,
+    ReadYourWrites,
+    MonotonicReads,
+    MonotonicWrites,
+    WritesFollowReads,
 }
 
-pub(super) fn judge(
+pub(super) fn check(
     objects: &Objects<'_>,
     guarantee: SessionGuarantee,
     options: &Options,
     budget: &Budget,
 ) -> Finding {
-    let mut gathering = Gathering::default();
+    let mut tally = Tally::default();
     for object in &objects.all {
         let violation = match object.kind {
             Kind::Register => {
-                registers::judge(objects, object, guarantee, options.clocks, &mut gathering)
+                registers::check(objects, object, guarantee, options.clocks, &mut tally)
             }
             Kind::Siblings | Kind::Collection { .. } => match guarantee {
-                SessionGuarantee::Ryw => {
+                SessionGuarantee::ReadYourWrites => {
                     let missed =
-                        stay_in_sight(objects, object, Seen::Written, &mut gathering, budget);
-                    gathering.within(missed)
+                        check_visibility(objects, object, Seen::Written, &mut tally, budget);
+                    tally.within(missed)
                 }
-                SessionGuarantee::Mr => {
-                    let missed = stay_in_sight(objects, object, Seen::Read, &mut gathering, budget);
-                    gathering.within(missed)
+                SessionGuarantee::MonotonicReads => {
+                    let missed = check_visibility(objects, object, Seen::Read, &mut tally, budget);
+                    tally.within(missed)
                 }
-                // How the writes of a session lie is not to be seen where all are kept.
-                SessionGuarantee::Mw | SessionGuarantee::Wfr => None,
+                // The order of a session's writes is not observable when all values are kept.
+                SessionGuarantee::MonotonicWrites | SessionGuarantee::WritesFollowReads => None,
             },
-            // A sum does not tell what is in it.
+            // A counter's value does not reveal which additions it includes.
             Kind::Counter => None,
             Kind::Other(ref why) => {
-                gathering.doubt(|| format!("{}{why}", objects.prefix(object)));
+                tally.mark_unknown(|| format!("{}{why}", objects.prefix(object)));
                 None
             }
         };
@@ -61,38 +58,39 @@ pub(super) fn judge(
             return Finding::Violated(violation);
         }
     }
-    gathering.finish()
+    tally.finish()
 }
 
-/// What a process has written and seen so far.
+/// The writes and the latest read of one process so far.
 #[derive(Debug, Default)]
 struct Session {
     wrote: Vec<usize>,
     last_read: Option<usize>,
 }
 
-/// How a session came to know what must stay in its sight.
+/// The values that must stay visible to a session: those it wrote, or those it read.
 #[derive(Clone, Copy, Debug)]
 enum Seen {
     Written,
     Read,
 }
 
-/// Where many values stand side by side, each must be seen again or have been replaced.
-fn stay_in_sight(
+/// Checks that each sibling or element that a session wrote or read is visible in its later reads,
+/// unless it may have been replaced.
+fn check_visibility(
     objects: &Objects<'_>,
     object: &Object<'_>,
     by: Seen,
-    gathering: &mut Gathering,
+    tally: &mut Tally,
     budget: &Budget,
 ) -> Result<Option<Violation>, Resource> {
-    let sight = Sight::of(object, budget)?;
+    let visibility = Visibility::of(object, budget)?;
     let writes = object.writes.iter().enumerate().map(|(at, it)| (it.span.call, true, at));
     let reads = object.reads.iter().enumerate().map(|(at, it)| (it.span.call, false, at));
-    let mut deeds: Vec<(u32, bool, usize)> = writes.chain(reads).collect();
-    deeds.sort_unstable();
+    let mut accesses: Vec<(u32, bool, usize)> = writes.chain(reads).collect();
+    accesses.sort_unstable();
     let mut sessions: FxHashMap<u64, Session> = FxHashMap::default();
-    for (_, is_write, at) in deeds {
+    for (_, is_write, at) in accesses {
         if is_write {
             let write = &object.writes[at];
             if write.span.is_acknowledged && !write.is_delete() {
@@ -104,27 +102,27 @@ fn stay_in_sight(
         let session = sessions.entry(read.span.process).or_default();
         let missed = match by {
             Seen::Written => {
-                gathering.tested += u64::from(!session.wrote.is_empty());
+                tally.tested += u64::from(!session.wrote.is_empty());
                 // A sibling that covers the last write of a session covers the earlier ones too.
                 let last = session.wrote.last().copied().into_iter();
-                let is_covered =
-                    object.kind == Kind::Siblings && sight.missed(object, read, last).is_none();
+                let is_covered = object.kind == Kind::Siblings
+                    && visibility.missed(object, read, last).is_none();
                 let wrote = if is_covered { &[][..] } else { &session.wrote };
-                let missed = sight.missed(object, read, wrote.iter().copied());
+                let missed = visibility.missed(object, read, wrote.iter().copied());
                 missed.map(|write| (object.writes[write].span.id, write))
             }
             Seen::Read => {
-                gathering.tested += u64::from(session.last_read.is_some());
+                tally.tested += u64::from(session.last_read.is_some());
                 session.last_read.and_then(|last| {
                     let last = &object.reads[last];
                     let seen = last.seen.iter();
                     let seen = seen.filter_map(|it| object.writers(*it).first().copied());
-                    Some((last.span.id, sight.missed(object, read, seen)?))
+                    Some((last.span.id, visibility.missed(object, read, seen)?))
                 })
             }
         };
         if let Some((first, write)) = missed {
-            return Ok(Some(gone(objects, object, first, write, read)));
+            return Ok(Some(violation(objects, object, first, write, read)));
         }
         if object.kind == Kind::Siblings {
             budget.work((1 + read.seen.len()).pow(2))?;
@@ -134,23 +132,23 @@ fn stay_in_sight(
     Ok(None)
 }
 
-/// How it is decided that something is out of sight.
-enum Sight {
-    /// It is not among the elements.
+/// The rule that decides whether a write is visible to a read.
+enum Visibility {
+    /// The read must contain the element.
     Elements,
-    /// It is not among the values, and neither is anything that may have replaced it.
+    /// The read must contain the value, or a value that may have replaced it.
     Values(Causality),
 }
 
-impl Sight {
+impl Visibility {
     fn of(object: &Object<'_>, budget: &Budget) -> Result<Self, Resource> {
         match object.kind {
-            Kind::Siblings => Causality::of(object, budget).map(Sight::Values),
-            _ => Ok(Sight::Elements),
+            Kind::Siblings => Causality::of(object, budget).map(Visibility::Values),
+            _ => Ok(Visibility::Elements),
         }
     }
 
-    /// The first of these writes of which a read sees nothing.
+    /// Returns the first of `writes` that is not visible to `read`.
     fn missed(
         &self,
         object: &Object<'_>,
@@ -158,18 +156,18 @@ impl Sight {
         mut writes: impl Iterator<Item = usize>,
     ) -> Option<usize> {
         match self {
-            Sight::Elements => {
+            Visibility::Elements => {
                 let seen: FxHashSet<ValueId> = read.seen.iter().copied().collect();
                 writes.find(|write| !seen.contains(&object.writes[*write].value))
             }
-            Sight::Values(causality) => {
+            Visibility::Values(causality) => {
                 writes.find(|write| !causality.covers(object, &read.seen, read.span.ret, *write))
             }
         }
     }
 }
 
-fn gone(
+fn violation(
     objects: &Objects<'_>,
     object: &Object<'_>,
     first: OpId,
@@ -178,14 +176,14 @@ fn gone(
 ) -> Violation {
     let write = &object.writes[write];
     let replaced = match object.kind {
-        Kind::Siblings => ", nor anything whose writer may have seen it",
+        Kind::Siblings => " or any value that could have replaced it",
         _ => "",
     };
     let sentence = format!(
-        "{}{} and then {}, where {} is not{replaced}",
+        "{}{} and then {}, which does not contain {}{replaced}",
         objects.prefix(object),
-        objects.tell(first),
-        objects.deed(read.span.id),
+        objects.describe(first),
+        objects.describe_action(read.span.id),
         objects.value(write.value),
     );
     Violation::new(sentence, vec![first, write.span.id, read.span.id])

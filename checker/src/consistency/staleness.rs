@@ -1,14 +1,14 @@
-//! Staleness: how far behind a read was, in versions and in time.
+//! Measures the staleness of reads, in versions and in time.
 //!
-//! A read is stale if a newer write than the one it saw had been acknowledged before the read began.
-//! Newer for certain is a write that began after the one that was seen had ended, so both numbers
-//! are lower bounds, whatever the store's own order of the writes: versions are those of
-//! k-atomicity (Aiyer, Alvisi & Bazzi, "On the Availability of Non-strict Quorum Systems", DISC
-//! 2005), time is the *t*-visibility of probabilistically bounded staleness (Bailis et al., VLDB
-//! 2012), here measured where they predict.
+//! A read is stale if a write newer than the one it returned was acknowledged before the read was
+//! invoked. A write counts as newer only if it was invoked after the returned write completed. Both
+//! measures are therefore lower bounds, regardless of how the store orders writes. Versions are
+//! counted as in k-atomicity (Aiyer, Alvisi & Bazzi, "On the Availability of Non-strict Quorum
+//! Systems", DISC 2005). Time is the *t*-visibility of probabilistically bounded staleness (Bailis
+//! et al., VLDB 2012), measured rather than predicted.
 //!
-//! For each key the writes are put into a binary indexed tree (Fenwick 1994) by the reads' calls:
-//! O(n log n) for n operations.
+//! For each key, a sweep over the reads in invocation order adds completed writes to a binary
+//! indexed tree (Fenwick 1994). This takes O(n log n) time for n operations.
 
 use serde::Serialize;
 
@@ -16,15 +16,15 @@ use super::Options;
 use super::objects::{Kind, Object, Objects, Read, is_read};
 use crate::history::{History, OpId, Outcome, ValueId};
 
-/// How far behind reads were.
+/// The staleness of the reads in a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Staleness {
-    /// Reads that could be judged.
+    /// Number of reads whose staleness was measured.
     pub reads: u64,
-    /// Those that returned an overwritten value, in the order of their calls.
+    /// The reads that returned an overwritten value, in invocation order.
     pub stale: Vec<Stale>,
-    /// Reads that could not be judged: their key is no register, or the value that they returned was
-    /// written more than once, or never.
+    /// Number of reads that could not be measured, because the key is not a register or the
+    /// returned value was not written exactly once.
     pub unjudged: u64,
 }
 
@@ -33,15 +33,15 @@ pub struct Staleness {
 pub struct Stale {
     /// The read.
     pub op: OpId,
-    /// At least so many newer writes had finished before the read began.
+    /// Minimum number of newer writes that had completed before the read was invoked.
     pub versions: u32,
-    /// Since when at least one of them had: nanoseconds before the read began; 0 where the history
-    /// has no times.
+    /// Nanoseconds from the completion of the first newer write to the invocation of the read; 0 if
+    /// the history has no timestamps.
     pub behind_ns: u64,
 }
 
-/// Measures how far behind the reads of registers were. A read of nothing is taken to have seen the
-/// newest delete that it can have seen, if there is one.
+/// Measures the staleness of all register reads. A read of an absent key is attributed to the
+/// newest delete that it could have observed, if there is one.
 pub fn staleness(history: &History, options: &Options) -> Staleness {
     let objects = Objects::of(history, options);
     let mut all = Staleness { reads: 0, stale: Vec::new(), unjudged: 0 };
@@ -49,19 +49,20 @@ pub fn staleness(history: &History, options: &Options) -> Staleness {
         measure(history, object, &mut all);
     }
     crate::sort::by_key(&mut all.stale, |stale| history.operation(stale.op).call());
-    let answered = history.operations().filter(|it| is_read(it.f()) && it.outcome() == Outcome::Ok);
-    all.unjudged = answered.count() as u64 - all.reads;
+    let successful =
+        history.operations().filter(|it| is_read(it.f()) && it.outcome() == Outcome::Ok);
+    all.unjudged = successful.count() as u64 - all.reads;
     all
 }
 
 impl Staleness {
-    /// The time within which this share of all judged reads was behind, by nearest rank, in
-    /// nanoseconds; fresh ones are 0 behind, and no reads are, too.
+    /// Returns the `q`-quantile (nearest rank) of the staleness of all measured reads, in
+    /// nanoseconds. Fresh reads count as 0. Returns 0 if there are no reads.
     pub fn quantile_ns(&self, q: f64) -> u64 {
         self.quantile(q, |stale| stale.behind_ns)
     }
 
-    /// The same in versions.
+    /// Like [`quantile_ns`](Self::quantile_ns), but in versions.
     pub fn quantile_versions(&self, q: f64) -> u32 {
         self.quantile(q, |stale| stale.versions)
     }
@@ -71,43 +72,43 @@ impl Staleness {
         let fresh = self.reads - self.stale.len() as u64;
         let mut behind: Vec<T> = self.stale.iter().map(of).collect();
         behind.sort_unstable();
-        let place = rank.checked_sub(fresh + 1).and_then(|place| behind.get(place as usize));
-        place.copied().unwrap_or_default()
+        let position =
+            rank.checked_sub(fresh + 1).and_then(|position| behind.get(position as usize));
+        position.copied().unwrap_or_default()
     }
 }
 
 fn measure(history: &History, object: &Object<'_>, all: &mut Staleness) {
-    let finished = Finished::of(object);
-    let mut counted = Counted::new(finished.calls.len());
+    let acknowledged = AcknowledgedWrites::of(object);
+    let mut completed = FenwickTree::new(acknowledged.calls.len());
     let mut by_end: Vec<(u32, usize)> =
-        finished.ends.iter().enumerate().map(|(place, end)| (*end, place)).collect();
+        acknowledged.ends.iter().enumerate().map(|(position, end)| (*end, position)).collect();
     by_end.sort_unstable();
     let mut by_end = by_end.into_iter().peekable();
-    // Reads come by invocation, so writes that had finished are only added.
+    // Reads are in invocation order, so the set of completed writes only grows.
     for read in &object.reads {
-        while let Some((_, place)) = by_end.next_if(|(end, _)| *end < read.span.call) {
-            counted.add(place);
+        while let Some((_, position)) = by_end.next_if(|(end, _)| *end < read.span.call) {
+            completed.add(position);
         }
-        let Some(since) = since(object, read) else { continue };
+        let Some(since) = source_completion(object, read) else { continue };
         all.reads += 1;
-        let newer = finished.calls.partition_point(|call| *call < since);
-        let versions = counted.from(newer);
+        let newer = acknowledged.calls.partition_point(|call| *call < since);
+        let versions = completed.count_from(newer);
         if versions == 0 {
             continue;
         }
-        let first = finished.first_end[newer];
-        let behind_ns = history
-            .operation(read.span.id)
-            .call_time()
-            .zip(history.operation(object.writes[finished.writes[first]].span.id).return_time());
+        let first = acknowledged.first_end[newer];
+        let behind_ns = history.operation(read.span.id).call_time().zip(
+            history.operation(object.writes[acknowledged.writes[first]].span.id).return_time(),
+        );
         let behind_ns = behind_ns.map_or(0, |(call, end)| call.saturating_sub(end));
         all.stale.push(Stale { op: read.span.id, versions, behind_ns });
     }
 }
 
-/// When what a read saw had been written for certain: 0 for what was there at first, `None` where
-/// nobody knows what it saw.
-fn since(object: &Object<'_>, read: &Read<'_>) -> Option<u32> {
+/// Returns the completion rank of the write that `read` observed: 0 for the initial value, and
+/// `None` if the write cannot be identified.
+fn source_completion(object: &Object<'_>, read: &Read<'_>) -> Option<u32> {
     let writers = object.writers(read.value()).iter().map(|write| object.writes[*write].span);
     let ends = writers.filter(|span| span.call < read.span.ret).map(|span| span.ret);
     match (read.value(), object.writers(read.value())) {
@@ -117,56 +118,57 @@ fn since(object: &Object<'_>, read: &Read<'_>) -> Option<u32> {
     }
 }
 
-/// The acknowledged writes of an object, by invocation.
-struct Finished {
-    /// Their places among all writes.
+/// The acknowledged writes of an object, in invocation order.
+struct AcknowledgedWrites {
+    /// Their indexes in the object's `writes`.
     writes: Vec<usize>,
     calls: Vec<u32>,
     ends: Vec<u32>,
-    /// Of each and all after it the one that ended first.
+    /// For each position, the write that completed first among those at or after it.
     first_end: Vec<usize>,
 }
 
-impl Finished {
+impl AcknowledgedWrites {
     fn of(object: &Object<'_>) -> Self {
-        let places = (0..object.writes.len()).filter(|at| object.writes[*at].span.is_acknowledged);
-        let writes: Vec<usize> = places.collect();
-        let span = |place: &usize| object.writes[*place].span;
-        let calls = writes.iter().map(|place| span(place).call).collect();
-        let ends: Vec<u32> = writes.iter().map(|place| span(place).ret).collect();
+        let positions =
+            (0..object.writes.len()).filter(|at| object.writes[*at].span.is_acknowledged);
+        let writes: Vec<usize> = positions.collect();
+        let span = |position: &usize| object.writes[*position].span;
+        let calls = writes.iter().map(|position| span(position).call).collect();
+        let ends: Vec<u32> = writes.iter().map(|position| span(position).ret).collect();
         let mut first_end: Vec<usize> = (0..writes.len()).collect();
-        for place in (1..writes.len()).rev() {
-            let later = first_end[place];
-            if ends[later] < ends[place - 1] {
-                first_end[place - 1] = later;
+        for position in (1..writes.len()).rev() {
+            let later = first_end[position];
+            if ends[later] < ends[position - 1] {
+                first_end[position - 1] = later;
             }
         }
-        Finished { writes, calls, ends, first_end }
+        AcknowledgedWrites { writes, calls, ends, first_end }
     }
 }
 
-/// How many places from one on are taken: a binary indexed tree.
-pub(super) struct Counted {
+/// A binary indexed tree that counts the occupied positions at or after a given one.
+pub(super) struct FenwickTree {
     sums: Vec<u32>,
     all: u32,
 }
 
-impl Counted {
-    pub(super) fn new(places: usize) -> Self {
-        Counted { sums: vec![0; places + 1], all: 0 }
+impl FenwickTree {
+    pub(super) fn new(positions: usize) -> Self {
+        FenwickTree { sums: vec![0; positions + 1], all: 0 }
     }
 
-    pub(super) fn add(&mut self, place: usize) {
+    pub(super) fn add(&mut self, position: usize) {
         self.all += 1;
-        let mut at = place + 1;
+        let mut at = position + 1;
         while at < self.sums.len() {
             self.sums[at] += 1;
             at += at & at.wrapping_neg();
         }
     }
 
-    pub(super) fn from(&self, place: usize) -> u32 {
-        let (mut before, mut at) = (0, place);
+    pub(super) fn count_from(&self, position: usize) -> u32 {
+        let (mut before, mut at) = (0, position);
         while at > 0 {
             before += self.sums[at];
             at &= at - 1;

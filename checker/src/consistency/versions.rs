@@ -1,13 +1,14 @@
-//! The order in which the values of a register replaced each other, as far as it is certain.
+//! The known part of a register's version order.
 //!
-//! A convergent store arranges the writes of a key in one order (Burckhardt 2014, section 4.3:
-//! *arbitration*), which clients never see. What is certain of it: the initial value comes first; a
-//! compare-and-set comes after what it found; and whatever the clocks tell by which the store
-//! arranges writes ([`Clocks`]). A promise demands more of that order, and is broken where no order
-//! is left: at a cycle.
+//! A convergent store puts the writes to a key in one total order (Burckhardt 2014, section 4.3:
+//! *arbitration*), which clients cannot observe directly. Three kinds of constraint are certain:
+//! the initial value comes first; a compare-and-set follows its expected value; and the store's
+//! [`Clocks`] order some pairs of writes. Each guarantee adds further constraints, and is violated
+//! if they create a cycle.
 //!
-//! "Ended before the other began" relates too many pairs to be written down, so there is a chain
-//! with one link for each beginning: an end leads to the next link, a link to its beginning.
+//! "Completed before the other was invoked" would need a quadratic number of edges. It is encoded
+//! as a chain of link nodes instead, one per invocation: each write has an edge to the first link
+//! after its completion, and each link has an edge to the write invoked there.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -22,29 +23,29 @@ use super::causality::unique;
 use super::objects::{Object, Objects, Span, Write};
 use crate::history::{OpId, ValueId};
 
-/// A point of time, and a node of the graph.
+/// A timestamp and the graph node that it belongs to.
 type Instant = (u64, NodeIndex);
 
-/// Why one value comes before another.
+/// The reason why one version precedes another.
 #[derive(Clone, Debug)]
-pub(super) enum Why {
-    /// A step along a chain, which says nothing by itself.
+pub(super) enum Constraint {
+    /// An auxiliary edge of a chain, with no meaning of its own.
     Chain,
-    /// The first step along a session's chain, from what this operation wrote or read.
-    Did(OpId),
-    /// Nothing is older than what was there at first.
-    First,
-    /// One write ended before the other began.
+    /// An edge into a session's chain, from the version that this operation wrote or read.
+    Access(OpId),
+    /// The initial value precedes every write.
+    Initial,
+    /// One write completed before the other was invoked.
     Clock,
     /// A compare-and-set replaced the value.
     Replaced,
-    /// It was left in the end, when this read saw it.
-    Left(OpId),
-    /// A session demands it, which did these two things one after the other.
+    /// This final read returned the newer version.
+    FinalRead(OpId),
+    /// A session performed these two operations in this order.
     Session(OpId, OpId),
 }
 
-/// A node of the graph: a place among the object's writes, the initial value, or a link of a chain.
+/// A node of the graph: the initial value, a write (by index), or a link of a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Version {
     Initial,
@@ -52,46 +53,48 @@ pub(super) enum Version {
     Link,
 }
 
-/// What is known of the order of a register's values.
+/// The graph of known constraints on a register's version order.
 #[derive(Debug)]
 pub(super) struct Versions<'a, 'h> {
     object: &'a Object<'h>,
-    graph: DiGraph<Version, Why>,
+    graph: DiGraph<Version, Constraint>,
     initial: NodeIndex,
-    /// The nodes of the writes.
+    /// The graph node of each write.
     nodes: Vec<NodeIndex>,
-    demands: Vec<EdgeIndex>,
+    required_edges: Vec<EdgeIndex>,
 }
 
 impl<'a, 'h> Versions<'a, 'h> {
-    /// Knows what compare-and-sets tell, and the initial value.
+    /// Builds the graph with the constraints from the initial value and from compare-and-sets.
     pub(super) fn of(object: &'a Object<'h>) -> Self {
         let mut graph = DiGraph::new();
         let initial = graph.add_node(Version::Initial);
         let nodes: Vec<NodeIndex> =
             (0..object.writes.len()).map(|write| graph.add_node(Version::Of(write))).collect();
         for (write, node) in object.writes.iter().zip(&nodes) {
-            graph.add_edge(initial, *node, Why::First);
-            // Nothing may have been found before any delete.
+            graph.add_edge(initial, *node, Constraint::Initial);
+            // An expected value of `NIL` is ambiguous: it may be the initial value or the result of
+            // a delete.
             let found = write.found.filter(|found| *found != ValueId::NIL);
             let found = found.and_then(|found| unique(object, found));
-            // What nobody knows of may not have found anything; and nobody finds what comes later.
+            // An indeterminate compare-and-set may not have taken effect, and none can observe a
+            // later write.
             if let Some(found) = found.filter(|_| write.span.is_acknowledged)
                 && object.writes[found].span.call < write.span.ret
                 && nodes[found] != *node
             {
-                graph.add_edge(nodes[found], *node, Why::Replaced);
+                graph.add_edge(nodes[found], *node, Constraint::Replaced);
             }
         }
-        Versions { object, graph, initial, nodes, demands: Vec::new() }
+        Versions { object, graph, initial, nodes, required_edges: Vec::new() }
     }
 
-    /// Learns what the clocks tell.
+    /// Adds the constraints that `clocks` implies.
     pub(super) fn order_by_clock(&mut self, objects: &Objects<'_>, clocks: Clocks) {
         match clocks {
             Clocks::Unknown => {}
-            Clocks::Within(apart) => {
-                let clock = Clock { objects, apart };
+            Clocks::Within(skew) => {
+                let clock = Clock { objects, skew };
                 let (mut starts, mut ends) = (Vec::new(), Vec::new());
                 for (write, node) in self.object.writes.iter().zip(&self.nodes) {
                     starts.extend(clock.start(write.span).map(|start| (start, *node)));
@@ -107,7 +110,8 @@ impl<'a, 'h> Versions<'a, 'h> {
         }
     }
 
-    /// Of each node when it began to write what, and when it had written or read what.
+    /// Returns, for each store node, the invocations of its writes and the completions of its
+    /// writes and reads.
     fn by_node(&self) -> BTreeMap<&'h str, (Vec<Instant>, Vec<Instant>)> {
         let mut nodes: BTreeMap<&str, (Vec<Instant>, Vec<Instant>)> = BTreeMap::new();
         for (write, node) in self.object.writes.iter().zip(&self.nodes) {
@@ -129,35 +133,35 @@ impl<'a, 'h> Versions<'a, 'h> {
         nodes
     }
 
-    /// What had ended is older than what began later.
+    /// Orders each version in `ends` before every version in `starts` that has a later timestamp.
     fn timeline(&mut self, mut starts: Vec<Instant>, ends: Vec<Instant>) {
         starts.sort_unstable();
         let links: Vec<NodeIndex> = starts.iter().map(|_| self.link()).collect();
         for (number, (_, node)) in starts.iter().enumerate() {
-            self.graph.add_edge(links[number], *node, Why::Clock);
+            self.graph.add_edge(links[number], *node, Constraint::Clock);
             if let Some(next) = links.get(number + 1) {
-                self.graph.add_edge(links[number], *next, Why::Chain);
+                self.graph.add_edge(links[number], *next, Constraint::Chain);
             }
         }
         for (end, node) in ends {
             let next = starts.partition_point(|(start, _)| *start <= end);
             if let Some(link) = links.get(next) {
-                self.graph.add_edge(node, *link, Why::Chain);
+                self.graph.add_edge(node, *link, Constraint::Chain);
             }
         }
     }
 
-    /// The node of what was there at first.
+    /// Returns the graph node of the initial value.
     pub(super) fn initial(&self) -> NodeIndex {
         self.initial
     }
 
-    /// The node of a write.
+    /// Returns the graph node of `write`.
     pub(super) fn node(&self, write: usize) -> NodeIndex {
         self.nodes[write]
     }
 
-    /// The write that a node stands for, if it does for one.
+    /// Returns the write that `node` represents, if any.
     pub(super) fn write(&self, node: NodeIndex) -> Option<usize> {
         match self.graph[node] {
             Version::Of(write) => Some(write),
@@ -165,28 +169,29 @@ impl<'a, 'h> Versions<'a, 'h> {
         }
     }
 
-    /// A new link of a chain of one's own.
+    /// Adds a link node for building a chain.
     pub(super) fn link(&mut self) -> NodeIndex {
         self.graph.add_node(Version::Link)
     }
 
-    /// One is not newer than the other.
-    pub(super) fn connect(&mut self, older: NodeIndex, newer: NodeIndex, why: Why) {
+    /// Adds an edge that orders `older` before `newer`.
+    pub(super) fn connect(&mut self, older: NodeIndex, newer: NodeIndex, why: Constraint) {
         self.graph.add_edge(older, newer, why);
     }
 
-    /// A promise demands that one be no newer than the other.
-    pub(super) fn demand(&mut self, older: NodeIndex, newer: NodeIndex, why: Why) {
+    /// Adds an edge that the guarantee being checked requires. Reported cycles contain such an
+    /// edge.
+    pub(super) fn require(&mut self, older: NodeIndex, newer: NodeIndex, why: Constraint) {
         let edge = self.graph.add_edge(older, newer, why);
-        self.demands.push(edge);
+        self.required_edges.push(edge);
     }
 
-    /// Whether no order is left.
+    /// Returns whether the constraints contain a cycle.
     pub(super) fn is_cyclic(&self) -> bool {
         toposort(&self.graph, None).is_err()
     }
 
-    /// Every write that certainly came after this one.
+    /// Returns all writes that are certainly newer than `write`.
     pub(super) fn after(&self, write: usize) -> Vec<usize> {
         let mut seen = vec![false; self.graph.node_count()];
         let mut next = vec![self.nodes[write]];
@@ -204,19 +209,22 @@ impl<'a, 'h> Versions<'a, 'h> {
         after
     }
 
-    /// The shortest cycle through a demand, beginning with it; `None` if there is none.
+    /// Returns the shortest cycle found through a required edge, starting with that edge, or `None`
+    /// if there is no such cycle.
     pub(super) fn cycle(&self) -> Option<Vec<Step>> {
         let mut component = vec![0; self.graph.node_count()];
-        // Neither this nor sorting recurses: chains are as long as histories.
+        // Kosaraju's algorithm and `toposort` are iterative, which matters because a chain can be
+        // as long as the history.
         for (number, nodes) in kosaraju_scc(&self.graph).into_iter().enumerate() {
             nodes.into_iter().for_each(|node| component[node.index()] = number);
         }
-        let ends = |edge: EdgeIndex| self.graph.edge_endpoints(edge).expect("it is in the graph");
-        let closed = self.demands.iter().copied().filter(|edge| {
+        let ends =
+            |edge: EdgeIndex| self.graph.edge_endpoints(edge).expect("the edge is in the graph");
+        let on_cycle = self.required_edges.iter().copied().filter(|edge| {
             let (from, to) = ends(*edge);
             component[from.index()] == component[to.index()]
         });
-        let cycles = closed.take(CYCLES).filter_map(|edge| {
+        let cycles = on_cycle.take(MAX_CYCLES).filter_map(|edge| {
             let (from, to) = ends(edge);
             let mut edges = vec![edge];
             edges.extend(self.path(to, from, &component)?);
@@ -225,10 +233,10 @@ impl<'a, 'h> Versions<'a, 'h> {
         cycles.min_by_key(Vec::len)
     }
 
-    /// The fewest edges from one node to another within their component.
+    /// Returns a shortest path from `from` to `to` within their strongly connected component.
     fn path(&self, from: NodeIndex, to: NodeIndex, component: &[usize]) -> Option<Vec<EdgeIndex>> {
-        let mut came: FxHashMap<NodeIndex, Option<EdgeIndex>> = FxHashMap::default();
-        came.insert(from, None);
+        let mut parent_edge: FxHashMap<NodeIndex, Option<EdgeIndex>> = FxHashMap::default();
+        parent_edge.insert(from, None);
         let mut next = VecDeque::from([from]);
         while let Some(node) = next.pop_front() {
             if node == to {
@@ -237,16 +245,16 @@ impl<'a, 'h> Versions<'a, 'h> {
             for edge in self.graph.edges(node) {
                 let target = edge.target();
                 if component[target.index()] == component[from.index()]
-                    && !came.contains_key(&target)
+                    && !parent_edge.contains_key(&target)
                 {
-                    came.insert(target, Some(edge.id()));
+                    parent_edge.insert(target, Some(edge.id()));
                     next.push_back(target);
                 }
             }
         }
         let mut path = Vec::new();
         let mut node = to;
-        while let Some(edge) = *came.get(&node)? {
+        while let Some(edge) = *parent_edge.get(&node)? {
             path.push(edge);
             node = self.graph.edge_endpoints(edge)?.0;
         }
@@ -254,26 +262,28 @@ impl<'a, 'h> Versions<'a, 'h> {
         Some(path)
     }
 
-    /// The edges of a cycle without the links of chains; it begins where the first edge does, or at
-    /// the next write.
+    /// Converts the edges of a cycle to steps between versions, skipping link nodes.
     fn steps(&self, edges: &[EdgeIndex]) -> Vec<Step> {
-        let ends = |edge: EdgeIndex| self.graph.edge_endpoints(edge).expect("it is in the graph");
+        let ends =
+            |edge: EdgeIndex| self.graph.edge_endpoints(edge).expect("the edge is in the graph");
         let is_link = |node: NodeIndex| self.graph[node] == Version::Link;
-        // A chain may lead into the demand that comes first: begin where that chain did.
+        // If the first edge leaves a link node, start at the version where its chain begins.
         let shift = edges.iter().rposition(|edge| !is_link(ends(*edge).0)).unwrap_or(0);
         let shift = if is_link(ends(edges[0]).0) { shift } else { 0 };
         let mut steps = Vec::new();
-        let mut begun: Option<(NodeIndex, Why)> = None;
+        let mut open_step: Option<(NodeIndex, Constraint)> = None;
         for edge in edges[shift..].iter().chain(&edges[..shift]) {
             let (from, to) = ends(*edge);
-            let (start, why) = begun.take().unwrap_or((from, Why::Chain));
+            let (start, why) = open_step.take().unwrap_or((from, Constraint::Chain));
             let why = match (&why, &self.graph[*edge]) {
-                (_, Why::Chain) => why,
-                (Why::Did(first), Why::Session(_, second)) => Why::Session(*first, *second),
+                (_, Constraint::Chain) => why,
+                (Constraint::Access(first), Constraint::Session(_, second)) => {
+                    Constraint::Session(*first, *second)
+                }
                 (_, next) => next.clone(),
             };
             if is_link(to) {
-                begun = Some((start, why));
+                open_step = Some((start, why));
             } else {
                 steps.push(Step { older: self.graph[start], newer: self.graph[to], why });
             }
@@ -282,50 +292,52 @@ impl<'a, 'h> Versions<'a, 'h> {
     }
 }
 
-/// The most cycles that are compared to find a short one.
-const CYCLES: usize = 256;
+/// Maximum number of cycles to compare when looking for the shortest.
+const MAX_CYCLES: usize = 256;
 
 /// One step of a cycle.
 #[derive(Clone, Debug)]
 pub(super) struct Step {
     pub(super) older: Version,
     pub(super) newer: Version,
-    pub(super) why: Why,
+    pub(super) why: Constraint,
 }
 
-/// When operations began and ended, on clocks that may be apart.
+/// Computes the start and end times of operations, allowing for clock skew.
 struct Clock<'a, 'h> {
     objects: &'a Objects<'h>,
-    apart: Duration,
+    skew: Duration,
 }
 
 impl Clock<'_, '_> {
-    /// Perfect clocks need no times, only an order: ranks have one even where times are missing.
+    /// Returns the invocation time. Without skew only the order matters, so it returns the rank,
+    /// which exists even without timestamps.
     fn start(&self, span: Span) -> Option<u64> {
-        match self.apart.is_zero() {
+        match self.skew.is_zero() {
             true => Some(u64::from(span.call)),
             false => self.objects.history.operation(span.id).call_time(),
         }
     }
 
-    /// The instant after which whatever begins is newer; `None` for what may still happen.
+    /// Returns the time after which any newly invoked write is newer, or `None` for an
+    /// indeterminate write.
     fn end(&self, span: Span) -> Option<u64> {
         if !span.is_acknowledged {
             return None;
         }
-        let apart = u64::try_from(self.apart.as_nanos()).unwrap_or(u64::MAX);
-        match self.apart.is_zero() {
+        let skew = u64::try_from(self.skew.as_nanos()).unwrap_or(u64::MAX);
+        match self.skew.is_zero() {
             true => Some(u64::from(span.ret)),
             false => {
                 let end = self.objects.history.operation(span.id).return_time()?;
-                Some(end.saturating_add(apart))
+                Some(end.saturating_add(skew))
             }
         }
     }
 }
 
 impl Write<'_> {
-    /// Whether one write is certainly older than the other, by the clocks alone.
+    /// Returns whether `clocks` alone implies that this write is older than `other`.
     pub(super) fn is_older(
         &self,
         other: &Write<'_>,
@@ -335,11 +347,11 @@ impl Write<'_> {
         match clocks {
             Clocks::Unknown => false,
             Clocks::Hybrid => {
-                let is_same = self.node.is_some() && self.node == other.node;
-                is_same && self.span.ret < other.span.call
+                let is_same_node = self.node.is_some() && self.node == other.node;
+                is_same_node && self.span.ret < other.span.call
             }
-            Clocks::Within(apart) => {
-                let clock = Clock { objects, apart };
+            Clocks::Within(skew) => {
+                let clock = Clock { objects, skew };
                 let ends = (clock.end(self.span), clock.start(other.span));
                 matches!(ends, (Some(end), Some(start)) if end < start)
             }

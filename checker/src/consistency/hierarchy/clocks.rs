@@ -1,9 +1,9 @@
-//! Vector clocks (Fidge 1988, Mattern 1989), some sessions at a time.
+//! Vector clocks (Fidge 1988, Mattern 1989), computed for one block of sessions at a time.
 //!
-//! The clock of a node says of each session how much of it comes before the node; a second one says
-//! from where on the session comes after it. Every question that the rungs ask is about one session's
-//! entry of such clocks, so the sessions are taken in blocks and the clocks of a block forgotten:
-//! memory grows with the nodes alone, however many sessions there are.
+//! Each node has two clocks. The first counts, per session, the nodes that precede it. The second
+//! holds, per session, the position of the first node that follows it. Every query needs only one
+//! session's entry, so the clocks of a block can be dropped before the next block is computed.
+//! Memory is therefore proportional to the number of nodes, regardless of the number of sessions.
 
 use std::ops::Range;
 
@@ -11,10 +11,10 @@ use super::order::Forced;
 use super::trace::Trace;
 use crate::linearizability::{Budget, Resource};
 
-/// How many sessions are looked at together.
+/// Number of sessions per block.
 const BLOCK: usize = 32;
 
-/// The clocks of all nodes, as to a block of sessions.
+/// The clocks of all nodes, restricted to one block of sessions.
 #[derive(Debug)]
 pub(super) struct Clocks {
     pub(super) sessions: Range<usize>,
@@ -23,13 +23,13 @@ pub(super) struct Clocks {
 }
 
 impl Clocks {
-    /// How many nodes of a session come before this node, itself included.
+    /// Returns the number of nodes of `session` that precede or equal `node`.
     pub(super) fn seen(&self, node: u32, session: usize) -> u32 {
         self.seen[self.at(node, session)]
     }
 
-    /// The place of the first node of a session that comes after this node, or is it; `u32::MAX` if
-    /// none does.
+    /// Returns the position of the first node of `session` that follows or equals `node`, or
+    /// `u32::MAX` if there is none.
     pub(super) fn next(&self, node: u32, session: usize) -> u32 {
         self.next[self.at(node, session)]
     }
@@ -39,11 +39,11 @@ impl Clocks {
     }
 }
 
-/// Visits the clocks of all sessions, block by block. The nodes are sorted so that whatever comes
-/// before one stands before it. `visit` returns the bytes that it holds so far.
+/// Calls `visit` with the clocks of each block of sessions. `sorted` must be in topological order.
+/// `visit` returns the number of bytes that it has retained so far.
 ///
 /// # Errors
-/// The limit that ended the visit before the last block.
+/// Returns the limit that was reached before the last block.
 pub(super) fn visit(
     trace: &Trace,
     sorted: &[u32],
@@ -51,18 +51,18 @@ pub(super) fn visit(
     budget: &Budget,
     mut visit: impl FnMut(&Clocks) -> usize,
 ) -> Result<(), Resource> {
-    let mut held = 0;
-    let mut by_end: Vec<Forced> = forced.to_vec();
-    crate::sort::by_key(&mut by_end, |edge| edge.to);
+    let mut retained_bytes = 0;
+    let mut by_target: Vec<Forced> = forced.to_vec();
+    crate::sort::by_key(&mut by_target, |edge| edge.to);
     let into = |node: u32| {
-        let from = by_end.partition_point(|edge| edge.to < node);
-        by_end[from..].iter().take_while(move |edge| edge.to == node).map(|edge| edge.from)
+        let from = by_target.partition_point(|edge| edge.to < node);
+        by_target[from..].iter().take_while(move |edge| edge.to == node).map(|edge| edge.from)
     };
     for first in (0..trace.sessions()).step_by(BLOCK) {
         let sessions = first..trace.sessions().min(first + BLOCK);
         let width = sessions.len();
         budget.work(trace.len() * width)?;
-        budget.fits(held)?;
+        budget.fits(retained_bytes)?;
         let mut clocks = Clocks {
             sessions,
             seen: vec![0; trace.len() * width],
@@ -72,7 +72,7 @@ pub(super) fn visit(
             let own = trace.node(node);
             if clocks.sessions.contains(&(own.session as usize)) {
                 let at = clocks.at(node, own.session as usize);
-                (clocks.seen[at], clocks.next[at]) = (own.place + 1, own.place);
+                (clocks.seen[at], clocks.next[at]) = (own.position + 1, own.position);
             }
             let causes = trace.before(node).into_iter().chain(trace.source(node)).chain(into(node));
             for cause in causes {
@@ -85,14 +85,14 @@ pub(super) fn visit(
                 join(&mut clocks.next, width, cause, node, u32::min);
             }
         }
-        held = visit(&clocks);
+        retained_bytes = visit(&clocks);
     }
     Ok(())
 }
 
-fn join(clocks: &mut [u32], width: usize, into: u32, from: u32, by: impl Fn(u32, u32) -> u32) {
+fn join(clocks: &mut [u32], width: usize, into: u32, from: u32, combine: impl Fn(u32, u32) -> u32) {
     let (into, from) = (into as usize * width, from as usize * width);
     for column in 0..width {
-        clocks[into + column] = by(clocks[into + column], clocks[from + column]);
+        clocks[into + column] = combine(clocks[into + column], clocks[from + column]);
     }
 }

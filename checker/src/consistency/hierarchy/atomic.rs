@@ -1,14 +1,15 @@
-//! Whether the registers of a trace are linearizable, also as if some operations had begun earlier.
+//! Checks whether the registers of a trace are linearizable, optionally with shifted operation
+//! times.
 //!
-//! The values of a trace are unique, so zones decide it in linear time (Gibbons & Korach 1997). A
-//! value is called by the write that brought it.
+//! Values in a trace are unique, so the zone algorithm decides this in linear time (Gibbons &
+//! Korach 1997). Each value is identified by the node that wrote it.
 
-use super::trace::{Act, Source, Trace};
+use super::trace::{Access, Source, Trace};
 use crate::history::{NEVER, ValueId};
 use crate::linearizability::{Budget, Outcome, Problem, decide_register};
 use crate::model::{Call, CasRegister, RegisterOperation};
 
-/// An operation on one key: when it begins and ends, and what it does.
+/// An operation on one key, with its invocation and completion times.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Interval {
     pub(super) call: u64,
@@ -18,21 +19,21 @@ pub(super) struct Interval {
 }
 
 impl Interval {
-    /// The same at another time.
+    /// Returns a copy with the given invocation and completion times.
     pub(super) fn at(self, call: u64, ret: u64) -> Self {
         Interval { call, ret, ..self }
     }
 
-    /// Whether it does nothing but read.
+    /// Returns whether this is a plain read, not a write or a compare-and-set.
     pub(super) fn is_read(&self) -> bool {
         matches!(self.operation, RegisterOperation::Read(_))
     }
 }
 
-/// An interval that never ends.
+/// Completion time of an operation that never completes.
 pub(super) const ENDLESS: u64 = u64::MAX;
 
-/// The operations of each key, by rank.
+/// Returns the operations of each key, with event ranks as times.
 pub(super) fn intervals(trace: &Trace) -> Vec<Vec<Interval>> {
     let mut keys: Vec<Vec<Interval>> = vec![Vec::new(); trace.objects()];
     for (number, node) in (0u32..).zip(&trace.nodes) {
@@ -40,13 +41,13 @@ pub(super) fn intervals(trace: &Trace) -> Vec<Vec<Interval>> {
             Source::Initial => ValueId::FOREIGN,
             Source::Of(write) => ValueId(write),
         };
-        let operation = match (node.act, trace.written_with(number)) {
-            (Act::Read(source), Some(write)) => {
+        let operation = match (node.access, trace.cas_write(number)) {
+            (Access::Read(source), Some(write)) => {
                 RegisterOperation::Cas(value(source), ValueId(write))
             }
-            (Act::Read(source), None) => RegisterOperation::Read(value(source)),
-            (Act::Write, _) if trace.read_with(number).is_some() => continue,
-            (Act::Write, _) => RegisterOperation::Write(ValueId(number)),
+            (Access::Read(source), None) => RegisterOperation::Read(value(source)),
+            (Access::Write, _) if trace.cas_read(number).is_some() => continue,
+            (Access::Write, _) => RegisterOperation::Write(ValueId(number)),
         };
         let ret = if node.ret == NEVER { ENDLESS } else { u64::from(node.ret) };
         let interval = Interval { call: u64::from(node.call), ret, operation, node: number };
@@ -55,27 +56,27 @@ pub(super) fn intervals(trace: &Trace) -> Vec<Vec<Interval>> {
     keys
 }
 
-/// Whether the operations of one key are linearizable; `None` if that is more than the budget
-/// allows. What touches is concurrent.
+/// Returns whether the operations of one key are linearizable, or `None` if the budget runs out.
+/// Intervals that share an endpoint are concurrent.
 pub(super) fn is_linearizable(intervals: &[Interval], budget: &Budget) -> Option<bool> {
-    // At one instant beginnings come before ends.
+    // At equal times, invocations sort before completions.
     let mut points: Vec<(u64, bool, usize)> = Vec::with_capacity(2 * intervals.len());
-    for (place, interval) in intervals.iter().enumerate() {
-        points.push((interval.call, false, place));
+    for (position, interval) in intervals.iter().enumerate() {
+        points.push((interval.call, false, position));
         if interval.ret != ENDLESS {
-            points.push((interval.ret, true, place));
+            points.push((interval.ret, true, position));
         }
     }
     points.sort_unstable();
     let mut calls = Vec::with_capacity(intervals.len());
-    let mut places = vec![0; intervals.len()];
-    for (rank, (_, is_end, place)) in (0u32..).zip(points) {
+    let mut positions = vec![0; intervals.len()];
+    for (rank, (_, is_end, position)) in (0u32..).zip(points) {
         if !is_end {
-            places[place] = calls.len();
-            let Interval { operation, node, .. } = intervals[place];
+            positions[position] = calls.len();
+            let Interval { operation, node, .. } = intervals[position];
             calls.push(Call { id: crate::history::OpId(node), operation, call: rank, ret: NEVER });
         } else {
-            let call: &mut Call<RegisterOperation> = &mut calls[places[place]];
+            let call: &mut Call<RegisterOperation> = &mut calls[positions[position]];
             call.ret = rank;
         }
     }

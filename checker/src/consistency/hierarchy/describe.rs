@@ -1,0 +1,196 @@
+//! Describes operations and cycles for violation messages.
+
+use super::super::Edge;
+use super::super::objects::{Object, Objects};
+use super::{Anomaly, Reason};
+use crate::history::{OpId, Operation};
+
+/// Maximum number of steps of a cycle or path to print.
+const MAX_STEPS_SHOWN: usize = 8;
+
+/// Describes operations, naming their keys if the history has more than one.
+pub(super) struct Describer<'a, 'h> {
+    objects: &'a Objects<'h>,
+    has_keys: bool,
+}
+
+impl<'a, 'h> Describer<'a, 'h> {
+    pub(super) fn new(objects: &'a Objects<'h>) -> Self {
+        Describer { objects, has_keys: objects.all.len() > 1 || objects.history.is_share() }
+    }
+
+    fn operation(&self, id: OpId) -> Operation<'h> {
+        self.objects.history.operation(id)
+    }
+
+    /// Describes an operation, such as `process 3 wrote 5 to x (line 12)`.
+    pub(super) fn describe(&self, id: OpId) -> String {
+        format!("{} {}", self.operation(id).client(), self.describe_action(id))
+    }
+
+    /// Describes an operation without its process, such as `wrote 5 to x (line 12)`.
+    fn describe_action(&self, id: OpId) -> String {
+        let operation = self.operation(id);
+        let (input, output) = (operation.input(), operation.output());
+        let key = |word: &str| match operation.key().filter(|_| self.has_keys) {
+            Some(key) => format!(" {word} {}", crate::explain::key_name(&key)),
+            None => String::new(),
+        };
+        let action = match operation.f() {
+            "read" | "get" | "r" if output.is_nil() => format!("read nothing{}", key("from")),
+            "read" | "get" | "r" => format!("read {output}{}", key("from")),
+            "cas" => match input.as_list() {
+                Some([expected, new]) => format!("replaced {expected} with {new}{}", key("in")),
+                _ => format!("replaced {input}{}", key("in")),
+            },
+            "delete" => {
+                format!(
+                    "deleted {}",
+                    operation
+                        .key()
+                        .map_or("the value".to_owned(), |it| crate::explain::key_name(&it))
+                )
+            }
+            _ => format!("wrote {input}{}", key("to")),
+        };
+        let place = operation.return_place().unwrap_or(operation.call_place());
+        format!("{action} ({place})")
+    }
+
+    /// Returns the value that a write stored, or `the delete`.
+    fn written_value(&self, id: OpId) -> String {
+        let operation = self.operation(id);
+        let input = operation.input();
+        match (operation.f(), input.as_list()) {
+            ("cas", Some([_, new])) => new.to_string(),
+            ("delete", _) => "the delete".to_owned(),
+            _ => input.to_string(),
+        }
+    }
+
+    /// Names a write, such as `the write of 5 to x` or `the delete of x`.
+    fn write_name(&self, id: OpId) -> String {
+        let operation = self.operation(id);
+        let (name, preposition) = match operation.f() {
+            "delete" => ("the delete".to_owned(), "of"),
+            _ => (format!("the write of {}", self.written_value(id)), "to"),
+        };
+        match operation.key().filter(|_| self.has_keys) {
+            Some(key) => format!("{name} {preposition} {}", crate::explain::key_name(&key)),
+            None => name,
+        }
+    }
+
+    pub(super) fn thin_air(&self, read: OpId) -> String {
+        format!("{}, but the value it observed was never written", self.describe(read))
+    }
+
+    /// Describes a `read` that missed the write `newer`, although `path` leads from `newer` to the
+    /// read. `older` is the write that the read observed, or `None` for the initial value.
+    pub(super) fn missed(
+        &self,
+        read: OpId,
+        newer: OpId,
+        path: &[Edge],
+        older: Option<OpId>,
+    ) -> String {
+        let stale = match older {
+            None => "the initial value",
+            Some(_) => "the value it observed",
+        };
+        let (reader, newer) = (self.describe(read), self.write_name(newer));
+        format!(
+            "{reader}, but {stale} was overwritten by {newer}, which happens before this read: {}",
+            self.steps(path)
+        )
+    }
+
+    /// Describes a cycle of ordering constraints.
+    pub(super) fn cycle(&self, cycle: &[Edge]) -> String {
+        format!("these ordering constraints form a cycle: {}", self.steps(cycle))
+    }
+
+    fn steps(&self, steps: &[Edge]) -> String {
+        let mut clauses: Vec<String> =
+            steps.iter().take(MAX_STEPS_SHOWN).map(|edge| self.step(edge)).collect();
+        if steps.len() > MAX_STEPS_SHOWN {
+            clauses.push(format!("and {} more steps", steps.len() - MAX_STEPS_SHOWN));
+        }
+        clauses.join("; ")
+    }
+
+    fn step(&self, edge: &Edge) -> String {
+        let Edge { from, to, reason, by } = *edge;
+        match (reason, by) {
+            (Reason::SessionOrder, _) => {
+                format!("{} and then {}", self.describe(from), self.describe_action(to))
+            }
+            (Reason::ReadFrom, _) => {
+                let reader = self.operation(to);
+                let place = reader.return_place().unwrap_or(reader.call_place());
+                format!("{}, which {} observed ({place})", self.describe(from), reader.client())
+            }
+            (Reason::RealTime, _) => {
+                format!("{} before {}", self.describe(from), self.describe(to))
+            }
+            (Reason::OverwrittenBy, Some(by)) if by != from => format!(
+                "{} after {}, so {} must be older than {}",
+                self.describe(by),
+                self.write_name(from),
+                self.written_value(from),
+                self.written_value(to),
+            ),
+            (Reason::OverwrittenBy, _) => {
+                format!("{}, which must precede {}", self.describe(from), self.write_name(to))
+            }
+        }
+    }
+}
+
+impl Object<'_> {
+    /// Returns the message that explains why register models do not apply to this object.
+    pub(super) fn not_a_register(&self, objects: &Objects<'_>) -> String {
+        use super::super::objects::Kind;
+        let prefix = objects.prefix(self);
+        match &self.kind {
+            Kind::Register => prefix,
+            Kind::Siblings => {
+                format!("{prefix}this model applies only to registers, not to siblings")
+            }
+            Kind::Collection { .. } => {
+                format!("{prefix}this model applies only to registers, not to collections")
+            }
+            Kind::Counter => {
+                format!("{prefix}this model applies only to registers, not to counters")
+            }
+            Kind::Other(why) => format!("{prefix}{why}"),
+        }
+    }
+}
+
+impl Anomaly {
+    /// Returns the name of the anomaly in the literature.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Anomaly::CyclicCO => "CyclicCO",
+            Anomaly::WriteCOInitRead => "WriteCOInitRead",
+            Anomaly::WriteCORead => "WriteCORead",
+            Anomaly::ThinAirRead => "ThinAirRead",
+            Anomaly::CyclicCF => "CyclicCF",
+            Anomaly::WriteHBInitRead => "WriteHBInitRead",
+            Anomaly::CyclicHB => "CyclicHB",
+        }
+    }
+}
+
+impl Reason {
+    /// Returns the label of an edge with this reason, such as `read from`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Reason::ReadFrom => "read from",
+            Reason::SessionOrder => "session order",
+            Reason::OverwrittenBy => "overwritten by",
+            Reason::RealTime => "real time",
+        }
+    }
+}
