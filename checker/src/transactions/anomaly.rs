@@ -1,4 +1,4 @@
-//! The names of what can go wrong, as the literature has them.
+//! Transaction anomalies, named as in the literature.
 
 use std::fmt;
 
@@ -6,58 +6,58 @@ use serde::{Deserialize, Serialize};
 
 use super::Isolation;
 
-/// A kind of anomaly: Adya's phenomena (1999), and those that Elle and others named since.
+/// A kind of anomaly: one of Adya's phenomena (1999), or one named later by Elle and others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Anomaly {
     /// A read returned a value that was never written.
     ThinAirRead,
-    /// A read contradicts what its own transaction did before.
+    /// A read contradicts an earlier write of its own transaction.
     Internal,
-    /// A read saw what its own transaction wrote only later.
+    /// A read returned a value that its own transaction wrote only later.
     FutureRead,
-    /// An element stands in a list twice.
+    /// A list contains the same element twice.
     DuplicateElement,
-    /// G0: writes of transactions interleave.
+    /// G0: the writes of different transactions are interleaved.
     DirtyWrite,
-    /// G1a: a read saw what an aborted transaction wrote.
+    /// G1a: a read returned a value written by an aborted transaction.
     AbortedRead,
     /// A committed version follows an aborted one.
     DirtyUpdate,
-    /// G1b: a read saw what its writer overwrote in the same transaction.
+    /// G1b: a read returned a value that its writer later overwrote in the same transaction.
     IntermediateRead,
-    /// An acknowledged append is gone: a read that began later lacks it, and so does every read after that.
+    /// An acknowledged append is missing from a read invoked after it, and from every later read.
     LostAppend,
-    /// Two reads of one list, neither of which is the beginning of the other.
+    /// Two reads of the same list, neither of which is a prefix of the other.
     IncompatibleOrder,
-    /// G1c: transactions read and overwrote each other's writes in a circle.
+    /// G1c: a cycle of write-read and write-write dependencies.
     CircularFlow,
-    /// A transaction read an older version after it had seen a newer one's writer.
+    /// A transaction read an old version after reading from the writer of a newer one.
     NonMonotonicRead,
-    /// A transaction read two versions of one key.
+    /// A transaction read two different versions of the same key.
     NonRepeatableRead,
-    /// A transaction saw a part of another's writes.
+    /// A transaction observed some, but not all, of another transaction's writes.
     FracturedRead,
-    /// A transaction missed what it must see by the order of its session, or by real time.
+    /// A transaction missed a write that precedes it in session order or real-time order.
     StaleRead,
-    /// A transaction missed what came causally before something that it saw.
+    /// A transaction missed a write that causally precedes a write it observed.
     CausalityViolation,
-    /// G-single: a circle in which one transaction missed a write.
+    /// G-single: a dependency cycle with exactly one anti-dependency (read-write) edge.
     GSingle,
-    /// Two readers saw two writes in opposite orders.
+    /// Two readers observed two writes in opposite orders.
     LongFork,
-    /// A circle in which several transactions missed a write, but never two in a row.
+    /// A dependency cycle with several anti-dependency edges, no two of them adjacent.
     GNonadjacent,
     /// Two transactions read the same version of a key, and both overwrote it.
     LostUpdate,
-    /// Two transactions each overwrote what the other had read.
+    /// Each of two transactions overwrote a value that the other had read.
     WriteSkew,
-    /// G2-item: any other circle of transactions that missed writes.
+    /// G2-item: any other cycle with anti-dependency edges.
     G2Item,
 }
 
 impl Anomaly {
-    /// All of them.
+    /// All anomalies.
     pub const ALL: [Anomaly; 22] = [
         Anomaly::ThinAirRead,
         Anomaly::Internal,
@@ -83,7 +83,7 @@ impl Anomaly {
         Anomaly::G2Item,
     ];
 
-    /// The name for people.
+    /// Returns the human-readable name.
     pub fn as_str(self) -> &'static str {
         match self {
             Anomaly::ThinAirRead => "thin-air read",
@@ -111,8 +111,9 @@ impl Anomaly {
         }
     }
 
-    /// The weakest isolation that forbids it, where it shows without a cycle.
-    pub(super) fn breaks(self) -> Isolation {
+    /// Returns the weakest isolation level that forbids this anomaly, for anomalies found without a
+    /// cycle.
+    pub(super) fn weakest_violated(self) -> Isolation {
         match self {
             Anomaly::ThinAirRead
             | Anomaly::Internal

@@ -1,92 +1,94 @@
-//! The axiom of causal consistency where vector clocks would be as wide as the history is long.
+//! Checks the causal consistency axiom without vector clocks, for histories where the clocks would
+//! need about one entry per transaction.
 //!
-//! An order satisfies the axiom unless some read has a visible write of its key between the version that it read
-//! and itself. In an order close to the recorded one few reads have any write there, and the search for those that
-//! are visible stays within that stretch. Each one found forces an edge, and the order is corrected.
+//! An order satisfies the axiom unless a write that is visible to some read lies between that read
+//! and the version it returned. In an order close to the recorded one, few reads have any write to
+//! their key in that range, and the search for visible writes stays within the range. Each write
+//! found forces an edge, and the order is then repaired.
 
 use super::facts::{Facts, NONE};
-use super::graph::{sort, sort_like};
-use super::links::Links;
+use super::graph::{sort, sort_near};
+use super::links::DependencyGraph;
 use super::search::Stop;
 use super::table::Table;
-use super::weak::{Limits, before};
+use super::weak::{Limits, require_visible};
 
-/// How many edges one read may force in the first round. Each round doubles it.
+/// Maximum number of edges that one read may force in the first round. It doubles in each round.
 const FIRST_EDGES: usize = 8;
 
-/// How the correction of an order ended.
-pub(super) enum Corrected {
+/// The outcome of repairing an order.
+pub(super) enum RepairOutcome {
     /// This order of the nodes satisfies the axiom.
     Order(Vec<u32>),
-    /// The links have a cycle.
+    /// The dependency graph has a cycle.
     Cycle,
-    /// The steps ran out, because the recorded order is far from a correct one.
+    /// The step limit was reached, because the recorded order is far from a valid one.
     GaveUp,
 }
 
-/// Adds edges that the axiom forces to `links`, in at most about `steps` steps. `past` has the edges that make
-/// transactions visible, on the nodes of `links` and more.
-pub(super) fn correct_order(
+/// Adds the edges that the axiom forces to `links`, in at most about `steps` steps. `past` is the
+/// visibility graph; its nodes are those of `links` plus auxiliary ones.
+pub(super) fn repair_order(
     facts: &Facts<'_>,
-    links: &mut Links,
-    past: &Links,
+    links: &mut DependencyGraph,
+    past: &DependencyGraph,
     steps: usize,
     limits: Limits<'_>,
-) -> Result<Corrected, Stop> {
+) -> Result<RepairOutcome, Stop> {
     let nodes = past.nodes as usize;
     let mut search = Search {
         facts,
-        into: Table::new(nodes, past.edges.iter().map(|(from, to)| (*to, *from))),
+        predecessors: Table::new(nodes, past.edges.iter().map(|(from, to)| (*to, *from))),
         rank: vec![0; nodes],
         is_visited: vec![false; nodes],
         visited: Vec::new(),
         steps,
     };
-    let (mut order, mut most) = (links.by_call(facts), FIRST_EDGES);
+    let (mut order, mut max_edges) = (links.by_call(facts), FIRST_EDGES);
     loop {
         limits.work(links.edges.len(), links)?;
         let edges = links.edges.iter().chain(&past.edges).copied();
         if sort(&Table::new(nodes, edges.clone()), past.nodes).len() < nodes {
-            return Ok(Corrected::Cycle);
+            return Ok(RepairOutcome::Cycle);
         }
-        order = sort_like(edges, past.nodes, &order);
+        order = sort_near(edges, past.nodes, &order);
         for (position, node) in (0..).zip(&order) {
             search.rank[*node as usize] = position;
         }
-        let known = links.edges.len();
+        let edge_count = links.edges.len();
         for key in 0..facts.keys() {
-            search.check_reads(key, most, links, limits)?;
+            search.check_reads(key, max_edges, links, limits)?;
         }
         search.steps = search.steps.saturating_sub(nodes);
         if search.steps == 0 {
-            return Ok(Corrected::GaveUp);
+            return Ok(RepairOutcome::GaveUp);
         }
-        if links.edges.len() == known {
-            return Ok(Corrected::Order(order));
+        if links.edges.len() == edge_count {
+            return Ok(RepairOutcome::Order(order));
         }
-        most = most.saturating_mul(2);
+        max_edges = max_edges.saturating_mul(2);
     }
 }
 
 struct Search<'a> {
     facts: &'a Facts<'a>,
-    /// For each node, those that are directly visible to it.
-    into: Table<u32>,
+    /// For each node, its direct predecessors in the visibility graph.
+    predecessors: Table<u32>,
     /// The position of each node in the current order.
     rank: Vec<u32>,
     is_visited: Vec<bool>,
     visited: Vec<u32>,
-    /// How many more nodes may be visited. At zero, reads are skipped.
+    /// Number of nodes that may still be visited. At zero, reads are skipped.
     steps: usize,
 }
 
 impl Search<'_> {
-    /// Adds up to `most` edges for each read of `key` that the current order does not explain.
+    /// Adds up to `max_edges` edges for each read of `key` that the current order does not explain.
     fn check_reads(
         &mut self,
         key: u32,
-        most: usize,
-        links: &mut Links,
+        max_edges: usize,
+        links: &mut DependencyGraph,
         limits: Limits<'_>,
     ) -> Result<(), Stop> {
         let facts = self.facts;
@@ -102,9 +104,9 @@ impl Search<'_> {
                 if overwritten >= self.rank[reader as usize] || self.steps == 0 {
                     continue;
                 }
-                let (found, work) = self.visible_versions(reader, key, overwritten, most);
+                let (found, work) = self.visible_versions(reader, key, overwritten, max_edges);
                 for seen in found {
-                    before(facts, links, seen, read, reader);
+                    require_visible(facts, links, seen, read, reader);
                 }
                 self.steps = self.steps.saturating_sub(work);
                 limits.work(work, links)?;
@@ -113,22 +115,22 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Returns up to `most` versions of `key` whose writers are visible to `reader` and have at least rank `lowest`,
-    /// and how many nodes were visited.
+    /// Returns up to `max_edges` versions of `key` whose writers are visible to `reader` and have a
+    /// rank of at least `lowest`, and the number of nodes visited.
     fn visible_versions(
         &mut self,
         reader: u32,
         key: u32,
         lowest: u32,
-        most: usize,
+        max_edges: usize,
     ) -> (Vec<u32>, usize) {
         let (facts, mut found, mut done) = (self.facts, Vec::new(), 0);
         self.visited.push(reader);
-        while found.len() < most
+        while found.len() < max_edges
             && let Some(&node) = self.visited.get(done)
         {
             done += 1;
-            for &earlier in self.into.row(node) {
+            for &earlier in self.predecessors.row(node) {
                 if self.rank[earlier as usize] < lowest
                     || std::mem::replace(&mut self.is_visited[earlier as usize], true)
                 {

@@ -1,10 +1,10 @@
-//! All levels at once: from the strongest down, until one holds in real time.
+//! Checks all isolation levels, from the strongest down, until one holds with real-time order.
 
 use std::cell::OnceCell;
 
 use super::facts::{Facts, Flaw};
 use super::graph::sort;
-use super::links::{Links, Why};
+use super::links::{DependencyGraph, EdgeReason};
 use super::search::{Outcome, Stop, search};
 use super::table::Table;
 use super::{
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::linearizability::{Budget, Resource};
 
-/// Decides every level, and says why those that do not hold do not.
+/// Checks `history` against every level, and explains the violations.
 pub fn check(history: &History, options: &Options) -> Report {
     check_within(history, options, &Level::all().collect::<Vec<_>>(), &Budget::unlimited()).report
 }
@@ -21,7 +21,7 @@ pub fn check(history: &History, options: &Options) -> Report {
 /// A report, and the levels that the deadline left undecided.
 #[derive(Debug)]
 pub(crate) struct Decided {
-    /// The answers. Levels in `late` appear as [`Limit::NotAsked`].
+    /// The results. Levels in `late` appear as [`Limit::NotAsked`].
     pub(crate) report: Report,
     pub(crate) late: Vec<(Level, Resource)>,
 }
@@ -49,7 +49,7 @@ pub(crate) fn check_within(
     let mut facts = Facts::new(history, false);
     let flaws = std::mem::take(&mut facts.flaws);
     let dirty = OnceCell::new();
-    let mut check = Check { history, options, facts, dirty, flaws, cells: Vec::new() };
+    let mut check = Check { history, options, facts, dirty, flaws, results: Vec::new() };
     check.decide_all(required, budget);
     check.report(&budget.extended())
 }
@@ -57,22 +57,22 @@ pub(crate) fn check_within(
 /// Scales the work that each level may do after the deadline, to cover vector clocks for a few dozen sessions.
 pub(super) const PASSES: usize = 2;
 
-/// What was found out about one level.
+/// The result for one level.
 #[derive(Debug)]
-enum Cell {
-    /// It holds, by an order of transactions or because a stronger one does.
+enum LevelResult {
+    /// The level holds. Contains a witness order, or `None` if a stronger level implies it.
     Holds(Option<Vec<u32>>),
     Flawed(Flaw),
-    /// These edges close a cycle with those of the facts.
-    Cycle(Vec<(u32, u32, Why)>),
-    /// It is violated because a weaker level is.
+    /// These edges, together with the known dependencies, form a cycle.
+    Cycle(Vec<(u32, u32, EdgeReason)>),
+    /// The level is violated because a weaker level is.
     Implied,
     Unknown(Stop),
 }
 
-impl Cell {
-    fn is_broken(&self) -> bool {
-        matches!(self, Cell::Flawed(_) | Cell::Cycle(_) | Cell::Implied)
+impl LevelResult {
+    fn is_violated(&self) -> bool {
+        matches!(self, LevelResult::Flawed(_) | LevelResult::Cycle(_) | LevelResult::Implied)
     }
 }
 
@@ -80,72 +80,76 @@ struct Check<'a> {
     history: &'a History,
     options: &'a Options,
     facts: Facts<'a>,
-    /// The facts that are left where reads may see what never took effect.
+    /// The facts for read uncommitted, where reads may observe uncommitted writes and so prove
+    /// nothing.
     dirty: OnceCell<Facts<'a>>,
     flaws: Vec<Flaw>,
-    cells: Vec<(Level, Cell)>,
+    results: Vec<(Level, LevelResult)>,
 }
 
 impl Check<'_> {
     fn decide_all(&mut self, required: &[Level], budget: &Budget) {
         let mut pending = required.to_vec();
         let mut optional = None;
-        // The strongest order with which some stronger isolation holds already.
+        // The strongest order for which a stronger isolation level is already known to hold.
         let mut best = None;
         let mut read_atomic = [const { None }; Order::ALL.len()];
         for isolation in Isolation::ALL.into_iter().rev() {
             for order in Order::ALL.into_iter().rev() {
                 let level = Level::new(isolation, order);
                 if isolation > self.options.up_to {
-                    self.cells.push((level, Cell::Unknown(Stop::Limit(Limit::NotAsked))));
+                    self.results.push((level, LevelResult::Unknown(Stop::Limit(Limit::NotAsked))));
                     continue;
                 }
                 let is_implied = best.is_some_and(|best| order <= best);
-                // Only the required levels and those that could refute them need the whole time.
+                // Only the required levels, and those that could refute them, get the full time
+                // limit.
                 let budget = match pending.iter().any(|required| required.implies(level)) {
                     true => budget,
                     false => &*optional.get_or_insert_with(|| budget.quarter()),
                 };
-                let cell = match is_implied {
-                    true => Cell::Holds(None),
+                let result = match is_implied {
+                    true => LevelResult::Holds(None),
                     false => self.decide_after_read_atomic(level, &mut read_atomic, budget),
                 };
-                match cell {
-                    Cell::Holds(_) => {
+                match result {
+                    LevelResult::Holds(_) => {
                         best = best.max(Some(order));
                         pending.retain(|required| !level.implies(*required));
                     }
-                    Cell::Flawed(_) | Cell::Cycle(_) | Cell::Implied => {
+                    LevelResult::Flawed(_) | LevelResult::Cycle(_) | LevelResult::Implied => {
                         pending.retain(|required| !required.implies(level));
                     }
-                    Cell::Unknown(_) => {}
+                    LevelResult::Unknown(_) => {}
                 }
-                self.cells.push((level, cell));
+                self.results.push((level, result));
             }
         }
-        self.cells.sort_by_key(|(level, _)| *level);
+        self.results.sort_by_key(|(level, _)| *level);
     }
 
-    /// Decides `level`. Once some level is violated, read atomicity is decided first: that takes linear time, and
-    /// its violation spares the searches. `early` caches that result for each order.
+    /// Decides `level`. Once some level is violated, read atomic is decided first: that takes
+    /// linear time, and a violation makes the searches unnecessary. `early` caches that result for
+    /// each order.
     fn decide_after_read_atomic(
         &self,
         level: Level,
-        early: &mut [Option<Cell>],
+        early: &mut [Option<LevelResult>],
         budget: &Budget,
-    ) -> Cell {
+    ) -> LevelResult {
         let read_atomic = Level::new(Isolation::ReadAtomic, level.order);
         let early = &mut early[level.order as usize];
         if level == read_atomic
-            && let Some(cell) = early.take().filter(|cell| !matches!(cell, Cell::Unknown(_)))
+            && let Some(result) =
+                early.take().filter(|result| !matches!(result, LevelResult::Unknown(_)))
         {
-            return cell;
+            return result;
         }
         if level.isolation > Isolation::ReadAtomic
-            && self.cells.iter().any(|(_, cell)| cell.is_broken())
-            && early.get_or_insert_with(|| self.decide(read_atomic, budget)).is_broken()
+            && self.results.iter().any(|(_, result)| result.is_violated())
+            && early.get_or_insert_with(|| self.decide(read_atomic, budget)).is_violated()
         {
-            return Cell::Implied;
+            return LevelResult::Implied;
         }
         self.decide(level, budget)
     }
@@ -157,30 +161,30 @@ impl Check<'_> {
         }
     }
 
-    fn decide(&self, level: Level, budget: &Budget) -> Cell {
+    fn decide(&self, level: Level, budget: &Budget) -> LevelResult {
         if level.order == Order::RealTime && !self.history.has_real_time {
-            return Cell::Unknown(Stop::Limit(Limit::NoTimes));
+            return LevelResult::Unknown(Stop::Limit(Limit::NoTimes));
         }
         // Repeatable read has the same graph as serializability.
         if level.isolation == Isolation::RepeatableRead
-            && let Some((_, Cell::Cycle(derived))) = self
-                .cells
+            && let Some((_, LevelResult::Cycle(derived))) = self
+                .results
                 .iter()
                 .find(|(other, _)| *other == Level::new(Isolation::Serializable, level.order))
         {
-            return Cell::Cycle(derived.clone());
+            return LevelResult::Cycle(derived.clone());
         }
         let facts = self.facts(level);
-        // Which writes interleave shows only among those that took effect.
+        // At read uncommitted, only interleaving among committed writes counts as a dirty write.
         let is_dirty = level.isolation == Isolation::ReadUncommitted;
-        let counts = |flaw: &&Flaw| !is_dirty || flaw.kind != Anomaly::DirtyWrite;
-        let mut flaws = self.flaws.iter().filter(counts).chain(&facts.flaws);
-        if let Some(flaw) = flaws.find(|flaw| flaw.kind.breaks() <= level.isolation) {
-            return Cell::Flawed(*flaw);
+        let applies = |flaw: &&Flaw| !is_dirty || flaw.kind != Anomaly::DirtyWrite;
+        let mut flaws = self.flaws.iter().filter(applies).chain(&facts.flaws);
+        if let Some(flaw) = flaws.find(|flaw| flaw.kind.weakest_violated() <= level.isolation) {
+            return LevelResult::Flawed(*flaw);
         }
-        let mut links = Links::new(facts, level, false);
+        let mut links = DependencyGraph::new(facts, level, false);
         if links.lost_update.is_some() {
-            return Cell::Cycle(Vec::new());
+            return LevelResult::Cycle(Vec::new());
         }
         let budget = &budget.for_object(PASSES * facts.size());
         let outcome = if level.isolation > Isolation::Causal {
@@ -199,52 +203,55 @@ impl Check<'_> {
         };
         match outcome {
             Outcome::Holds(events) => {
-                let txn = |node: u32| links.frame.txn(node).map(|node| facts.txns[node as usize]);
-                Cell::Holds(Some(events.into_iter().filter_map(txn).collect()))
+                let txn = |node: u32| links.layout.txn(node).map(|node| facts.txns[node as usize]);
+                LevelResult::Holds(Some(events.into_iter().filter_map(txn).collect()))
             }
-            Outcome::Fails(derived) => Cell::Cycle(derived),
-            Outcome::Unknown(limit) => Cell::Unknown(limit),
+            Outcome::Fails(derived) => LevelResult::Cycle(derived),
+            Outcome::Unknown(limit) => LevelResult::Unknown(limit),
         }
     }
 
-    fn explain(&self, level: Level, cell: &Cell, budget: &Budget) -> Option<Violation> {
-        match cell {
-            Cell::Flawed(flaw) => Some(Violation::of_flaw(self.history, flaw, level.order)),
-            Cell::Cycle(derived) => {
+    fn explain(&self, level: Level, result: &LevelResult, budget: &Budget) -> Option<Violation> {
+        match result {
+            LevelResult::Flawed(flaw) => {
+                Some(Violation::from_flaw(self.history, flaw, level.order))
+            }
+            LevelResult::Cycle(derived) => {
                 let facts = self.facts(level);
-                let mut links = Links::new(facts, level, true);
+                let mut links = DependencyGraph::new(facts, level, true);
                 for (from, to, why) in derived {
                     links.push(*from, *to, *why);
                 }
-                // This repeats inference that finished within the limits, and must not lose its result to them.
+                // This inference already finished within the limits once. Repeat it without limits,
+                // so that its result is not lost.
                 let options = Options { memory: usize::MAX, ..*self.options };
                 weak::infer(facts, &mut links, &options, &Budget::unlimited()).ok()?;
-                Some(Violation::of_cycle(facts, &links, &budget.for_object(facts.size())))
+                Some(Violation::from_cycle(facts, &links, &budget.for_object(facts.size())))
             }
-            Cell::Holds(_) | Cell::Implied | Cell::Unknown(_) => None,
+            LevelResult::Holds(_) | LevelResult::Implied | LevelResult::Unknown(_) => None,
         }
     }
 
     fn report(mut self, budget: &Budget) -> Decided {
-        let broken = || self.cells.iter().filter(|(_, cell)| cell.is_broken());
+        let violated = || self.results.iter().filter(|(_, result)| result.is_violated());
         let is_weakest =
-            |level: Level| !broken().any(|(other, _)| *other != level && level.implies(*other));
+            |level: Level| !violated().any(|(other, _)| *other != level && level.implies(*other));
         let mut weakest = Vec::new();
         let mut violations = Vec::new();
-        for (level, cell) in broken().filter(|(level, _)| is_weakest(*level)) {
-            if let Some(violation) = self.explain(*level, cell, budget) {
+        for (level, result) in violated().filter(|(level, _)| is_weakest(*level)) {
+            if let Some(violation) = self.explain(*level, result, budget) {
                 weakest.push(*level);
                 violations.push(violation);
             }
         }
-        let answer = |level: Level, cell: &Cell| {
-            // What breaks a level breaks all that are stronger, decided or not.
-            match weakest.iter().position(|broken| level.implies(*broken)) {
+        let answer = |level: Level, result: &LevelResult| {
+            // A violation of one level also violates all stronger levels, even undecided ones.
+            match weakest.iter().position(|violated| level.implies(*violated)) {
                 Some(violation) => Answer::Violation(violation),
-                None => match cell {
-                    Cell::Unknown(Stop::Limit(limit)) => Answer::Unknown(*limit),
-                    Cell::Unknown(Stop::Budget(_)) => Answer::Unknown(Limit::NotAsked),
-                    Cell::Holds(_) if self.history.is_ambiguous => {
+                None => match result {
+                    LevelResult::Unknown(Stop::Limit(limit)) => Answer::Unknown(*limit),
+                    LevelResult::Unknown(Stop::Budget(_)) => Answer::Unknown(Limit::NotAsked),
+                    LevelResult::Holds(_) if self.history.is_ambiguous => {
                         Answer::Unknown(Limit::Ambiguous)
                     }
                     _ => Answer::Valid,
@@ -252,18 +259,19 @@ impl Check<'_> {
             }
         };
         let answers =
-            self.cells.iter().map(|(level, cell)| (*level, answer(*level, cell))).collect();
+            self.results.iter().map(|(level, result)| (*level, answer(*level, result))).collect();
         let mut report = Report { answers, violations, witnesses: Vec::new() };
-        let late = self.cells.iter().filter_map(|(level, cell)| match cell {
-            Cell::Unknown(Stop::Budget(resource)) if report.violation(*level).is_none() => {
+        let late = self.results.iter().filter_map(|(level, result)| match result {
+            LevelResult::Unknown(Stop::Budget(resource)) if report.violation(*level).is_none() => {
                 Some((*level, *resource))
             }
             _ => None,
         });
         let late = late.collect();
         let strongest = report.strongest();
-        for (level, cell) in self.cells.drain(..).filter(|(level, _)| strongest.contains(level)) {
-            if let Cell::Holds(Some(order)) = cell {
+        for (level, result) in self.results.drain(..).filter(|(level, _)| strongest.contains(level))
+        {
+            if let LevelResult::Holds(Some(order)) = result {
                 report.witnesses.push(Witness { level, order });
             }
         }

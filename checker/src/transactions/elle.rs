@@ -25,21 +25,21 @@ pub struct ElleLevel {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rule {
-    /// Checked as this isolation, for the reason given.
+    /// Checked as this isolation level, for the reason given.
     As(Isolation, &'static str),
-    /// This isolation, without these anomalies.
+    /// This isolation level, plus the absence of these anomalies.
     Without(Isolation, Proscribed),
     /// A model of single objects, for which Elle proscribes nothing. This isolation and order imply it.
     ImpliedBy(Isolation, Order),
 }
 
-const SAME: &str = "which is the same for these histories";
+const EQUIVALENT: &str = "which is the same for these histories";
 const ONLY_G1: &str = "because Elle detects nothing beyond G1 for it";
 const VIEW: Rule = Rule::Without(Isolation::Causal, Proscribed::GSingle);
 const SESSION: Rule = Rule::ImpliedBy(Isolation::Causal, Order::Session);
 const SEQUENTIAL: Rule = Rule::ImpliedBy(Isolation::Serializable, Order::Session);
 
-/// The names of each model in lower case, the usual one first.
+/// The lower-case names of each model, canonical name first, and the rule for checking it.
 const MODELS: [(&[&str], Rule); 18] = [
     (
         &["cursor-stability", "pl-cs"],
@@ -50,11 +50,11 @@ const MODELS: [(&[&str], Rule); 18] = [
     (&["forward-consistent-view", "pl-fcv"], VIEW),
     (&["parallel-snapshot-isolation"], VIEW),
     (&["update-serializable", "pl-3u"], Rule::Without(Isolation::Causal, Proscribed::GUpdate)),
-    (&["monotonic-atomic-view"], Rule::As(Isolation::ReadCommitted, SAME)),
+    (&["monotonic-atomic-view"], Rule::As(Isolation::ReadCommitted, EQUIVALENT)),
     (&["monotonic-view", "pl-2l"], Rule::As(Isolation::ReadCommitted, ONLY_G1)),
     (&["monotonic-snapshot-read", "pl-msr"], Rule::As(Isolation::ReadCommitted, ONLY_G1)),
-    (&["view-serializable"], Rule::As(Isolation::Serializable, SAME)),
-    (&["1sr"], Rule::As(Isolation::Serializable, SAME)),
+    (&["view-serializable"], Rule::As(Isolation::Serializable, EQUIVALENT)),
+    (&["1sr"], Rule::As(Isolation::Serializable, EQUIVALENT)),
     (&["linearizable"], Rule::ImpliedBy(Isolation::Serializable, Order::RealTime)),
     (&["sequential"], SEQUENTIAL),
     (&["pram"], SEQUENTIAL),
@@ -87,8 +87,9 @@ impl ElleLevel {
         })
     }
 
-    /// Like [`named`](Self::named), but read committed, and the models that Elle does not distinguish from it,
-    /// prohibit only G1, as in Elle. The [`Level`] of that name also keeps reads from going back within a transaction.
+    /// Like [`named`](Self::named), but read committed, and the models that Elle does not
+    /// distinguish from it, prohibit only G1, as in Elle. The [`Level`] of that name also forbids
+    /// non-monotonic reads within a transaction.
     pub fn by_anomalies(name: &str) -> Option<Self> {
         let rule = Rule::Without(Isolation::ReadUncommitted, Proscribed::G1);
         let lower = name.to_ascii_lowercase();
@@ -101,7 +102,7 @@ impl ElleLevel {
         }))
     }
 
-    /// Returns the usual name of every model.
+    /// Returns the canonical name of every model.
     pub fn names() -> impl Iterator<Item = &'static str> {
         MODELS.into_iter().map(|(names, _)| names[0])
     }
@@ -119,7 +120,7 @@ impl ElleLevel {
         Some(ElleLevel { order, ..Self::named(name)? })
     }
 
-    /// Returns the level whose answer [`decide`](Self::decide) needs.
+    /// Returns the level whose result [`decide`](Self::decide) needs.
     pub(crate) fn basis(self) -> Level {
         match self.rule {
             Rule::As(isolation, _) | Rule::Without(isolation, _) => {
@@ -129,7 +130,7 @@ impl ElleLevel {
         }
     }
 
-    /// Whether a witness of the [basis](Self::basis) proves this model.
+    /// Returns whether a witness for the [basis](Self::basis) also proves this model.
     pub(crate) fn has_witness(self) -> bool {
         !matches!(self.rule, Rule::Without(..))
     }

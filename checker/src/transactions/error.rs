@@ -1,79 +1,82 @@
-//! Why a recording is no history of transactions.
+//! Errors from reading a history of transactions.
 
 use crate::history::{LoadError, Place, Value};
 
-/// Why there is no history of transactions in a file.
+/// An error from reading transactions from a file.
 #[derive(Debug, thiserror::Error)]
 pub enum TransactionsError {
-    /// It cannot be read, or its events make no history.
+    /// The file cannot be read, or its events do not form a valid history.
     #[error(transparent)]
     Load(#[from] LoadError),
-    /// Its events are no transactions that can be judged.
+    /// The events are not transactions that can be checked.
     #[error("{file}: {refusal}")]
     Refused {
-        /// The file's name, as it was given.
+        /// The file name, as given by the caller.
         file: String,
-        /// What is wrong; part of this error's own message, so no source of it.
+        /// The problem. It is included in this error's message, so it is not also its `source`.
         refusal: Refusal,
     },
 }
 
-/// Why operations are no transactions that can be judged.
+/// The reason why operations cannot be checked as transactions.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// There is no transaction at all.
-    #[error("there is no transaction in it; was anything recorded?")]
+    /// The history contains no transactions.
+    #[error("the history contains no transactions; was anything recorded?")]
     Empty,
-    /// An operation that is something else.
+    /// An operation is not a transaction.
     #[error(
-        "{place}: {value} is no transaction; one is a list of operations such as [\"r\", \"x\", null], \
-         [\"w\", \"x\", 1] or [\"append\", \"x\", 1]"
+        "{place}: {value} is not a transaction; expected a list of operations such as \
+         [\"r\", \"x\", null], [\"w\", \"x\", 1] or [\"append\", \"x\", 1]"
     )]
     NotATransaction {
-        /// Where it was invoked or completed.
+        /// The location of the invocation or completion.
         place: Place,
-        /// Its value.
+        /// The value of the operation.
         value: Value,
     },
-    /// An answer that does not repeat what was asked.
+    /// A completion does not repeat the operations of its invocation.
     #[error(
-        "line {line}: the completion has other operations than the invocation on line {since}; it \
-         must repeat all of them, with the values that were read filled in"
+        "line {line}: the operations of the completion differ from those of the invocation on line \
+         {since}; it must repeat all of them, with the values that were read filled in"
     )]
     OtherShape {
-        /// The completion.
+        /// The line of the completion.
         line: u32,
-        /// The invocation.
+        /// The line of the invocation.
         since: u32,
     },
-    /// One value written twice.
+    /// The same value is written to a key twice.
     #[error(
         "line {line}: {value} is written to key {key} a second time (first on line {since}), so a \
-         read of it does not tell which write it saw; write each value once"
+         read of it cannot be matched to one write; write each value once"
     )]
     WrittenTwice {
-        /// The later transaction.
+        /// The line of the later transaction.
         line: u32,
-        /// The earlier one.
+        /// The line of the earlier transaction.
         since: u32,
         /// The key.
         key: Value,
         /// The value.
         value: Value,
     },
-    /// A predicate whose meaning is not known.
-    #[error("line {line}: the predicate is none of true, [\"=\", value] and [\"mod\", by, rest]")]
+    /// A read uses an unsupported predicate.
+    #[error(
+        "line {line}: unsupported predicate; expected true, [\"=\", value] or \
+         [\"mod\", divisor, remainder]"
+    )]
     UnknownPredicate {
-        /// The line.
+        /// The line of the transaction.
         line: u32,
     },
     /// A line that is not in the notation `r(key,value,session,transaction)`.
     #[error("line {line}: expected r(key,value,session,transaction) or w(…), found {found:?}")]
     NotText {
-        /// The line.
+        /// The line number.
         line: u32,
-        /// What is there.
+        /// The content of the line.
         found: String,
     },
 }

@@ -1,12 +1,14 @@
-//! What a history says for certain: which version each read saw, and which versions follow which.
+//! The facts that a history establishes directly: the version that each read returned, and the
+//! known part of the version order.
 //!
-//! A version is what one transaction leaves in a key. The longest read of a list tells the order of
-//! its versions; of a register only the first is known, the initial one, unless the store told all versions.
+//! A version is the final value that one transaction writes to a key. For a list, the longest read
+//! gives the version order. For a register, only the initial version's position is known, unless
+//! the store reported version numbers for all writes.
 
 use rustc_hash::FxHashMap;
 
 use super::Anomaly;
-use super::history::{Act, Datum, History, Op};
+use super::history::{Datum, History, Op, OpKind};
 use super::table::Table;
 use super::versions;
 use super::written::Write;
@@ -14,49 +16,50 @@ use crate::history::Outcome;
 
 pub(super) const NONE: u32 = u32::MAX;
 
-/// Something wrong that shows without any graph.
+/// An anomaly that is detected without building a dependency graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Flaw {
     pub(super) kind: Anomaly,
-    /// The transaction that read it, or whose writes were torn apart.
+    /// The transaction that performed the read, or whose writes were interleaved.
     pub(super) txn: u32,
-    /// The one that wrote it, or [`NONE`].
+    /// The other transaction involved, usually the writer, or [`NONE`].
     pub(super) other: u32,
     pub(super) key: u32,
     pub(super) datum: Datum,
-    /// Whether the datum is what one list lacks and another has.
+    /// Whether `datum` is an element that one list lacks and another contains.
     pub(super) is_missing: bool,
 }
 
-/// Reads and versions, by number: transactions that took effect are nodes, from 0.
+/// Indexed reads and versions. The transactions that took effect are the nodes, numbered from 0.
 #[derive(Debug)]
 pub(super) struct Facts<'a> {
     pub(super) history: &'a History,
     /// The transaction of each node.
     pub(super) txns: Vec<u32>,
-    /// The first version of each key, the initial one; those of key `k` end where `k + 1` begins.
+    /// The initial version of each key. Key `k` has the versions `first[k]..first[k + 1]`.
     pub(super) first: Vec<u32>,
-    /// How many versions of each key are in a known order, which is that of their numbers.
+    /// For each key, the number of leading versions whose order is known. They are numbered in that
+    /// order.
     pub(super) known: Vec<u32>,
     /// The key of each version.
     pub(super) key: Vec<u32>,
-    /// The node that wrote each version; [`NONE`] for initial ones.
+    /// The node that wrote each version; [`NONE`] for initial versions.
     pub(super) writer: Vec<u32>,
-    /// What each node read of others, in its order.
+    /// The versions that each node read externally (not its own writes), in program order.
     pub(super) reads: Table<u32>,
-    /// What each node wrote.
+    /// The versions that each node wrote.
     pub(super) writes: Table<u32>,
     /// The nodes that read each version.
     pub(super) readers: Table<u32>,
-    /// All reads of those that came back to a version after reading others.
+    /// The full read sequence of each node that read the same version more than once.
     pub(super) repeated: FxHashMap<u32, Vec<u32>>,
-    /// What is wrong already.
+    /// The anomalies found while collecting the facts.
     pub(super) flaws: Vec<Flaw>,
 }
 
-/// A read of what another transaction wrote, or of the initial state.
+/// An external read: of another transaction's write, or of the initial state.
 #[derive(Clone, Copy)]
-struct Seen {
+struct ExternalRead {
     txn: u32,
     key: u32,
     /// Position among the writes to the key, or [`NONE`] for the initial state.
@@ -64,31 +67,31 @@ struct Seen {
 }
 
 impl<'a> Facts<'a> {
-    /// Finds the facts of a history.
+    /// Collects the facts of `history`.
     ///
-    /// Only writes of committed transactions count when `is_dirty`, and no read: what is left when
-    /// aborted or half-done transactions were seen.
+    /// If `is_dirty`, only the writes of committed transactions count, and reads are ignored. This
+    /// is for read uncommitted, where reads may observe aborted or unfinished transactions.
     pub(super) fn new(history: &'a History, is_dirty: bool) -> Self {
-        let mut finder = Finder {
+        let mut builder = FactsBuilder {
             history,
             is_dirty,
-            placed: Vec::new(),
+            ordered_writes: Vec::new(),
             flaws: Vec::new(),
             seen: Vec::new(),
             repeated: Vec::new(),
             observed: vec![false; history.txns.len()],
         };
-        finder.lists();
+        builder.resolve_lists();
         if !is_dirty {
-            finder.reads();
+            builder.resolve_reads();
         }
-        let mut facts = finder.finish();
-        facts.future_reads();
+        let mut facts = builder.finish();
+        facts.find_future_reads();
         facts
     }
 
-    /// Lists in which a transaction saw its own appends before it made them.
-    fn future_reads(&mut self) {
+    /// Detects list reads that contain appends which the same transaction made only later.
+    fn find_future_reads(&mut self) {
         let mut own = vec![(NONE, NONE); self.known.len()];
         for txn in 0..self.nodes() as u32 {
             for version in self.writes.row(txn) {
@@ -106,22 +109,22 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Whether the order of all versions that were read is known.
-    pub(super) fn shows_order(&self) -> bool {
+    /// Returns whether every version that was read has a known position in the version order.
+    pub(super) fn has_known_order(&self) -> bool {
         (0..self.keys()).all(|key| {
             let unordered = self.versions(key).skip(self.known[key as usize] as usize);
             unordered.into_iter().all(|version| self.readers.row(version).is_empty())
         })
     }
 
-    /// The facts about some nodes alone, where the order of all versions that were read is known: a
-    /// read of a version that is left out becomes one of the last before it.
-    pub(super) fn of_some(&self, nodes: &[u32]) -> Self {
+    /// Returns the facts restricted to `nodes`. A read of an omitted version becomes a read of the
+    /// latest remaining version before it. Requires [`has_known_order`](Self::has_known_order).
+    pub(super) fn restricted_to(&self, nodes: &[u32]) -> Self {
         let mut position = vec![NONE; self.nodes()];
         for (new, old) in (0..).zip(nodes) {
             position[*old as usize] = new;
         }
-        let mut some = Facts {
+        let mut subset = Facts {
             history: self.history,
             txns: nodes.iter().map(|node| self.txns[*node as usize]).collect(),
             first: Vec::new(),
@@ -136,31 +139,31 @@ impl<'a> Facts<'a> {
         };
         let mut reads = Vec::new();
         for key in 0..self.keys() {
-            let first = some.key.len() as u32;
-            some.first.push(first);
+            let first = subset.key.len() as u32;
+            subset.first.push(first);
             let known_end = self.first[key as usize] + self.known[key as usize];
             let mut known = 0;
             for version in self.versions(key) {
                 let writer = self.writer[version as usize];
                 let writer = if writer == NONE { NONE } else { position[writer as usize] };
                 if version == self.first[key as usize] || writer != NONE {
-                    some.key.push(key);
-                    some.writer.push(writer);
+                    subset.key.push(key);
+                    subset.writer.push(writer);
                     known += u32::from(version < known_end);
                 }
-                let last = some.key.len() as u32 - 1;
+                let last = subset.key.len() as u32 - 1;
                 let readers = self.readers.row(version).iter().map(|node| position[*node as usize]);
                 reads.extend(readers.filter(|node| *node != NONE).map(|node| (node, last)));
             }
-            some.known.push(known);
+            subset.known.push(known);
         }
-        some.first.push(some.key.len() as u32);
-        let written = (0..).zip(&some.writer).filter(|(_, node)| **node != NONE);
-        some.writes = Table::new(nodes.len(), written.map(|(version, node)| (*node, version)));
-        some.readers =
-            Table::new(some.key.len(), reads.iter().map(|(node, version)| (*version, *node)));
-        some.reads = Table::new(nodes.len(), reads.into_iter());
-        some
+        subset.first.push(subset.key.len() as u32);
+        let written = (0..).zip(&subset.writer).filter(|(_, node)| **node != NONE);
+        subset.writes = Table::new(nodes.len(), written.map(|(version, node)| (*node, version)));
+        subset.readers =
+            Table::new(subset.key.len(), reads.iter().map(|(node, version)| (*version, *node)));
+        subset.reads = Table::new(nodes.len(), reads.into_iter());
+        subset
     }
 
     pub(super) fn nodes(&self) -> usize {
@@ -175,24 +178,26 @@ impl<'a> Facts<'a> {
         self.known.len() as u32
     }
 
-    /// What a node read of others, in its order and with repetitions.
+    /// Returns the external reads of `node` in program order, including repeated reads.
     pub(super) fn sequence(&self, node: u32) -> &[u32] {
         self.repeated.get(&node).map_or_else(|| self.reads.row(node), Vec::as_slice)
     }
 
-    /// Whether two versions of one key are known to follow each other in this order.
+    /// Returns whether `earlier` is known to precede `later`. Both must be versions of the same
+    /// key.
     pub(super) fn precedes(&self, earlier: u32, later: u32) -> bool {
         let key = self.key[earlier as usize];
         let known_end = self.first[key as usize] + self.known[key as usize];
         earlier < later && earlier < known_end
     }
 
-    /// When a node was called.
+    /// Returns the invocation rank of `node`.
     pub(super) fn call(&self, node: u32) -> u32 {
         self.history.txns[self.txns[node as usize] as usize].call
     }
 
-    /// When a node returned; [`NEVER`] if it may not have.
+    /// Returns the completion rank of `node`, or [`NEVER`](super::history::NEVER) if it is
+    /// indeterminate.
     pub(super) fn ret(&self, node: u32) -> u32 {
         self.history.txns[self.txns[node as usize] as usize].ret
     }
@@ -207,21 +212,21 @@ impl<'a> Facts<'a> {
     }
 }
 
-struct Finder<'a> {
+struct FactsBuilder<'a> {
     history: &'a History,
     is_dirty: bool,
-    /// For each key, the elements of its longest read: positions among the writes to the key.
-    placed: Vec<Vec<u32>>,
+    /// For each key, the elements of its longest read, as positions among the writes to the key.
+    ordered_writes: Vec<Vec<u32>>,
     flaws: Vec<Flaw>,
-    seen: Vec<Seen>,
-    /// The whole sequences of transactions that came back to a version.
-    repeated: Vec<Vec<Seen>>,
-    /// Whether some read tells that a transaction took effect.
+    seen: Vec<ExternalRead>,
+    /// The full read sequences of transactions that read the same version more than once.
+    repeated: Vec<Vec<ExternalRead>>,
+    /// For each transaction, whether some read observed one of its writes.
     observed: Vec<bool>,
 }
 
-impl<'a> Finder<'a> {
-    /// Whether there is no flaw of this kind yet; one of each is enough.
+impl<'a> FactsBuilder<'a> {
+    /// Returns whether no flaw of this kind has been recorded yet. One of each kind is enough.
     fn is_new(&self, kind: Anomaly) -> bool {
         self.flaws.iter().all(|flaw| flaw.kind != kind)
     }
@@ -232,7 +237,7 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// A flaw of the longest read of a key, at one of its elements.
+    /// Records a flaw at position `length` of the longest read of `key`.
     fn list_flaw(&mut self, kind: Anomaly, other: u32, key: u32, length: usize, datum: Datum) {
         if self.is_new(kind) {
             let reader = self.reader(key, length);
@@ -244,19 +249,21 @@ impl<'a> Finder<'a> {
         self.history.written.of_key(key)[write as usize].txn
     }
 
-    /// The first transaction that read a list of a key with more than so many elements.
+    /// Returns the first transaction that read more than `length` elements of the list `key`.
     fn reader(&self, key: u32, length: usize) -> u32 {
-        let saw = |op: &Op| op.key == key && op.act == Act::ReadList && op.datum as usize > length;
+        let saw =
+            |op: &Op| op.key == key && op.kind == OpKind::ReadList && op.datum as usize > length;
         let txns = 0..self.history.txns.len() as u32;
         txns.into_iter().find(|txn| self.history.ops_of(*txn).iter().any(saw)).unwrap_or(0)
     }
 
-    /// Looks up the elements of the longest reads.
-    fn lists(&mut self) {
+    /// Resolves the elements of each key's longest read to their writes, and checks the other list
+    /// reads.
+    fn resolve_lists(&mut self) {
         let history = self.history;
         for key in 0..history.keys.len() as u32 {
             let elements = &history.lists[key as usize].elements;
-            let mut placed = Vec::with_capacity(elements.len());
+            let mut ordered_writes = Vec::with_capacity(elements.len());
             let writes = history.written.of_key(key);
             for (length, datum) in elements.iter().enumerate() {
                 let Some(position) = history.written.find(key, *datum) else {
@@ -273,41 +280,41 @@ impl<'a> Finder<'a> {
                 let is_certain = history.txns[write.txn as usize].outcome == Outcome::Ok;
                 if !self.is_dirty || is_certain {
                     self.observed[write.txn as usize] = true;
-                    placed.push(position);
+                    ordered_writes.push(position);
                 }
             }
-            let mut sorted = placed.clone();
+            let mut sorted = ordered_writes.clone();
             sorted.sort_unstable();
             if let Some(twice) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
                 let write = writes[twice[0] as usize];
                 let (length, datum) = (elements.len() - 1, write.datum);
                 self.list_flaw(Anomaly::DuplicateElement, write.txn, key, length, datum);
-                placed.clear();
+                ordered_writes.clear();
             }
-            if placed.is_empty() {
-                placed = versions::order(history, key).unwrap_or_default();
+            if ordered_writes.is_empty() {
+                ordered_writes = versions::order(history, key).unwrap_or_default();
             }
-            self.placed.push(placed);
+            self.ordered_writes.push(ordered_writes);
         }
         for txn in 0..history.txns.len() as u32 {
-            let is_odd = |op: &&Op| op.act == Act::ReadOdd;
-            for op in history.ops_of(txn).iter().filter(is_odd) {
-                self.odd_list(txn, *op);
+            let is_divergent = |op: &&Op| op.kind == OpKind::ReadDivergent;
+            for op in history.ops_of(txn).iter().filter(is_divergent) {
+                self.check_divergent_list(txn, *op);
             }
         }
     }
 
-    /// Judges a list that is no beginning of the longest.
-    fn odd_list(&mut self, txn: u32, op: Op) {
+    /// Classifies a list read that is not a prefix of the longest read, or lacks its own appends.
+    fn check_divergent_list(&mut self, txn: u32, op: Op) {
         let history = self.history;
-        let elements = &history.odd[op.datum as usize];
+        let elements = &history.divergent_lists[op.datum as usize];
         if self.is_dirty {
-            // It is unknown which of the two orders lasted.
-            self.placed[op.key as usize].clear();
+            // Either of the two orders may be the real one, so assume neither.
+            self.ordered_writes[op.key as usize].clear();
         }
         let before = history.ops_of(txn).iter().take_while(|other| **other != op);
         let own: Vec<Datum> = before
-            .filter(|other| other.key == op.key && other.act == Act::Append)
+            .filter(|other| other.key == op.key && other.kind == OpKind::Append)
             .map(|append| append.datum)
             .collect();
         let writes = history.written.of_key(op.key);
@@ -327,13 +334,14 @@ impl<'a> Finder<'a> {
             return self.flaw(Anomaly::Internal, txn, NONE, op.key, own[0]);
         }
         if self.is_new(Anomaly::IncompatibleOrder) && self.is_new(Anomaly::LostAppend) {
-            self.other_order(txn, op.key, elements);
+            self.record_divergence(txn, op.key, elements);
         }
     }
 
-    /// Names what is wrong between a list and the longest of the same key, where they part: an element that one of
-    /// them lacks, with who appended it, or else two readers that saw them in different orders.
-    fn other_order(&mut self, txn: u32, key: u32, elements: &[Datum]) {
+    /// Records a flaw at the first position where `elements` differs from the longest read of
+    /// `key`: either an element that one list lacks, with its writer, or two readers that saw
+    /// different orders.
+    fn record_divergence(&mut self, txn: u32, key: u32, elements: &[Datum]) {
         let history = self.history;
         let longest = &history.lists[key as usize].elements;
         let place = longest.iter().zip(elements).take_while(|(one, other)| one == other).count();
@@ -344,7 +352,8 @@ impl<'a> Finder<'a> {
             Some((reader, self.writer(key, write), *missing))
         };
         let lacking = [lacks(txn, elements, longest), lacks(longer, longest, elements)];
-        // What had been appended before the read began is missing; the other list may just be older.
+        // An element is only missing if it was appended before the read was invoked. Otherwise the
+        // list may just be older.
         let is_missing = |(reader, writer, _): &(u32, u32, Datum)| {
             history.txns[*writer as usize].ret < history.txns[*reader as usize].call
         };
@@ -356,24 +365,25 @@ impl<'a> Finder<'a> {
         let lost = lacking.clone().find(is_lost);
         let kind = if lost.is_some() { Anomaly::LostAppend } else { Anomaly::IncompatibleOrder };
         let missing = lost.or_else(|| lacking.clone().find(is_missing)).or_else(|| lacking.next());
-        // Both lists have the element, the longest at a later place.
+        // Both lists contain the element, and the longest has it at a later position.
         let element = elements.get(place).copied().unwrap_or_default();
         let later = longest.iter().position(|other| *other == element).unwrap_or(place);
-        let placed = (txn, self.reader(key, later), element);
+        let ordered_writes = (txn, self.reader(key, later), element);
         let is_missing = missing.is_some();
-        let (txn, other, datum) = missing.unwrap_or(placed);
+        let (txn, other, datum) = missing.unwrap_or(ordered_writes);
         self.flaws.push(Flaw { kind, txn, other, key, datum, is_missing });
     }
 
-    /// Whether a transaction that began after this one had returned read a list with an element.
+    /// Returns whether a transaction invoked after `txn` completed read a list that contains
+    /// `element`.
     fn is_seen_after(&self, txn: u32, key: u32, element: Datum) -> bool {
         let history = self.history;
         let end = history.txns[txn as usize].ret;
         let longest = &history.lists[key as usize].elements;
         let place = longest.iter().position(|other| *other == element);
-        let has = |op: &Op| match op.act {
-            Act::ReadList => place.is_some_and(|place| op.datum as usize > place),
-            Act::ReadOdd => history.odd[op.datum as usize].contains(&element),
+        let has = |op: &Op| match op.kind {
+            OpKind::ReadList => place.is_some_and(|place| op.datum as usize > place),
+            OpKind::ReadDivergent => history.divergent_lists[op.datum as usize].contains(&element),
             _ => false,
         };
         let is_later = |txn: &u32| {
@@ -384,41 +394,41 @@ impl<'a> Finder<'a> {
         later.into_iter().any(|txn| history.ops_of(txn).iter().any(|op| op.key == key && has(op)))
     }
 
-    /// Looks up what committed transactions read.
-    fn reads(&mut self) {
+    /// Resolves the reads of committed transactions to their writes.
+    fn resolve_reads(&mut self) {
         let history = self.history;
         let keys = history.keys.len();
-        // The last write of the current transaction to each key, and its last read of others.
+        // For each key, the current transaction's last write and last external read.
         let mut own = vec![(NONE, 0); keys];
         let mut last = vec![(NONE, 0); keys];
         for txn in 0..history.txns.len() as u32 {
             if history.txns[txn as usize].outcome != Outcome::Ok {
                 continue;
             }
-            let (mut sequence, mut comes_back) = (Vec::new(), false);
+            let (mut sequence, mut has_repeated_read) = (Vec::new(), false);
             for op in history.ops_of(txn) {
                 let key = op.key as usize;
                 let written = Some(own[key]).filter(|own| own.0 == txn).map(|own| own.1);
-                let write = match op.act {
-                    Act::Write | Act::Append | Act::Add => {
+                let write = match op.kind {
+                    OpKind::Write | OpKind::Append | OpKind::Add => {
                         own[key] = (txn, op.datum);
                         continue;
                     }
-                    Act::ReadUnknown | Act::ReadMatching | Act::ReadOdd => continue,
-                    Act::Read | Act::ReadInitial if written.is_some() => {
+                    OpKind::ReadUnknown | OpKind::ReadPredicate | OpKind::ReadDivergent => continue,
+                    OpKind::Read | OpKind::ReadInitial if written.is_some() => {
                         let datum = written.unwrap_or_default();
-                        if op.act == Act::ReadInitial || datum != op.datum {
+                        if op.kind == OpKind::ReadInitial || datum != op.datum {
                             self.flaw(Anomaly::Internal, txn, NONE, op.key, datum);
                         }
                         continue;
                     }
-                    Act::ReadInitial => NONE,
-                    Act::ReadList if op.datum == 0 => NONE,
-                    Act::ReadList => match self.placed[key].get(op.datum as usize - 1) {
+                    OpKind::ReadInitial => NONE,
+                    OpKind::ReadList if op.datum == 0 => NONE,
+                    OpKind::ReadList => match self.ordered_writes[key].get(op.datum as usize - 1) {
                         Some(write) => *write,
                         None => continue,
                     },
-                    Act::Read => match history.written.find(op.key, op.datum) {
+                    OpKind::Read => match history.written.find(op.key, op.datum) {
                         Some(write) => write,
                         None => {
                             self.flaw(Anomaly::ThinAirRead, txn, NONE, op.key, op.datum);
@@ -426,13 +436,13 @@ impl<'a> Finder<'a> {
                         }
                     },
                 };
-                if write != NONE && !self.is_clean(txn, op.key, write) {
+                if write != NONE && !self.check_read(txn, op.key, write) {
                     continue;
                 }
-                let seen = Seen { txn, key: op.key, write };
+                let seen = ExternalRead { txn, key: op.key, write };
                 sequence.push(seen);
                 if last[key] == (txn, write) {
-                    comes_back = true;
+                    has_repeated_read = true;
                     continue;
                 }
                 if last[key].0 == txn {
@@ -443,14 +453,15 @@ impl<'a> Finder<'a> {
                 last[key] = (txn, write);
                 self.seen.push(seen);
             }
-            if comes_back {
+            if has_repeated_read {
                 self.repeated.push(sequence);
             }
         }
     }
 
-    /// Whether a read saw what a transaction left when it took effect.
-    fn is_clean(&mut self, txn: u32, key: u32, position: u32) -> bool {
+    /// Returns whether a read observed the final write of another transaction that did not abort.
+    /// Records a flaw if not.
+    fn check_read(&mut self, txn: u32, key: u32, position: u32) -> bool {
         let write: Write = self.history.written.of_key(key)[position as usize];
         self.observed[write.txn as usize] = true;
         let kind = if write.txn == txn {
@@ -466,7 +477,7 @@ impl<'a> Finder<'a> {
         false
     }
 
-    /// Numbers nodes and versions.
+    /// Numbers the nodes and versions, and builds the tables.
     fn finish(mut self) -> Facts<'a> {
         let history = self.history;
         let took_effect = |txn: u32| match history.txns[txn as usize].outcome {
@@ -480,24 +491,24 @@ impl<'a> Finder<'a> {
         for (id, txn) in txns.iter().enumerate() {
             node[*txn as usize] = id as u32;
         }
-        let mut versions = Versions::new(history, node);
+        let mut versions = VersionsBuilder::new(history, node);
         for key in 0..history.keys.len() as u32 {
-            versions.add_key(key, &self.placed[key as usize], &mut self.flaws);
+            versions.add_key(key, &self.ordered_writes[key as usize], &mut self.flaws);
         }
         versions.first.push(versions.key.len() as u32);
-        let Versions { node, first, known, key, writer, of_write, .. } = versions;
-        let pair = |seen: &Seen| {
+        let VersionsBuilder { node, first, known, key, writer, of_write, .. } = versions;
+        let pair = |seen: &ExternalRead| {
             let version = match seen.write {
                 NONE => first[seen.key as usize],
                 write => of_write[(history.written.start(seen.key) + write) as usize],
             };
             (node[seen.txn as usize], version)
         };
-        let sequence = |seen: &Vec<Seen>| {
+        let sequence = |seen: &Vec<ExternalRead>| {
             (node[seen[0].txn as usize], seen.iter().map(|seen| pair(seen).1).collect())
         };
         let repeated = self.repeated.iter().map(sequence).collect();
-        // A torn transaction has no version that could have been read.
+        // Skip reads without a version, which occur when a transaction's writes are interleaved.
         let seen = self.seen.iter().map(pair).filter(|(_, version)| *version != NONE);
         let written = (0..).zip(&writer).filter(|(_, node)| **node != NONE);
         Facts {
@@ -516,23 +527,23 @@ impl<'a> Finder<'a> {
     }
 }
 
-/// Versions under construction.
-struct Versions<'a> {
+/// Builder for the version tables of [`Facts`].
+struct VersionsBuilder<'a> {
     history: &'a History,
     node: Vec<u32>,
     first: Vec<u32>,
     known: Vec<u32>,
     key: Vec<u32>,
     writer: Vec<u32>,
-    /// The version that each write made, by its position among all writes.
+    /// The version that each write belongs to, indexed by the write's position among all writes.
     of_write: Vec<u32>,
-    /// For each node the last key in which it has a version.
+    /// For each node, the last key for which it has a version.
     has_version: Vec<u32>,
 }
 
-impl<'a> Versions<'a> {
+impl<'a> VersionsBuilder<'a> {
     fn new(history: &'a History, node: Vec<u32>) -> Self {
-        Versions {
+        VersionsBuilder {
             history,
             first: Vec::with_capacity(history.keys.len() + 1),
             known: Vec::with_capacity(history.keys.len()),
@@ -552,30 +563,30 @@ impl<'a> Versions<'a> {
         }
     }
 
-    /// The versions of a key: the initial one, those in the order of a list, all others.
-    fn add_key(&mut self, key: u32, placed: &[u32], flaws: &mut Vec<Flaw>) {
+    /// Adds the versions of `key`: the initial one, then those whose order is known, then the rest.
+    fn add_key(&mut self, key: u32, ordered_writes: &[u32], flaws: &mut Vec<Flaw>) {
         let first = self.key.len() as u32;
         self.first.push(first);
         self.add(key, NONE);
         let writes = self.history.written.of_key(key);
         let start = self.history.written.start(key);
         let mut before: Option<&Write> = None;
-        for position in placed {
+        for position in ordered_writes {
             let write = &writes[*position as usize];
             if self.node[write.txn as usize] == NONE {
                 continue;
             }
             let continues = before.filter(|before| before.txn == write.txn);
-            let is_torn = match (continues, before) {
-                (Some(before), _) => write.turn() != before.turn() + 1,
+            let is_interleaved = match (continues, before) {
+                (Some(before), _) => write.ordinal() != before.ordinal() + 1,
                 (None, Some(before)) => {
                     !before.is_last()
-                        || write.turn() != 0
+                        || write.ordinal() != 0
                         || self.has_version[write.txn as usize] == key
                 }
-                (None, None) => write.turn() != 0,
+                (None, None) => write.ordinal() != 0,
             };
-            if is_torn {
+            if is_interleaved {
                 let other = before.map_or(NONE, |before| before.txn);
                 let datum = write.datum;
                 let kind = Anomaly::DirtyWrite;

@@ -1,25 +1,25 @@
-//! Order and cycles in a directed graph.
+//! Topological sorting, shortest cycles and components of a directed graph.
 
 use std::collections::VecDeque;
 
 use super::table::Table;
 
-/// All nodes in an order that follows the edges; those on cycles, and behind them, are missing.
+/// Returns the nodes in topological order. Nodes on a cycle, or reachable from one, are omitted.
 pub(super) fn sort(out: &Table<u32>, nodes: u32) -> Vec<u32> {
-    let mut open = vec![0u32; nodes as usize];
+    let mut in_degree = vec![0u32; nodes as usize];
     for node in 0..nodes {
         for next in out.row(node) {
-            open[*next as usize] += 1;
+            in_degree[*next as usize] += 1;
         }
     }
     let mut order: Vec<u32> = Vec::with_capacity(nodes as usize);
-    order.extend((0..nodes).filter(|node| open[*node as usize] == 0));
+    order.extend((0..nodes).filter(|node| in_degree[*node as usize] == 0));
     let mut done = 0;
     while let Some(node) = order.get(done).copied() {
         done += 1;
         for next in out.row(node) {
-            open[*next as usize] -= 1;
-            if open[*next as usize] == 0 {
+            in_degree[*next as usize] -= 1;
+            if in_degree[*next as usize] == 0 {
                 order.push(*next);
             }
         }
@@ -27,14 +27,14 @@ pub(super) fn sort(out: &Table<u32>, nodes: u32) -> Vec<u32> {
     order
 }
 
-/// Returns all nodes of an acyclic graph in topological order: those of `preferred` in turn, each directly after
-/// the predecessors that are still missing.
-pub(super) fn sort_like(
+/// Returns all nodes of an acyclic graph in topological order, staying close to `preferred`: each
+/// node of `preferred` is emitted in turn, directly after any of its predecessors not yet emitted.
+pub(super) fn sort_near(
     edges: impl Iterator<Item = (u32, u32)> + Clone,
     nodes: u32,
     preferred: &[u32],
 ) -> Vec<u32> {
-    let into: Table<u32> = Table::new(nodes as usize, edges.map(|(from, to)| (to, from)));
+    let predecessors: Table<u32> = Table::new(nodes as usize, edges.map(|(from, to)| (to, from)));
     let mut is_visited = vec![false; nodes as usize];
     let mut order = Vec::with_capacity(nodes as usize);
     let mut path: Vec<(u32, usize)> = Vec::new();
@@ -43,7 +43,7 @@ pub(super) fn sort_like(
             path.push((root, 0));
         }
         while let Some((node, position)) = path.pop() {
-            let Some(before) = into.row(node).get(position).copied() else {
+            let Some(before) = predecessors.row(node).get(position).copied() else {
                 order.push(node);
                 continue;
             };
@@ -56,8 +56,9 @@ pub(super) fn sort_like(
     order
 }
 
-/// A cycle with the least sum of `weight`s, each 0 or 1, as positions of edges; none if there is no
-/// cycle. The best cycle so far is returned once `is_enough` accepts the number of edges followed and its weight.
+/// Returns the edge indexes of a cycle with minimum total `weight` (0 or 1 per edge), or an empty
+/// list if the graph is acyclic. Stops early with the best cycle so far when `is_enough`, called
+/// with the number of edges followed and that cycle's weight, returns true.
 pub(super) fn shortest_cycle(
     edges: &[(u32, u32)],
     nodes: u32,
@@ -74,7 +75,8 @@ pub(super) fn shortest_cycle(
     let out: Table<(u32, u32)> =
         Table::new(nodes as usize, inside.map(|(id, (from, to))| (*from, (*to, *id))));
     let mut best: (usize, Vec<u32>) = (usize::MAX, Vec::new());
-    // By node: the start whose search came here, the distance, and the edge.
+    // For each node: the start node of the search that reached it, its distance, and the incoming
+    // edge.
     let mut reached = vec![(u32::MAX, usize::MAX, 0u32); nodes as usize];
     let mut queue = VecDeque::new();
     let mut steps = 0;
@@ -83,8 +85,8 @@ pub(super) fn shortest_cycle(
         queue.push_back((start, 0));
         let mut closing = None;
         'search: while let Some((node, distance)) = queue.pop_front() {
-            let (by, known, _) = reached[node as usize];
-            if node != start && by == start && known < distance {
+            let (by, best_distance, _) = reached[node as usize];
+            if node != start && by == start && best_distance < distance {
                 continue;
             }
             for (next, edge) in out.row(node) {
@@ -95,17 +97,17 @@ pub(super) fn shortest_cycle(
                     continue;
                 }
                 if *next == start {
-                    if closing.is_none_or(|(known, _)| distance < known) {
+                    if closing.is_none_or(|(best_distance, _)| distance < best_distance) {
                         closing = Some((distance, *edge));
                     }
-                    // Nothing shorter follows, but for edges without weight.
+                    // No shorter cycle can follow, except through zero-weight edges.
                     if weight == 0 {
                         break 'search;
                     }
                     continue;
                 }
-                let (by, known, _) = reached[*next as usize];
-                if by == start && known <= distance {
+                let (by, best_distance, _) = reached[*next as usize];
+                if by == start && best_distance <= distance {
                     continue;
                 }
                 reached[*next as usize] = (start, distance, *edge);
@@ -115,7 +117,7 @@ pub(super) fn shortest_cycle(
                     queue.push_back((*next, distance));
                 }
             }
-            if closing.is_some_and(|(known, _)| known <= distance) {
+            if closing.is_some_and(|(best_distance, _)| best_distance <= distance) {
                 break;
             }
         }
@@ -135,7 +137,7 @@ pub(super) fn shortest_cycle(
     best.1
 }
 
-/// The edges of a shortest path, as positions; none if there is no path.
+/// Returns the edge indexes of a shortest path, or an empty list if there is no path.
 pub(super) fn shortest_path(
     edges: &[(u32, u32)],
     nodes: u32,
@@ -175,18 +177,18 @@ pub(super) fn shortest_path(
     path
 }
 
-/// For each node the number of its strongly connected component (Tarjan, 1972, without recursion).
+/// Returns the strongly connected component of each node (Tarjan 1972, without recursion).
 pub(super) fn components(edges: &[(u32, u32)], nodes: u32) -> Vec<u32> {
     let out: Table<u32> = Table::new(nodes as usize, edges.iter().copied());
-    const NEW: u32 = u32::MAX;
-    let mut index = vec![NEW; nodes as usize];
+    const UNVISITED: u32 = u32::MAX;
+    let mut index = vec![UNVISITED; nodes as usize];
     let mut low = vec![0u32; nodes as usize];
-    let mut component = vec![NEW; nodes as usize];
+    let mut component = vec![UNVISITED; nodes as usize];
     let (mut stack, mut path): (Vec<u32>, Vec<(u32, usize)>) = (Vec::new(), Vec::new());
     let mut visited = 0;
     let mut found = 0;
     for root in 0..nodes {
-        if index[root as usize] != NEW {
+        if index[root as usize] != UNVISITED {
             continue;
         }
         path.push((root, 0));
@@ -199,9 +201,9 @@ pub(super) fn components(edges: &[(u32, u32)], nodes: u32) -> Vec<u32> {
             }
             if let Some(next) = out.row(node).get(*position).copied() {
                 *position += 1;
-                if index[next as usize] == NEW {
+                if index[next as usize] == UNVISITED {
                     path.push((next, 0));
-                } else if component[next as usize] == NEW {
+                } else if component[next as usize] == UNVISITED {
                     low[node as usize] = low[node as usize].min(index[next as usize]);
                 }
                 continue;

@@ -1,97 +1,101 @@
-//! Transactions as they were recorded, in columns.
+//! Column-oriented storage for recorded transactions.
 //!
-//! Reads of lists are what makes such histories large, and nearly each of them is a prefix of the
-//! longest read of its key. So that one is kept, and of all others only the length.
+//! List reads make up most of such a history, and almost every one is a prefix of the longest read
+//! of its key. Only the longest read is stored in full; for the others, only the length.
 
 use std::fmt;
 
 use rustc_hash::FxHashMap;
 
-use super::predicate::Matching;
-use super::written::Written;
+use super::predicate::PredicateRead;
+use super::written::WriteIndex;
 use crate::history::{Outcome, Value};
 
-/// The end of a transaction that has none: it may still take effect at any later time.
+/// Completion rank of an indeterminate transaction, which may take effect at any later time.
 pub(super) const NEVER: u32 = u32::MAX;
 
 /// A recorded history of transactions.
 ///
-/// Read it with [`read_file`](super::read_file), or make it of a history that was loaded already with
+/// Read one with [`read_file`](super::read_file), or convert an already loaded history with
 /// [`History::from_operations`].
 #[derive(Clone, Debug, Default)]
 pub struct History {
     pub(super) txns: Vec<Txn>,
     pub(super) ops: Vec<Op>,
     pub(super) lists: Vec<List>,
-    /// Reads of lists that are not the longest read's beginning, whole.
-    pub(super) odd: Vec<Box<[Datum]>>,
-    pub(super) keys: Names,
-    pub(super) data: Names,
-    pub(super) written: Written,
-    /// What keys were set to before the first transaction.
+    /// List reads that are not a prefix of the longest read, stored in full.
+    pub(super) divergent_lists: Vec<Box<[Datum]>>,
+    pub(super) keys: Interner,
+    pub(super) data: Interner,
+    pub(super) written: WriteIndex,
+    /// The values of keys before the first transaction.
     pub(super) initial: FxHashMap<u32, Datum>,
-    pub(super) matchings: Vec<Matching>,
-    /// The versions that the store gave to values of keys; `None` if it gave several.
+    pub(super) predicate_reads: Vec<PredicateRead>,
+    /// The version number that the store reported for each key and value; `None` if it reported
+    /// several.
     pub(super) versions: FxHashMap<(u32, Datum), Option<i64>>,
-    /// Whether some read does not tell which write it saw, and was left out.
+    /// Whether a read or a version number was ignored because it was ambiguous.
     pub(super) is_ambiguous: bool,
-    /// Whether it is known which transactions returned before others were called.
+    /// Whether the real-time order of the transactions is known.
     pub(super) has_real_time: bool,
 }
 
-/// One transaction. Sorted by their ends, as far as these are known.
+/// One transaction. Transactions are sorted by completion, where that is known.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Txn {
-    /// Its first operation; the next transaction's ends them.
+    /// Index of its first operation. Its operations end where those of the next transaction start.
     pub(super) first: u32,
     pub(super) process: u32,
     /// Position of the invocation among all events.
     pub(super) call: u32,
-    /// Position of the completion; [`NEVER`] if it is unknown whether it took effect.
+    /// Position of the completion, or [`NEVER`] if the transaction is indeterminate.
     pub(super) ret: u32,
     pub(super) line: u32,
     pub(super) outcome: Outcome,
 }
 
-/// A value: an integer as it is, anything else by its number in [`History::data`].
+/// An encoded value: an integer stands for itself, and any other value is interned in
+/// [`History::data`].
 pub(super) type Datum = i64;
 
 /// One operation within a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Op {
     pub(super) key: u32,
-    pub(super) act: Act,
+    pub(super) kind: OpKind,
     pub(super) datum: Datum,
 }
 
-/// What an operation does, and what its datum means.
+/// The kind of an operation, which determines the meaning of its datum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Act {
+pub(super) enum OpKind {
     /// Sets a register to the datum.
     Write,
     /// Appends the datum to a list.
     Append,
-    /// Adds the datum to a set; replaced by writes before anything is judged, as are reads of sets.
+    /// Adds the datum to a set. Set operations are rewritten to register operations before
+    /// checking.
     Add,
     /// Reads the datum.
     Read,
     /// Reads the initial state.
     ReadInitial,
-    /// Reads so many elements of the key's longest list, and then what its own transaction
-    /// appended before.
+    /// Reads the first `datum` elements of the key's longest list, followed by the earlier appends
+    /// of its own transaction.
     ReadList,
-    /// Reads another list, one of [`History::odd`].
-    ReadOdd,
-    /// Reads all keys that match a predicate, one of [`History::matchings`]; replaced by other reads
-    /// before anything is judged.
-    ReadMatching,
+    /// Reads any other list; the datum is an index into [`History::divergent_lists`].
+    ReadDivergent,
+    /// Reads all keys that match a predicate; the datum is an index into
+    /// [`History::predicate_reads`].
+    /// Rewritten to reads of single keys before checking.
+    ReadPredicate,
     /// A read whose result is unknown.
     ReadUnknown,
 }
 
-impl Act {
+impl OpKind {
     pub(super) fn is_write(self) -> bool {
-        matches!(self, Act::Write | Act::Append | Act::Add)
+        matches!(self, OpKind::Write | OpKind::Append | OpKind::Add)
     }
 }
 
@@ -99,115 +103,115 @@ impl Act {
 #[derive(Clone, Debug, Default)]
 pub(super) struct List {
     pub(super) elements: Vec<Datum>,
-    /// The beginning of it as text, to compare others with.
+    /// A prefix of the list as source text, for fast comparison with other reads.
     pub(super) text: Vec<u8>,
-    /// Where in the text each element ends.
+    /// The end offset of each element in `text`.
     pub(super) ends: Vec<u32>,
 }
 
-/// Numbers for values: small integers are their own, other values are counted.
+/// Interns values as dense IDs. As a [`Datum`], an integer needs no ID and stands for itself.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Names {
-    known: Vec<Value>,
+pub(super) struct Interner {
+    values: Vec<Value>,
     ids: FxHashMap<Value, u32>,
 }
 
-/// Integers below are numbers of other values.
-const FIRST_PLAIN: i64 = i64::MIN / 2;
+/// The smallest integer that stands for itself. Datums below it encode interned values.
+const MIN_PLAIN_INT: i64 = i64::MIN / 2;
 
-impl Names {
-    /// A dense number for any value.
+impl Interner {
+    /// Returns the ID of `value`, interning it if necessary.
     pub(super) fn id(&mut self, value: &Value) -> u32 {
         if let Some(id) = self.ids.get(value) {
             return *id;
         }
-        let id = self.known.len() as u32;
-        self.known.push(value.clone());
+        let id = self.values.len() as u32;
+        self.values.push(value.clone());
         self.ids.insert(value.clone(), id);
         id
     }
 
-    /// The number of a value that has one.
+    /// Returns the ID of `value`, if it has been interned.
     pub(super) fn find_id(&self, value: &Value) -> Option<u32> {
         self.ids.get(value).copied()
     }
 
-    /// A value as a datum, if it was met.
+    /// Returns the datum for `value`, or `None` if it needs an ID and has none.
     pub(super) fn find(&self, value: &Value) -> Option<Datum> {
         match value {
-            Value::Int(int) if *int >= FIRST_PLAIN => Some(*int),
+            Value::Int(int) if *int >= MIN_PLAIN_INT => Some(*int),
             other => Some(i64::MIN + i64::from(self.find_id(other)?)),
         }
     }
 
     pub(super) fn get(&self, id: u32) -> &Value {
-        &self.known[id as usize]
+        &self.values[id as usize]
     }
 
     pub(super) fn len(&self) -> usize {
-        self.known.len()
+        self.values.len()
     }
 
-    /// A value as a datum.
+    /// Returns the datum for `value`, interning it if necessary.
     pub(super) fn datum(&mut self, value: &Value) -> Datum {
         match value {
-            Value::Int(int) if *int >= FIRST_PLAIN => *int,
+            Value::Int(int) if *int >= MIN_PLAIN_INT => *int,
             other => i64::MIN + i64::from(self.id(other)),
         }
     }
 
-    /// A datum of its own for a value that others have, too.
-    pub(super) fn another(&mut self, value: &Value) -> Datum {
-        self.known.push(value.clone());
-        i64::MIN + self.known.len() as i64 - 1
+    /// Returns a new datum for `value` that differs from all other datums of the same value.
+    pub(super) fn fresh_datum(&mut self, value: &Value) -> Datum {
+        self.values.push(value.clone());
+        i64::MIN + self.values.len() as i64 - 1
     }
 
     pub(super) fn value(&self, datum: Datum) -> Value {
         match datum {
-            FIRST_PLAIN.. => Value::Int(datum),
+            MIN_PLAIN_INT.. => Value::Int(datum),
             _ => self.get((datum - i64::MIN) as u32).clone(),
         }
     }
 }
 
 impl History {
-    /// Whether transactions append to lists.
+    /// Returns whether any transaction appends to a list.
     pub fn appends(&self) -> bool {
-        self.ops.iter().any(|op| op.act == Act::Append)
+        self.ops.iter().any(|op| op.kind == OpKind::Append)
     }
 
-    /// How many transactions there are, failed ones included.
+    /// Returns the number of transactions, including failed ones.
     pub fn len(&self) -> usize {
         self.txns.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether the history has no transactions.
     pub fn is_empty(&self) -> bool {
         self.txns.is_empty()
     }
 
-    /// How many operations the transactions have together.
+    /// Returns the total number of operations in all transactions.
     pub fn operations(&self) -> usize {
         self.ops.len()
     }
 
-    /// Whether it is known which transactions returned before others were called. Without, strict
-    /// levels cannot be decided.
+    /// Returns whether the real-time order of the transactions is known. Strict levels cannot be
+    /// decided without it.
     pub fn has_real_time(&self) -> bool {
         self.has_real_time
     }
 
-    /// All transactions, in the order of their completion.
+    /// Returns all transactions, in completion order.
     pub fn transactions(&self) -> impl ExactSizeIterator<Item = Transaction<'_>> {
         (0..self.txns.len() as u32).map(|id| self.transaction(id))
     }
 
-    /// What a key was before the first write.
+    /// Returns the value of `key` before the first write.
     pub(super) fn initial(&self, key: u32) -> Value {
         self.initial.get(&key).map_or(Value::Nil, |datum| self.data.value(*datum))
     }
 
-    /// All keys that were set before the first transaction, with their values.
+    /// Returns the keys that were set before the first transaction, with their values.
     pub fn initial_state(&self) -> impl Iterator<Item = (&Value, Value)> {
         self.initial.keys().map(|key| (self.keys.get(*key), self.initial(*key)))
     }
@@ -231,15 +235,15 @@ pub struct Transaction<'a> {
     id: u32,
 }
 
-/// What one operation of a transaction did, for people and for independent verifiers.
+/// One operation of a transaction, decoded for display and for independent verifiers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MicroOp {
-    /// Set a register.
+    /// A write to a register: the key and the value.
     Write(Value, Value),
-    /// Appended an element to a list.
+    /// An append to a list: the key and the element.
     Append(Value, Value),
-    /// Read a register, or a whole list; `nil` and the empty list are the initial state. `None` if
-    /// the answer is not known.
+    /// A read of a register or a whole list: the key and the result, or `None` if the result is
+    /// unknown. `nil` and the empty list mean the initial state.
     Read(Value, Option<Value>),
 }
 
@@ -248,61 +252,62 @@ impl<'a> Transaction<'a> {
         &self.history.txns[self.id as usize]
     }
 
-    /// Its position among [`History::transactions`].
+    /// Returns the position of the transaction in [`History::transactions`].
     pub fn index(self) -> usize {
         self.id as usize
     }
 
-    /// The line of its completion, or of its invocation where nothing else is known; 0 without a
-    /// file.
+    /// Returns the line of the completion, or of the invocation if there is no completion. Returns
+    /// 0 if the history was not read from a file.
     pub fn line(self) -> u32 {
         self.row().line
     }
 
-    /// Whether it committed.
+    /// Returns whether the transaction committed, aborted or is indeterminate.
     pub fn outcome(self) -> Outcome {
         self.row().outcome
     }
 
-    /// The session it belongs to: a dense number.
+    /// Returns the session of the transaction. Sessions are numbered from 0.
     pub fn session(self) -> u32 {
         self.row().process
     }
 
-    /// Position of the invocation in time.
+    /// Returns the position of the invocation among all events.
     pub fn call(self) -> u32 {
         self.row().call
     }
 
-    /// Position of the completion in time, if it is known to have taken effect or failed by then.
+    /// Returns the position of the completion among all events, or `None` if the transaction is
+    /// indeterminate.
     pub fn ret(self) -> Option<u32> {
         Some(self.row().ret).filter(|ret| *ret != NEVER)
     }
 
-    /// Its operations, in order.
+    /// Returns the operations of the transaction, in order.
     pub fn operations(self) -> Vec<MicroOp> {
         let history = self.history;
         let ops = history.ops_of(self.id);
         let micro = |(position, op): (usize, &Op)| {
             let key = history.keys.get(op.key).clone();
             let value = history.data.value(op.datum);
-            match op.act {
-                Act::Write => MicroOp::Write(key, value),
-                Act::Append | Act::Add => MicroOp::Append(key, value),
-                Act::Read => MicroOp::Read(key, Some(value)),
-                Act::ReadInitial => MicroOp::Read(key, Some(history.initial(op.key))),
-                Act::ReadUnknown | Act::ReadMatching => MicroOp::Read(key, None),
-                Act::ReadList => {
+            match op.kind {
+                OpKind::Write => MicroOp::Write(key, value),
+                OpKind::Append | OpKind::Add => MicroOp::Append(key, value),
+                OpKind::Read => MicroOp::Read(key, Some(value)),
+                OpKind::ReadInitial => MicroOp::Read(key, Some(history.initial(op.key))),
+                OpKind::ReadUnknown | OpKind::ReadPredicate => MicroOp::Read(key, None),
+                OpKind::ReadList => {
                     let base = &history.lists[op.key as usize].elements[..op.datum as usize];
                     let own = ops[..position]
                         .iter()
-                        .filter(|earlier| earlier.key == op.key && earlier.act == Act::Append);
+                        .filter(|earlier| earlier.key == op.key && earlier.kind == OpKind::Append);
                     let elements = base.iter().copied().chain(own.map(|append| append.datum));
                     let list = Value::list(elements.map(|datum| history.data.value(datum)));
                     MicroOp::Read(key, Some(list))
                 }
-                Act::ReadOdd => {
-                    let elements = history.odd[op.datum as usize].iter();
+                OpKind::ReadDivergent => {
+                    let elements = history.divergent_lists[op.datum as usize].iter();
                     let list = Value::list(elements.map(|datum| history.data.value(*datum)));
                     MicroOp::Read(key, Some(list))
                 }
@@ -312,14 +317,15 @@ impl<'a> Transaction<'a> {
     }
 }
 
-/// Lists longer than this are shown by their last elements.
-const SHOWN: usize = 8;
+/// Maximum number of list elements to print.
+const MAX_ELEMENTS_SHOWN: usize = 8;
 
-/// A value in the short form of sentences: of a long list only the end.
-pub(super) fn short(value: &Value) -> String {
+/// Formats `value` for a message, showing only the last elements of a long list.
+pub(super) fn abbreviate(value: &Value) -> String {
     match value {
-        Value::List(items) if items.len() > SHOWN => {
-            let end = Value::list(items[items.len() - SHOWN..].iter().cloned()).to_string();
+        Value::List(items) if items.len() > MAX_ELEMENTS_SHOWN => {
+            let end =
+                Value::list(items[items.len() - MAX_ELEMENTS_SHOWN..].iter().cloned()).to_string();
             format!("[… {}", &end[1..])
         }
         _ => value.to_string(),
@@ -328,12 +334,14 @@ pub(super) fn short(value: &Value) -> String {
 
 impl fmt::Display for MicroOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // A name from a file must not steer a terminal.
+        // Escape key names, so that an input file cannot inject terminal control sequences.
         let name = |key: &Value| key.name().escape_debug().to_string();
         match self {
             MicroOp::Write(key, value) => write!(f, "w({}, {value})", name(key)),
             MicroOp::Append(key, value) => write!(f, "append({}, {value})", name(key)),
-            MicroOp::Read(key, Some(value)) => write!(f, "r({}) = {}", name(key), short(value)),
+            MicroOp::Read(key, Some(value)) => {
+                write!(f, "r({}) = {}", name(key), abbreviate(value))
+            }
             MicroOp::Read(key, None) => write!(f, "r({}) = ?", name(key)),
         }
     }

@@ -1,10 +1,10 @@
-//! The versions of each key whose order is unknown, grouped by the chain of their writers.
+//! Versions whose order is unknown, grouped into lanes by key and by the chain of their writer.
 
 use super::facts::Facts;
 use super::reach::Chains;
 use super::table::Table;
 
-/// The versions of one key that one chain wrote.
+/// The versions of one key that were written by the transactions of one chain.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Lane {
     pub(super) chain: u32,
@@ -15,17 +15,17 @@ pub(super) struct Lane {
 /// All lanes. Those of one key are adjacent in memory, because inference visits them together.
 #[derive(Debug)]
 pub(super) struct Lanes {
-    /// For each key its lanes, sorted by chain.
+    /// The lanes of each key, sorted by chain.
     by_key: Table<Lane>,
-    /// For each key the [`bit`]s of its lanes.
+    /// For each key, the union of the [`bit`]s of its lanes' chains.
     masks: Vec<u64>,
-    /// The place of each version's writer in its chain, and the version.
+    /// Pairs of the writer's position in its chain and the version.
     versions: Vec<(u32, u32)>,
     /// Whether several chains share a bit.
     shares_bits: bool,
 }
 
-/// Returns the bit that stands for `chain` in a set of chains. Beyond 64 chains, bits are shared.
+/// Returns the bit that represents `chain` in a set of chains. Beyond 64 chains, bits are shared.
 pub(super) fn bit(chain: u32) -> u64 {
     1 << (chain % 64)
 }
@@ -57,12 +57,12 @@ impl Lanes {
         self.by_key.row(key)
     }
 
-    /// Returns the versions of `lane` in their order, each after the place of its writer.
+    /// Returns the versions of `lane` in order, as (position of the writer, version).
     pub(super) fn versions(&self, lane: Lane) -> &[(u32, u32)] {
         &self.versions[lane.start as usize..lane.end as usize]
     }
 
-    /// Returns the last version of `lane` whose writer's place is below `end`.
+    /// Returns the last version of `lane` whose writer's position is below `end`.
     #[inline]
     pub(super) fn last_before(&self, lane: Lane, end: u32) -> Option<(u32, u32)> {
         let versions = self.versions(lane);

@@ -1,45 +1,45 @@
-//! The levels: what a store promises about transactions, and which order of them it keeps.
+//! Consistency levels for transactions: an isolation level combined with an ordering guarantee.
 //!
-//! Read committed, read atomic, causal and prefix consistency are those of Biswas and Enea
-//! (OOPSLA 2019), who define each by one total order of the transactions and an axiom on what may
-//! be read. Adya's names (PL-2, PL-2.99, PL-3, 1999) are accepted where they mean the same.
+//! Read committed, read atomic, causal and prefix consistency follow Biswas and Enea (OOPSLA 2019),
+//! who define each by a total order of the transactions and an axiom that restricts reads. Adya's
+//! names (PL-2, PL-2.99, PL-3; 1999) are accepted where they are equivalent.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// What concurrent transactions may do to each other, from the weakest to the strongest.
+/// An isolation level, ordered from weakest to strongest.
 ///
-/// Each promises all that those before it do. Repeatable read is Adya's PL-2.99, which differs from
-/// serializability in reads by predicate alone. Here these count as reads of every key, so that the
-/// two have the same answer.
+/// Each level implies all earlier ones. Repeatable read is Adya's PL-2.99, which differs from
+/// serializability only for predicate reads. This checker treats a predicate read as a read of
+/// every key, so both levels always have the same result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Isolation {
-    /// Writes of different transactions do not interleave (no G0). Reads may see anything that was
-    /// ever written.
+    /// Writes of different transactions do not interleave (no G0). Reads may return any value that
+    /// was ever written.
     ReadUncommitted,
-    /// Reads see only what was committed, and never go back within a transaction.
+    /// Reads return only committed values, and are monotonic within a transaction.
     ReadCommitted,
-    /// Of another transaction's writes a reader sees all or none.
+    /// A transaction observes either all or none of another transaction's writes.
     ReadAtomic,
-    /// A reader of a transaction's writes also sees all that was visible to that transaction.
+    /// A transaction that observes another also observes everything visible to that transaction.
     Causal,
-    /// All transactions read from a state that existed, a prefix of one order of commits. Lost
+    /// Every transaction reads from a snapshot that is a prefix of a single commit order. Lost
     /// updates are allowed.
     PrefixConsistency,
-    /// As prefix consistency, and of two concurrent transactions that write one key only one
-    /// commits.
+    /// Prefix consistency, and two concurrent transactions that write the same key never both
+    /// commit.
     SnapshotIsolation,
-    /// Adya's PL-2.99: serializable, where no predicates are read.
+    /// Adya's PL-2.99: serializable except for predicate reads.
     RepeatableRead,
-    /// As if one transaction ran after the other.
+    /// The transactions appear to execute one at a time.
     Serializable,
 }
 
 impl Isolation {
-    /// All of them, from the weakest to the strongest.
+    /// All isolation levels, from weakest to strongest.
     pub const ALL: [Isolation; 8] = [
         Isolation::ReadUncommitted,
         Isolation::ReadCommitted,
@@ -51,7 +51,7 @@ impl Isolation {
         Isolation::Serializable,
     ];
 
-    /// The name as it is typed.
+    /// Returns the name used in options and reports.
     pub fn as_str(self) -> &'static str {
         match self {
             Isolation::ReadUncommitted => "read-uncommitted",
@@ -85,23 +85,24 @@ impl Isolation {
     }
 }
 
-/// Which order between transactions must be kept, from the weakest to the strongest.
+/// The order between transactions that a store must respect, from weakest to strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Order {
-    /// None.
+    /// No ordering requirement.
     Free,
-    /// Each session's transactions see those before them in the session (strong session).
+    /// A transaction observes the earlier transactions of its session (strong session).
     Session,
-    /// A transaction sees all that returned before it was called (strict, or strong).
+    /// A transaction observes all transactions that completed before it was invoked (strict, or
+    /// strong).
     RealTime,
 }
 
 impl Order {
-    /// All of them, from the weakest to the strongest.
+    /// All orders, from weakest to strongest.
     pub const ALL: [Order; 3] = [Order::Free, Order::Session, Order::RealTime];
 
-    /// Returns each way to read `name` as the prefix of an order and a remainder.
+    /// Returns each way to split `name` into an order prefix, such as `strict-`, and the rest.
     pub(super) fn split(name: &str) -> impl Iterator<Item = (Order, &str)> {
         let prefixes = [
             ("strong-session-", Order::Session),
@@ -130,7 +131,7 @@ impl Order {
     }
 }
 
-/// A consistency model for transactions: an isolation, and the order that is kept beside it.
+/// A consistency model for transactions: an isolation level and an ordering guarantee.
 ///
 /// ```
 /// use rashomon_checker::transactions::{Isolation, Level, Order};
@@ -142,30 +143,30 @@ impl Order {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Level {
-    /// What concurrent transactions may do to each other.
+    /// The isolation level.
     pub isolation: Isolation,
-    /// Which order between transactions is kept.
+    /// The order between transactions that must be respected.
     pub order: Order,
 }
 
 impl Level {
-    /// The strongest of all.
+    /// The strongest level.
     pub const STRICT_SERIALIZABLE: Level =
         Level { isolation: Isolation::Serializable, order: Order::RealTime };
 
-    /// An isolation with an order.
+    /// Combines an isolation level with an order.
     pub const fn new(isolation: Isolation, order: Order) -> Self {
         Level { isolation, order }
     }
 
-    /// All levels.
+    /// Returns all levels.
     pub fn all() -> impl Iterator<Item = Level> {
         Isolation::ALL
             .into_iter()
             .flat_map(|isolation| Order::ALL.map(|order| Level { isolation, order }))
     }
 
-    /// Whether a history that satisfies this level satisfies the other as well.
+    /// Returns whether every history that satisfies this level also satisfies `other`.
     pub fn implies(self, other: Level) -> bool {
         self.isolation >= other.isolation && self.order >= other.order
     }
@@ -177,11 +178,11 @@ impl fmt::Display for Level {
     }
 }
 
-/// A name that is no level's.
+/// The error returned when parsing an unknown level name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "no consistency model for transactions is called {name:?}; they are {}, each also with \
-     `session-` or `strict-` before it",
+    "unknown consistency model for transactions {name:?}; expected one of {}, optionally \
+     prefixed with `session-` or `strict-`",
     Isolation::ALL.map(Isolation::as_str).join(", ")
 )]
 pub struct UnknownLevel {
@@ -191,8 +192,8 @@ pub struct UnknownLevel {
 impl FromStr for Level {
     type Err = UnknownLevel;
 
-    /// Takes the names that [`Display`](fmt::Display) gives, and Elle's: `strong-session-…`,
-    /// `strong-…`, `PL-SS`. Letter case is ignored.
+    /// Parses the names that [`Display`](fmt::Display) produces, and Elle's names:
+    /// `strong-session-…`, `strong-…`, `PL-SS`. Ignores letter case.
     fn from_str(name: &str) -> Result<Self, UnknownLevel> {
         let lower = name.to_ascii_lowercase();
         if lower == "pl-ss" {

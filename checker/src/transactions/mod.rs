@@ -1,9 +1,9 @@
-//! Transactions: which isolation a history of them satisfies, and why no more.
+//! Checks which isolation levels a history of transactions satisfies, and explains the violations.
 //!
-//! Histories are those of Jepsen's checker Elle: lists that transactions append to, and registers,
-//! each value written once. So each read tells which write it saw, and which transactions precede
-//! others (Kingsbury and Alvaro, VLDB 2020). Unlike there, levels are decided exactly, also where no
-//! read shows the order of two writes.
+//! The histories are those of Elle, Jepsen's transaction checker: append-only lists, and registers
+//! in which each value is written once. Each read therefore identifies the write that it observed,
+//! which reveals dependencies between transactions (Kingsbury and Alvaro, VLDB 2020). Unlike Elle,
+//! this checker decides levels exactly, even when no read reveals the order of two writes.
 //!
 //! ```
 //! use rashomon_checker::transactions::{Answer, Options, check, read_bytes};

@@ -1,26 +1,26 @@
-//! Reads by predicate, deletions, and an initial state: put in terms of reads and writes of keys.
+//! Rewrites predicate reads, deletes and the initial state as plain reads and writes of keys.
 //!
-//! A read by predicate also tells which keys do not match, or do not exist. So it counts as a read of
-//! every key (closed predicates, as in Elle). The version of a key that did not match is known only
-//! if exactly one fits. If several do, that part of the read is left out: violations found without it
-//! are certain, and levels that hold without it are unknown.
+//! A predicate read also reveals which keys do not match or do not exist, so it counts as a read of
+//! every key (closed predicates, as in Elle). The version of a non-matching key is known only if
+//! exactly one version fits. If several fit, that part of the read is omitted: violations found
+//! without it are real, and levels that hold without it are reported as unknown.
 
 use rustc_hash::FxHashMap;
 
 use super::error::Refusal;
-use super::history::{Act, Datum, History, Op};
+use super::history::{Datum, History, Op, OpKind};
 use crate::history::{Outcome, Value};
 
-/// A read by predicate.
+/// A predicate read.
 #[derive(Clone, Debug)]
-pub(super) struct Matching {
+pub(super) struct PredicateRead {
     pub(super) predicate: Value,
     /// The keys that matched, with their values.
     pub(super) found: Vec<(u32, Datum)>,
 }
 
-impl Matching {
-    /// Whether a value matches; `None` if the predicate is not known.
+impl PredicateRead {
+    /// Returns whether `value` matches the predicate, or `None` if the predicate is unsupported.
     fn matches(&self, value: &Value) -> Option<bool> {
         if value.is_nil() {
             return Some(false);
@@ -29,31 +29,31 @@ impl Matching {
             (Value::Bool(true), _) => Some(true),
             (Value::Text(all), _) if &**all == "true" => Some(true),
             (_, Some([Value::Text(equal), wanted])) if &**equal == "=" => Some(wanted == value),
-            (_, Some([Value::Text(modulo), Value::Int(by), Value::Int(rest)]))
-                if &**modulo == "mod" && *by != 0 =>
+            (_, Some([Value::Text(modulo), Value::Int(divisor), Value::Int(remainder)]))
+                if &**modulo == "mod" && *divisor != 0 =>
             {
-                Some(value.as_int().is_some_and(|value| value.rem_euclid(*by) == *rest))
+                Some(value.as_int().is_some_and(|value| value.rem_euclid(*divisor) == *remainder))
             }
             _ => None,
         }
     }
 }
 
-/// Replaces all such operations, if there are any.
+/// Rewrites the predicate reads and deletes of `history`, and the reads of its initial state.
 ///
 /// # Errors
 ///
-/// [`Refusal::UnknownPredicate`].
+/// Returns [`Refusal::UnknownPredicate`] for an unsupported predicate.
 pub(super) fn resolve(history: &mut History) -> Result<(), Refusal> {
     let nil = history.data.datum(&Value::Nil);
-    let is_special =
-        |op: &Op| op.act == Act::ReadMatching || op.act == Act::Write && op.datum == nil;
-    if history.initial.is_empty() && !history.ops.iter().any(is_special) {
+    let needs_rewrite =
+        |op: &Op| op.kind == OpKind::ReadPredicate || op.kind == OpKind::Write && op.datum == nil;
+    if history.initial.is_empty() && !history.ops.iter().any(needs_rewrite) {
         return Ok(());
     }
     for op in &mut history.ops {
-        if op.act == Act::Write && op.datum == nil {
-            op.datum = history.data.another(&Value::Nil);
+        if op.kind == OpKind::Write && op.datum == nil {
+            op.datum = history.data.fresh_datum(&Value::Nil);
         }
     }
     let versions = Versions::new(history);
@@ -62,13 +62,13 @@ pub(super) fn resolve(history: &mut History) -> Result<(), Refusal> {
         let first = ops.len() as u32;
         let mut own: FxHashMap<u32, Datum> = FxHashMap::default();
         for op in history.ops_of(txn).to_vec() {
-            match op.act {
-                Act::Write => {
+            match op.kind {
+                OpKind::Write => {
                     own.insert(op.key, op.datum);
                     ops.push(op);
                 }
-                Act::ReadMatching => {
-                    let matching = history.matchings[op.datum as usize].clone();
+                OpKind::ReadPredicate => {
+                    let matching = history.predicate_reads[op.datum as usize].clone();
                     for key in 0..history.keys.len() as u32 {
                         let found = matching.found.iter().find(|(found, _)| *found == key);
                         let own = own.get(&key).copied();
@@ -83,8 +83,8 @@ pub(super) fn resolve(history: &mut History) -> Result<(), Refusal> {
                         )?;
                     }
                 }
-                Act::Read | Act::ReadInitial => {
-                    let read = Some(op.datum).filter(|_| op.act == Act::Read);
+                OpKind::Read | OpKind::ReadInitial => {
+                    let read = Some(op.datum).filter(|_| op.kind == OpKind::Read);
                     let own = own.get(&op.key).copied();
                     versions.read(history, &mut ops, txn, op.key, own, read, |value| {
                         Some(!value.is_nil())
@@ -99,7 +99,8 @@ pub(super) fn resolve(history: &mut History) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// For each key what was written to it, by whom, and whether it lasted.
+/// For each key, its writes as (value, transaction, whether it is the final write of a transaction
+/// that did not fail).
 struct Versions {
     written: Vec<Vec<(Datum, u32, bool)>>,
 }
@@ -109,7 +110,7 @@ impl Versions {
         let mut written: Vec<Vec<(Datum, u32, bool)>> = vec![Vec::new(); history.keys.len()];
         for txn in 0..history.txns.len() as u32 {
             let has_failed = history.txns[txn as usize].outcome == Outcome::Fail;
-            for op in history.ops_of(txn).iter().filter(|op| op.act == Act::Write) {
+            for op in history.ops_of(txn).iter().filter(|op| op.kind == OpKind::Write) {
                 let versions = &mut written[op.key as usize];
                 if let Some(last) = versions.last_mut().filter(|last| last.1 == txn) {
                     last.2 = false;
@@ -120,8 +121,9 @@ impl Versions {
         Versions { written }
     }
 
-    /// Adds the read of one key: of a value, or of any that is not there for the reader.
-    #[expect(clippy::too_many_arguments, reason = "all of it belongs to one read")]
+    /// Appends a read of `key` to `ops`. If `read` is `None`, the reader saw no matching value, and
+    /// the version is inferred from those that do not match.
+    #[expect(clippy::too_many_arguments, reason = "the arguments describe a single read")]
     fn read(
         &self,
         history: &mut History,
@@ -138,38 +140,39 @@ impl Versions {
             let is_written = self.written[key as usize].iter().any(|(other, ..)| *other == datum);
             match initial == Some(datum) {
                 true if is_written => history.is_ambiguous = true,
-                true => ops.push(Op { key, act: Act::ReadInitial, datum }),
-                false => ops.push(Op { key, act: Act::Read, datum }),
+                true => ops.push(Op { key, kind: OpKind::ReadInitial, datum }),
+                false => ops.push(Op { key, kind: OpKind::Read, datum }),
             }
             return Ok(());
         }
-        let is_hidden = |datum: Datum| {
+        let does_not_match = |datum: Datum| {
             let matches = matches(&history.data.value(datum));
             matches.map(|matches| !matches).ok_or(Refusal::UnknownPredicate { line })
         };
         if let Some(own) = own {
-            if !is_hidden(own)? {
-                ops.push(Op { key, act: Act::ReadInitial, datum: 0 });
+            if !does_not_match(own)? {
+                ops.push(Op { key, kind: OpKind::ReadInitial, datum: 0 });
             }
             return Ok(());
         }
-        let mut hidden = Vec::new();
-        for (datum, writer, lasted) in &self.written[key as usize] {
-            if *writer != txn && is_hidden(*datum)? {
-                hidden.push((*datum, *lasted));
+        let mut non_matching = Vec::new();
+        for (datum, writer, is_installed) in &self.written[key as usize] {
+            if *writer != txn && does_not_match(*datum)? {
+                non_matching.push((*datum, *is_installed));
             }
         }
-        let is_initial = initial.map_or(Ok(true), is_hidden)?;
-        // What did not last can be read only by mistake, and is considered only then.
-        if is_initial || hidden.iter().any(|(_, lasted)| *lasted) {
-            hidden.retain(|(_, lasted)| *lasted);
+        let is_initial = initial.map_or(Ok(true), does_not_match)?;
+        // Reading an aborted or intermediate write is an anomaly, so consider those only if nothing
+        // else fits.
+        if is_initial || non_matching.iter().any(|(_, is_installed)| *is_installed) {
+            non_matching.retain(|(_, is_installed)| *is_installed);
         }
-        match (&hidden[..], is_initial) {
-            ([], true) => ops.push(Op { key, act: Act::ReadInitial, datum: 0 }),
-            ([(datum, _)], false) => ops.push(Op { key, act: Act::Read, datum: *datum }),
+        match (&non_matching[..], is_initial) {
+            ([], true) => ops.push(Op { key, kind: OpKind::ReadInitial, datum: 0 }),
+            ([(datum, _)], false) => ops.push(Op { key, kind: OpKind::Read, datum: *datum }),
             ([], false) => {
-                let datum = history.data.another(&Value::Nil);
-                ops.push(Op { key, act: Act::Read, datum });
+                let datum = history.data.fresh_datum(&Value::Nil);
+                ops.push(Op { key, kind: OpKind::Read, datum });
             }
             _ => history.is_ambiguous = true,
         }

@@ -1,28 +1,30 @@
-//! Checks for levels that lie beside the chain of [`Isolation`], by the anomalies that they proscribe.
+//! Checks levels outside the [`Isolation`] hierarchy by searching for the anomalies that they
+//! proscribe.
 //!
-//! Like Elle, these search the dependencies that the history shows. They do not try every order of writes that no
-//! read orders, and so return no witness. The phenomena are Adya's (Weak Consistency, 1999, chapter 4).
+//! Like Elle, these checks use only the dependencies that the history reveals. They do not try
+//! every order of unordered writes, and so return no witness. The phenomena are Adya's (Weak
+//! Consistency, 1999, chapter 4).
 
 use std::collections::VecDeque;
 
 use super::check::PASSES;
 use super::facts::{Facts, NONE};
-use super::graph::{components, sort, sort_like};
-use super::links::{Links, LostUpdate, Why};
+use super::graph::{components, sort, sort_near};
+use super::links::{DependencyGraph, EdgeReason, LostUpdate};
 use super::table::Table;
 use super::{Anomaly, Dependency, History, Isolation, Level, Order, Violation};
 use crate::linearizability::{Budget, Resource};
 
-/// The anomalies to search for, beside G1. Each includes those before it.
+/// The anomalies to search for, in addition to G1. Each variant includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Proscribed {
-    /// Nothing else.
+    /// G1 only.
     G1,
     /// Two transactions read one version of a key, and both write the key.
     LostUpdate,
     /// A cycle with one anti-dependency.
     GSingle,
-    /// A cycle of transactions that write, and at most one that only reads.
+    /// A cycle with at most one read-only transaction.
     GUpdate,
 }
 
@@ -36,18 +38,20 @@ pub(super) fn find(
     let order = if history.has_real_time { order } else { order.min(Order::Session) };
     let facts = Facts::new(history, false);
     let budget = &budget.for_object(PASSES * facts.size());
-    if let Some(flaw) = facts.flaws.iter().find(|it| it.kind.breaks() <= Isolation::ReadCommitted) {
-        return Ok(Some(Violation::of_flaw(history, flaw, order)));
+    if let Some(flaw) =
+        facts.flaws.iter().find(|it| it.kind.weakest_violated() <= Isolation::ReadCommitted)
+    {
+        return Ok(Some(Violation::from_flaw(history, flaw, order)));
     }
-    let flow = Links::new(&facts, Level::new(Isolation::ReadCommitted, order), true);
+    let flow = DependencyGraph::new(&facts, Level::new(Isolation::ReadCommitted, order), true);
     if is_cyclic(&flow) {
-        return Ok(Some(Violation::of_cycle(&facts, &flow, budget)));
+        return Ok(Some(Violation::from_cycle(&facts, &flow, budget)));
     }
     if proscribed == Proscribed::G1 {
         return Ok(None);
     }
     drop(flow);
-    let mut all = Links::new(&facts, Level::new(Isolation::Serializable, order), true);
+    let mut all = DependencyGraph::new(&facts, Level::new(Isolation::Serializable, order), true);
     let snapshot = |anomaly, violation| Violation {
         anomaly,
         level: Level::new(Isolation::SnapshotIsolation, order),
@@ -55,17 +59,22 @@ pub(super) fn find(
     };
     all.lost_update = lost_update(&facts);
     if all.lost_update.is_some() {
-        return Ok(Some(snapshot(Anomaly::LostUpdate, Violation::of_cycle(&facts, &all, budget))));
+        return Ok(Some(snapshot(
+            Anomaly::LostUpdate,
+            Violation::from_cycle(&facts, &all, budget),
+        )));
     }
     if proscribed == Proscribed::LostUpdate {
         return Ok(None);
     }
     let reasons = all.reasons.as_deref().unwrap_or_default();
-    // A cycle may have only one of these edges. Edges out of a helper node continue the edge into it.
+    // A cycle may contain only one of these edges. An edge out of an auxiliary node continues the
+    // edge into it.
     let is_single = |edge: u32| {
-        let reader = all.frame.txn(all.edges[edge as usize].0);
+        let reader = all.layout.txn(all.edges[edge as usize].0);
         let counts = |txn| proscribed == Proscribed::GSingle || facts.writes.row(txn).is_empty();
-        matches!(reasons[edge as usize], Why::Miss { .. }) && reader.is_some_and(counts)
+        matches!(reasons[edge as usize], EdgeReason::AntiDependency { .. })
+            && reader.is_some_and(counts)
     };
     let (single, free): (Vec<u32>, Vec<u32>) =
         (0..all.edges.len() as u32).partition(|edge| is_single(*edge));
@@ -76,24 +85,25 @@ pub(super) fn find(
         };
         cyclic = subgraph(&all, &cycle);
     }
-    let violation = Violation::of_cycle(&facts, &cyclic, budget);
-    let misses = violation.steps.iter().filter(|step| step.dependency == Dependency::Rw).count();
-    Ok(Some(if misses <= 1 { snapshot(Anomaly::GSingle, violation) } else { violation }))
+    let violation = Violation::from_cycle(&facts, &cyclic, budget);
+    let anti_dependencies =
+        violation.steps.iter().filter(|step| step.dependency == Dependency::Rw).count();
+    Ok(Some(if anti_dependencies <= 1 { snapshot(Anomaly::GSingle, violation) } else { violation }))
 }
 
-fn is_cyclic(links: &Links) -> bool {
+fn is_cyclic(links: &DependencyGraph) -> bool {
     let out = Table::new(links.nodes as usize, links.edges.iter().copied());
     sort(&out, links.nodes).len() < links.nodes as usize
 }
 
 /// Returns `links` with only the edges at `positions`.
-fn subgraph(links: &Links, positions: &[u32]) -> Links {
+fn subgraph(links: &DependencyGraph, positions: &[u32]) -> DependencyGraph {
     let reasons = links.reasons.as_deref().unwrap_or_default();
-    Links {
+    DependencyGraph {
         edges: positions.iter().map(|edge| links.edges[*edge as usize]).collect(),
         reasons: Some(positions.iter().map(|edge| reasons[*edge as usize]).collect()),
         certain: positions.len(),
-        open: Vec::new(),
+        unordered_keys: Vec::new(),
         ..*links
     }
 }
@@ -119,11 +129,11 @@ fn lost_update(facts: &Facts<'_>) -> Option<LostUpdate> {
     None
 }
 
-/// Finds a cycle of one edge of `single` and any number of `free`, which has no cycle of its own. Edges are
-/// positions in `links`.
+/// Finds a cycle made of one edge from `single` and any number of edges from `free`, which must be
+/// acyclic. Edges are indexes into `links`.
 fn cycle_through(
     facts: &Facts<'_>,
-    links: &Links,
+    links: &DependencyGraph,
     single: &[u32],
     free: &[u32],
     budget: &Budget,
@@ -134,14 +144,15 @@ fn cycle_through(
         |edges: &[u32]| Table::new(nodes, edges.iter().map(|edge| (ends(edge).0, *edge)));
     let (first, onward) = (by_origin(single), by_origin(free));
     let component = components(&links.edges, links.nodes);
-    // A path to a reader passes only nodes of lower rank. Ranks follow time, so these are few.
+    // A path to a reader passes only through nodes of lower rank. Ranks follow time, so there are
+    // few of them.
     let mut rank = vec![0; nodes];
     for (position, node) in
-        sort_like(free.iter().map(ends), links.nodes, &links.by_call(facts)).iter().enumerate()
+        sort_near(free.iter().map(ends), links.nodes, &links.by_call(facts)).iter().enumerate()
     {
         rank[*node as usize] = position;
     }
-    // For each node, the reader whose search reached it, and by which edge.
+    // For each node, the reader whose search reached it, and the incoming edge.
     let mut reached = vec![(NONE, NONE); nodes];
     let mut queue = VecDeque::new();
     for reader in 0..facts.nodes() as u32 {

@@ -1,8 +1,8 @@
-//! Which transactions precede which: vector clocks over chains.
+//! Reachability between transactions, using vector clocks over chains.
 //!
-//! A chain is a row of transactions each of which precedes the next, such as those of one session;
-//! then one number for each chain tells all that precede an event. Real time makes few chains, as
-//! many as transactions ever ran at once.
+//! A chain is a sequence of transactions in which each precedes the next, such as a session. One
+//! counter per chain then describes all predecessors of an event. Under real-time order, the number
+//! of chains equals the maximum number of concurrent transactions.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -10,33 +10,35 @@ use std::collections::BinaryHeap;
 use super::Order;
 use super::facts::{Facts, NONE};
 use super::history::NEVER;
-use super::links::Frame;
+use super::links::EventLayout;
 use super::table::Table;
 use super::timing::{self, Graph, Interval};
 use crate::linearizability::{Budget, Resource};
 
-/// Transactions in chains.
+/// A partition of the transactions into chains.
 #[derive(Debug)]
 pub(super) struct Chains {
-    /// The chain of each transaction. One that only reads may have [`NONE`].
+    /// The chain of each transaction. A read-only transaction may have [`NONE`].
     pub(super) chain: Vec<u32>,
-    /// Its place there.
+    /// The position of each transaction in its chain.
     pub(super) place: Vec<u32>,
-    /// How many chains there are.
+    /// Number of chains.
     pub(super) count: usize,
 }
 
 impl Chains {
-    /// Chains along the order that a level keeps, or else along the edges of its graph.
+    /// Builds chains from the level's session or real-time order, or from the graph's edges if it
+    /// has neither.
     pub(super) fn new(facts: &Facts<'_>, graph: Graph<'_>) -> Self {
-        match graph.frame.level.order {
+        match graph.layout.level.order {
             Order::Session => Chains::of_sessions(facts),
             Order::RealTime => {
-                // An indeterminate transaction has committed by the time that one of its successors returns.
+                // An indeterminate transaction must have committed by the time any of its
+                // successors completes.
                 let mut intervals = timing::recorded(facts);
                 let deadlines = timing::deadlines(graph, &intervals);
                 for (txn, interval) in (0..).zip(&mut intervals).filter(|(_, it)| it.ret == NEVER) {
-                    interval.ret = deadlines[graph.frame.end(txn) as usize];
+                    interval.ret = deadlines[graph.layout.end(txn) as usize];
                 }
                 Chains::of_intervals(&intervals, |_| true)
             }
@@ -44,19 +46,19 @@ impl Chains {
         }
     }
 
-    /// Chains for a graph in which each transaction precedes those whose interval begins after its own has ended.
-    /// Only the transactions that `is_chained` accepts get a chain.
+    /// Builds chains for a graph in which each transaction precedes those whose interval starts
+    /// after its own ends. Only the transactions that `is_chained` accepts get a chain.
     pub(super) fn of_intervals(intervals: &[Interval], is_chained: impl Fn(&u32) -> bool) -> Self {
         let mut chains = Builder::new(intervals.len());
         let mut by_call: Vec<u32> = (0..intervals.len() as u32).filter(is_chained).collect();
         by_call.sort_unstable_by_key(|txn| intervals[*txn as usize].call);
-        // The chain whose last transaction returned first is the one to go on with.
+        // Extend the chain whose last transaction completed first.
         let mut ends: BinaryHeap<Reverse<(u32, u32)>> = BinaryHeap::new();
         for txn in by_call {
             let Interval { call, ret } = intervals[txn as usize];
             let is_free = ends.peek().is_some_and(|Reverse((ret, _))| *ret < call);
             let free = is_free.then(|| ends.pop()).flatten().map_or(NONE, |Reverse((_, it))| it);
-            ends.push(Reverse((ret, chains.put(txn, free))));
+            ends.push(Reverse((ret, chains.append(txn, free))));
         }
         chains.chains
     }
@@ -65,30 +67,31 @@ impl Chains {
         let mut chains = Builder::new(facts.nodes());
         let mut numbers = vec![NONE; facts.history.txns.len()];
         for txn in 0..facts.nodes() as u32 {
-            // What was never answered precedes nothing, and so is a chain of its own.
+            // An indeterminate transaction precedes nothing in its session, so it gets its own
+            // chain.
             if facts.ret(txn) == NEVER {
-                chains.put(txn, NONE);
+                chains.append(txn, NONE);
             } else {
                 let number = &mut numbers[facts.session(txn) as usize];
-                *number = chains.put(txn, *number);
+                *number = chains.append(txn, *number);
             }
         }
         chains.chains
     }
 
-    fn of_edges(facts: &Facts<'_>, Graph { frame, out, sorted }: Graph<'_>) -> Self {
+    fn of_edges(facts: &Facts<'_>, Graph { layout, out, sorted }: Graph<'_>) -> Self {
         let mut chains = Builder::new(facts.nodes());
         let mut claimed = vec![NONE; facts.nodes()];
         for node in sorted {
-            let Some(txn) = frame.txn(*node).filter(|_| frame.is_end(*node)) else { continue };
-            let chain = chains.put(txn, claimed[txn as usize]);
-            let heir = out.row(*node).iter().find_map(|next| {
-                let heir = frame.txn(*next)?;
-                let is_free = heir != txn && claimed[heir as usize] == NONE;
-                (is_free && frame.begin(heir) == *next).then_some(heir)
+            let Some(txn) = layout.txn(*node).filter(|_| layout.is_end(*node)) else { continue };
+            let chain = chains.append(txn, claimed[txn as usize]);
+            let successor = out.row(*node).iter().find_map(|next| {
+                let successor = layout.txn(*next)?;
+                let is_free = successor != txn && claimed[successor as usize] == NONE;
+                (is_free && layout.begin(successor) == *next).then_some(successor)
             });
-            if let Some(heir) = heir {
-                claimed[heir as usize] = chain;
+            if let Some(successor) = successor {
+                claimed[successor as usize] = chain;
             }
         }
         chains.chains
@@ -107,7 +110,7 @@ impl Builder {
     }
 
     /// Appends `txn` to `chain`, or to a new chain if that is [`NONE`]. Returns the chain.
-    fn put(&mut self, txn: u32, mut chain: u32) -> u32 {
+    fn append(&mut self, txn: u32, mut chain: u32) -> u32 {
         if chain == NONE {
             chain = self.lengths.len() as u32;
             self.lengths.push(0);
@@ -120,16 +123,16 @@ impl Builder {
     }
 }
 
-/// For each node and each chain, how far the chain precedes the node.
+/// A vector clock for each node, with one entry per chain.
 #[derive(Debug)]
 pub(super) struct Clocks {
     width: usize,
-    /// How many transactions of the chain have ended by then.
+    /// For each node and chain, the number of the chain's transactions that precede the node.
     ended: Vec<u32>,
 }
 
 impl Clocks {
-    /// How many bytes they need.
+    /// Returns the memory that the clocks need, in bytes.
     pub(super) fn bytes(nodes: u32, chains: &Chains) -> usize {
         nodes as usize * chains.count * size_of::<u32>()
     }
@@ -138,10 +141,10 @@ impl Clocks {
         Clocks { width: chains.count, ended: vec![0; nodes as usize * chains.count] }
     }
 
-    /// Fills new clocks along a graph without cycles.
+    /// Computes the clocks of an acyclic graph. They must be all zero beforehand.
     pub(super) fn run(
         &mut self,
-        frame: Frame,
+        layout: EventLayout,
         chains: &Chains,
         out: &Table<u32>,
         sorted: &[u32],
@@ -153,7 +156,7 @@ impl Clocks {
             budget.work(width)?;
             let at = *node as usize * width;
             row.copy_from_slice(&self.ended[at..at + width]);
-            if let Some(txn) = frame.txn(*node) {
+            if let Some(txn) = layout.txn(*node) {
                 let own = &mut row[chains.chain[txn as usize] as usize];
                 *own = (chains.place[txn as usize] + 1).max(*own);
             }
@@ -167,7 +170,7 @@ impl Clocks {
         Ok(())
     }
 
-    /// How many transactions of a chain have ended before a node.
+    /// Returns the number of transactions of `chain` that committed before `node`.
     #[inline]
     pub(super) fn ended(&self, node: u32, chain: u32) -> u32 {
         self.ended[node as usize * self.width + chain as usize]

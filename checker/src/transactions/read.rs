@@ -1,13 +1,13 @@
-//! Reading transactions: Jepsen's and Elle's EDN and JSON, our own recordings, and the short text
-//! form of other checkers.
+//! Reads transactions from Jepsen's and Elle's EDN and JSON, from Rashomon's recordings, and from
+//! the compact text format of other checkers.
 
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
 use super::error::{Refusal, TransactionsError};
-use super::history::{Act, History, Op};
-use super::predicate::Matching;
+use super::history::{History, Op, OpKind};
+use super::predicate::PredicateRead;
 use super::recorder::{Recorder, int};
 use super::scan::Scanner;
 use crate::history::{
@@ -16,10 +16,10 @@ use crate::history::{
 
 /// Reads the transactions of a file.
 ///
-/// Formats are those of [`history`](crate::history), where an operation's value is a list of
-/// `[f key value]`, with `f` one of `r`, `w` and `append`; and lines of
+/// Accepts the formats of [`history`](crate::history), where an operation's value is a list of `[f
+/// key value]` and `f` is `r`, `w` or `append`. Also accepts lines of
 /// `r(key,value,session,transaction)` and `w(…)`, in which 0 is the initial value and transaction
-/// -1 stands for one that aborted.
+/// -1 is an aborted transaction.
 ///
 /// ```no_run
 /// use rashomon_checker::transactions::{Options, check, read_file};
@@ -31,8 +31,8 @@ use crate::history::{
 ///
 /// # Errors
 ///
-/// [`TransactionsError`] when the file cannot be read, is malformed, or holds something else than
-/// transactions; it names the line.
+/// Returns [`TransactionsError`] if the file cannot be read, is malformed, or contains anything
+/// other than transactions. The error names the line.
 pub fn read_file(path: &Path) -> Result<History, TransactionsError> {
     let name = path.display().to_string();
     if let Some(history) = scan_file(path) {
@@ -41,75 +41,79 @@ pub fn read_file(path: &Path) -> Result<History, TransactionsError> {
     let mut head = Vec::new();
     let peeked = File::open(path).and_then(|file| file.take(4096).read_to_end(&mut head));
     match (peeked.is_ok() && is_text(&head)).then(|| std::fs::read(path)) {
-        Some(Ok(bytes)) => refused(&name, read_text(&bytes)),
-        _ => refused(&name, from(&history::load_file(path, OPTIONS)?.history)),
+        Some(Ok(bytes)) => with_file_name(&name, read_text(&bytes)),
+        _ => with_file_name(&name, convert(&history::load_file(path, OPTIONS)?.history)),
     }
 }
 
-/// Reads a file that has an event a line and nothing unusual, in a fraction of the time that other files take.
-/// `None` if it is another one, or holds no transactions.
+/// Fast path for reading a file with one event per line and only common syntax. Returns `None` if
+/// the file needs the general parser or contains no transactions.
 pub fn scan_file(path: &Path) -> Option<History> {
     File::open(path).ok().and_then(scan).filter(|history| !history.is_empty())
 }
 
-/// Keys of single operations mean nothing here.
+/// Keys are inside the transactions, so events are not parsed as keyed.
 const OPTIONS: ReadOptions = ReadOptions { format: None, keyed: Some(false), share: None };
 
-/// How much of a file is held at a time.
-const PIECE_BYTES: usize = 4 << 20;
+/// Number of bytes to read at a time.
+const CHUNK_BYTES: usize = 4 << 20;
 
-/// Reads plain lines; `None` if some other reader must look at them.
+/// Reads `file` with the fast scanner. Returns `None` if it needs the general parser.
 fn scan(mut file: impl Read) -> Option<History> {
     let mut scanner = Scanner::default();
-    let mut piece = Vec::new();
+    let mut chunk = Vec::new();
     loop {
-        let read = file.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut piece).ok()?;
-        let newline = memchr::memrchr(b'\n', &piece).map_or(0, |newline| newline + 1);
-        let whole = if read == 0 { piece.len() } else { newline };
-        scanner.take(&piece[..whole])?;
+        let read = file.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk).ok()?;
+        let newline = memchr::memrchr(b'\n', &chunk).map_or(0, |newline| newline + 1);
+        let complete_len = if read == 0 { chunk.len() } else { newline };
+        scanner.take(&chunk[..complete_len])?;
         if read == 0 {
             return scanner.recorder.finish(true).ok();
         }
-        piece.drain(..whole);
-        if piece.len() > MAX_LINE {
+        chunk.drain(..complete_len);
+        if chunk.len() > MAX_LINE {
             return None;
         }
     }
 }
 
-/// Reads transactions from memory; `name` is for messages.
+/// Reads transactions from memory. `name` is used in error messages.
 ///
 /// # Errors
 ///
-/// As [`read_file`].
+/// Same as [`read_file`].
 pub fn read_bytes(bytes: &[u8], name: &str) -> Result<History, TransactionsError> {
     if is_text(bytes) {
-        return refused(name, read_text(bytes));
+        return with_file_name(name, read_text(bytes));
     }
     if let Some(history) = scan(bytes) {
         return Ok(history);
     }
     let loaded = load_reader(bytes, name, OPTIONS)?;
-    refused(name, from(&loaded.history))
+    with_file_name(name, convert(&loaded.history))
 }
 
-fn refused(name: &str, read: Result<History, Refusal>) -> Result<History, TransactionsError> {
+fn with_file_name(
+    name: &str,
+    read: Result<History, Refusal>,
+) -> Result<History, TransactionsError> {
     read.map_err(|refusal| TransactionsError::Refused { file: name.to_owned(), refusal })
 }
 
 impl History {
-    /// The transactions of a history that was loaded already.
+    /// Converts an already loaded history to a history of transactions.
     ///
     /// # Errors
     ///
-    /// [`Refusal`] if an operation is no transaction, an answer does not repeat what was asked, or
-    /// one value is written twice.
+    /// Returns [`Refusal`] if an operation is not a transaction, a completion does not repeat the
+    /// operations of its invocation, or a value is written twice.
     pub fn from_operations(history: &history::History) -> Result<Self, Refusal> {
-        from(history)
+        convert(history)
     }
 
-    /// Whether the operations are transactions, by the first that does something: its value is a list of
-    /// operations. An `init` tells the state before.
+    /// Returns whether `history` consists of transactions, that is, whether the value of its first
+    /// non-empty operation is a list of micro-operations. An `init` operation sets the initial
+    /// state and is skipped.
     pub fn is_transactional(history: &history::History) -> bool {
         let mut recorder = Recorder::default();
         let does_something = |operation: &history::Operation<'_>| {
@@ -117,19 +121,20 @@ impl History {
             operation.f() != "init" && !is_empty
         };
         history.operations().find(does_something).is_some_and(|first| {
-            operations(history, first.input_id(), false, &mut recorder) && !recorder.ops.is_empty()
+            record_operations(history, first.input_id(), false, &mut recorder)
+                && !recorder.ops.is_empty()
         })
     }
 }
 
-/// The operation of a general history that is this transaction, by the line of its end as
-/// [`Transaction::line`](super::Transaction::line) has it.
+/// Returns the operation of `history` that corresponds to the transaction whose
+/// [`Transaction::line`](super::Transaction::line) is `line`.
 pub fn operation_at(history: &history::History, line: u32) -> Option<OpId> {
     let has_line = |place: Place| place.any_line() == line;
-    let is_it = |operation: &history::Operation<'_>| {
+    let matches_line = |operation: &history::Operation<'_>| {
         operation.return_place().map_or_else(|| has_line(operation.call_place()), has_line)
     };
-    history.operations().find(is_it).map(|operation| operation.id())
+    history.operations().find(matches_line).map(|operation| operation.id())
 }
 
 /// An invocation or a completion.
@@ -138,7 +143,7 @@ enum Event {
     End,
 }
 
-fn from(history: &history::History) -> Result<History, Refusal> {
+fn convert(history: &history::History) -> Result<History, Refusal> {
     let mut events = Vec::with_capacity(2 * history.len());
     for operation in history.operations() {
         events.push((operation.call_place().event, Event::Call, operation.id()));
@@ -163,17 +168,17 @@ fn from(history: &history::History) -> Result<History, Refusal> {
         };
         recorder.ops.clear();
         if operation.f() == "init" {
-            // What it asks for is there before everything else.
-            initial(&operation.input(), &mut recorder);
+            // The input of `init` is the state before all transactions.
+            record_initial_state(&operation.input(), &mut recorder);
             continue;
         }
-        if !operations(history, value, is_ok, &mut recorder) {
+        if !record_operations(history, value, is_ok, &mut recorder) {
             let value = history.values().get(value);
             return Err(Refusal::NotATransaction { place, value });
         }
         let process = operation.process();
         match event {
-            // Pairing was checked before.
+            // The loader has already checked that invocations and completions are paired.
             Event::Call => recorder.invoke(process, time, place.any_line()).unwrap_or(()),
             Event::End => {
                 recorder
@@ -185,8 +190,8 @@ fn from(history: &history::History) -> Result<History, Refusal> {
     recorder.finish(true)
 }
 
-/// Takes a map as the state before the first transaction.
-fn initial(value: &Value, recorder: &mut Recorder) {
+/// Records the map `value` as the state before the first transaction.
+fn record_initial_state(value: &Value, recorder: &mut Recorder) {
     let Value::Map(pairs) = value else { return };
     for (key, value) in pairs.iter() {
         let (key, datum) = (recorder.key(key), recorder.history.data.datum(value));
@@ -194,22 +199,22 @@ fn initial(value: &Value, recorder: &mut Recorder) {
     }
 }
 
-/// Takes a read by predicate.
-fn matching(predicate: &Value, found: &Value, is_ok: bool, recorder: &mut Recorder) {
+/// Records a predicate read.
+fn record_predicate_read(predicate: &Value, found: &Value, is_ok: bool, recorder: &mut Recorder) {
     if !is_ok {
-        return recorder.push(0, Act::ReadUnknown, 0);
+        return recorder.push(0, OpKind::ReadUnknown, 0);
     }
     let pairs = if let Value::Map(pairs) = found { &**pairs } else { &[] };
     let pair =
         |(key, value): &(Value, Value)| (recorder.key(key), recorder.history.data.datum(value));
     let found = pairs.iter().map(pair).collect();
-    recorder.history.matchings.push(Matching { predicate: predicate.clone(), found });
-    let last = recorder.history.matchings.len() - 1;
-    recorder.push(0, Act::ReadMatching, last as i64);
+    recorder.history.predicate_reads.push(PredicateRead { predicate: predicate.clone(), found });
+    let last = recorder.history.predicate_reads.len() - 1;
+    recorder.push(0, OpKind::ReadPredicate, last as i64);
 }
 
-/// Takes a value as a list of `[f key value]`; false if it is none.
-fn operations(
+/// Records `value` as a list of `[f key value]`. Returns `false` if it has another form.
+fn record_operations(
     history: &history::History,
     value: ValueId,
     is_ok: bool,
@@ -238,7 +243,7 @@ fn operations(
             _ => return false,
         };
         if f == "rp" {
-            matching(&key, &values.get(value), is_ok, recorder);
+            record_predicate_read(&key, &values.get(value), is_ok, recorder);
             return true;
         }
         let key = match key {
@@ -246,41 +251,41 @@ fn operations(
             key => recorder.key(&key),
         };
         let mut datum = |value: &ValueId| recorder.history.data.datum(&values.get(*value));
-        let (act, datum) = match f {
-            "r" if !is_ok => (Act::ReadUnknown, 0),
-            "r" if value == ValueId::NIL => (Act::ReadInitial, 0),
+        let (kind, datum) = match f {
+            "r" if !is_ok => (OpKind::ReadUnknown, 0),
+            "r" if value == ValueId::NIL => (OpKind::ReadInitial, 0),
             "r" => match values.items(value) {
                 Some(elements) => {
                     let elements: Vec<_> = elements.iter().map(datum).collect();
                     recorder.push_list(key, &elements);
                     return true;
                 }
-                None => (Act::Read, datum(&value)),
+                None => (OpKind::Read, datum(&value)),
             },
-            "append" => (Act::Append, datum(&value)),
-            "add" => (Act::Add, datum(&value)),
-            _ => (Act::Write, datum(&value)),
+            "append" => (OpKind::Append, datum(&value)),
+            "add" => (OpKind::Add, datum(&value)),
+            _ => (OpKind::Write, datum(&value)),
         };
-        recorder.push(key, act, datum);
+        recorder.push(key, kind, datum);
         true
     })
 }
 
-/// Whether a file begins as the text form does.
+/// Returns whether `bytes` starts like the compact text format.
 fn is_text(bytes: &[u8]) -> bool {
     matches!(bytes.trim_ascii_start(), [b'r' | b'w', b'(', ..])
 }
 
-/// Reads lines of `r(key,value,session,transaction)`. The operations of one transaction need not
-/// follow each other; a session's transactions are ordered by their first lines.
+/// Reads lines of `r(key,value,session,transaction)`. The operations of a transaction need not be
+/// adjacent. A session's transactions are ordered by their first lines.
 fn read_text(bytes: &[u8]) -> Result<History, Refusal> {
-    struct Begun {
+    struct ParsedTxn {
         session: u64,
         line: u32,
         is_committed: bool,
         ops: Vec<Op>,
     }
-    let mut begun: Vec<Begun> = Vec::new();
+    let mut txns: Vec<ParsedTxn> = Vec::new();
     let mut ids = rustc_hash::FxHashMap::default();
     let mut recorder = Recorder::default();
     for (line, text) in (1..).zip(bytes.split(|byte| *byte == b'\n')) {
@@ -288,24 +293,24 @@ fn read_text(bytes: &[u8]) -> Result<History, Refusal> {
         if text.is_empty() {
             continue;
         }
-        let not_text =
+        let syntax_error =
             || Refusal::NotText { line, found: String::from_utf8_lossy(text).into_owned() };
-        let (f, [key, value, session, txn]) = operation(text).ok_or_else(not_text)?;
+        let (f, [key, value, session, txn]) = parse_operation(text).ok_or_else(syntax_error)?;
         let key = recorder.int_key(key);
-        let act = match (f, value) {
-            (b'r', 0) => Act::ReadInitial,
-            (b'r', _) => Act::Read,
-            _ => Act::Write,
+        let kind = match (f, value) {
+            (b'r', 0) => OpKind::ReadInitial,
+            (b'r', _) => OpKind::Read,
+            _ => OpKind::Write,
         };
-        let fresh = begun.len();
+        let fresh = txns.len();
         let id = if txn < 0 { fresh } else { *ids.entry((session, txn)).or_insert(fresh) };
         if id == fresh {
             let session = session.cast_unsigned();
-            begun.push(Begun { session, line, is_committed: txn >= 0, ops: Vec::new() });
+            txns.push(ParsedTxn { session, line, is_committed: txn >= 0, ops: Vec::new() });
         }
-        begun[id].ops.push(Op { key, act, datum: value });
+        txns[id].ops.push(Op { key, kind, datum: value });
     }
-    for txn in begun {
+    for txn in txns {
         recorder.ops.extend(txn.ops);
         let outcome = if txn.is_committed { Outcome::Ok } else { Outcome::Fail };
         recorder.untimed(txn.session, outcome, txn.line);
@@ -313,8 +318,8 @@ fn read_text(bytes: &[u8]) -> Result<History, Refusal> {
     recorder.finish(false)
 }
 
-/// A letter and the four numbers in brackets after it.
-fn operation(text: &[u8]) -> Option<(u8, [i64; 4])> {
+/// Parses `r(…)` or `w(…)` into the letter and its four numbers.
+fn parse_operation(text: &[u8]) -> Option<(u8, [i64; 4])> {
     let (&f, rest) = text.split_first()?;
     let inside = rest.strip_prefix(b"(")?.strip_suffix(b")")?;
     let mut numbers = inside.split(|byte| *byte == b',').map(|number| int(number.trim_ascii()));

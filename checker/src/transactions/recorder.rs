@@ -1,10 +1,10 @@
-//! From invocations and completions to a [`History`], whatever they were read from.
+//! Builds a [`History`] from invocations and completions, independently of the input format.
 
 use rustc_hash::FxHashMap;
 
 use super::error::Refusal;
-use super::history::{Act, Datum, History, List, NEVER, Op, Txn};
-use super::written::Written;
+use super::history::{Datum, History, List, NEVER, Op, OpKind, Txn};
+use super::written::WriteIndex;
 use super::{predicate, sets, versions};
 use crate::history::{Outcome, Value};
 
@@ -12,31 +12,31 @@ use crate::history::{Outcome, Value};
 #[derive(Debug, Default)]
 pub(super) struct Recorder {
     pub(super) history: History,
-    /// Operations of the event that is being read.
+    /// The operations of the event being read.
     pub(super) ops: Vec<Op>,
     sessions: Vec<Session>,
-    numbers: FxHashMap<u64, u32>,
+    session_ids: FxHashMap<u64, u32>,
     events: u32,
     times: Vec<u64>,
     lacks_time: bool,
-    runs_backwards: bool,
-    /// Numbers of integer keys, from zero on.
+    is_out_of_order: bool,
+    /// Key IDs of small non-negative integer keys, indexed by the key.
     small_keys: Vec<u32>,
 }
 
-/// What a process is doing.
+/// The state of one process.
 #[derive(Debug, Default)]
 struct Session {
     is_pending: bool,
     has_ended: bool,
     call: u32,
     line: u32,
-    asked: Vec<Op>,
+    invoked: Vec<Op>,
 }
 
 const NONE: u32 = u32::MAX;
-/// Keys above get their numbers by hashing.
-const SMALL_KEY: usize = 1 << 20;
+/// Integer keys from this value up are looked up in the hash table instead of `small_keys`.
+const SMALL_KEY_LIMIT: usize = 1 << 20;
 
 impl Recorder {
     pub(super) fn key(&mut self, value: &Value) -> u32 {
@@ -47,10 +47,10 @@ impl Recorder {
         id
     }
 
-    /// The number of an integer key, without a look into a hash table where it is small.
+    /// Returns the ID of an integer key, avoiding the hash table for small keys.
     #[inline]
     pub(super) fn int_key(&mut self, key: i64) -> u32 {
-        let small = usize::try_from(key).ok().filter(|small| *small < SMALL_KEY);
+        let small = usize::try_from(key).ok().filter(|small| *small < SMALL_KEY_LIMIT);
         let Some(small) = small else { return self.key(&Value::Int(key)) };
         if let Some(id) = self.small_keys.get(small)
             && *id != NONE
@@ -65,11 +65,11 @@ impl Recorder {
         id
     }
 
-    pub(super) fn push(&mut self, key: u32, act: Act, datum: Datum) {
-        self.ops.push(Op { key, act, datum });
+    pub(super) fn push(&mut self, key: u32, kind: OpKind, datum: Datum) {
+        self.ops.push(Op { key, kind, datum });
     }
 
-    /// Notes which version of a key a value is, by its store.
+    /// Records the version number that the store reported for `value` of `key`.
     pub(super) fn version(&mut self, key: &Value, value: &Value, version: i64) {
         let of = (self.key(key), self.history.data.datum(value));
         let known = self.history.versions.entry(of).or_insert(Some(version));
@@ -78,38 +78,39 @@ impl Recorder {
         }
     }
 
-    /// What the transaction that is being read has appended to a key.
+    /// Returns the number of appends to `key` so far in the transaction being read.
     fn appended(&self, key: u32) -> usize {
-        self.ops.iter().filter(|op| op.key == key && op.act == Act::Append).count()
+        self.ops.iter().filter(|op| op.key == key && op.kind == OpKind::Append).count()
     }
 
-    /// The read of a list: its elements one by one.
+    /// Records a list read, given its parsed elements.
     pub(super) fn push_list(&mut self, key: u32, elements: &[Datum]) {
         let own = self.appended(key);
         let base = elements.len().saturating_sub(own);
-        let appends = self.ops.iter().filter(|op| op.key == key && op.act == Act::Append);
+        let appends = self.ops.iter().filter(|op| op.key == key && op.kind == OpKind::Append);
         let sees_own = appends.map(|op| &op.datum).eq(&elements[base..]);
         let list = &mut self.history.lists[key as usize];
         let common = list.elements.iter().zip(&elements[..base]).take_while(|(a, b)| a == b);
         let is_prefix = common.count() == base.min(list.elements.len());
         if !sees_own || !is_prefix {
-            let odd = self.history.odd.len() as Datum;
-            self.history.odd.push(elements.into());
-            return self.push(key, Act::ReadOdd, odd);
+            let divergent_lists = self.history.divergent_lists.len() as Datum;
+            self.history.divergent_lists.push(elements.into());
+            return self.push(key, OpKind::ReadDivergent, divergent_lists);
         }
         let known = list.elements.len();
         if base > known {
             list.elements.extend_from_slice(&elements[known..base]);
         }
-        self.push(key, Act::ReadList, base as Datum);
+        self.push(key, OpKind::ReadList, base as Datum);
     }
 
-    /// The read of a list as text, without its brackets; `None` if it cannot be compared so.
+    /// Records a list read, given its source text without brackets. Returns `None` if the text
+    /// cannot be matched against the longest read.
     #[inline]
     pub(super) fn push_list_text(&mut self, key: u32, mut text: &[u8]) -> Option<()> {
         for position in (0..self.ops.len()).rev() {
             let op = self.ops[position];
-            if op.key == key && op.act == Act::Append {
+            if op.key == key && op.kind == OpKind::Append {
                 let start =
                     text.iter().rposition(|byte| is_separator(*byte)).map_or(0, |at| at + 1);
                 if int(&text[start..])? != op.datum {
@@ -131,26 +132,26 @@ impl Recorder {
             list.extend(text)?;
             list.ends.len()
         };
-        self.push(key, Act::ReadList, length as Datum);
+        self.push(key, OpKind::ReadList, length as Datum);
         Some(())
     }
 
     fn session(&mut self, process: u64) -> u32 {
         let next = self.sessions.len() as u32;
-        let id = *self.numbers.entry(process).or_insert(next);
+        let id = *self.session_ids.entry(process).or_insert(next);
         if id == next {
             self.sessions.push(Session::default());
         }
         id
     }
 
-    /// Numbers an event.
-    fn tick(&mut self, time: Option<u64>) -> u32 {
+    /// Returns the next event number, and records the event's time.
+    fn next_event(&mut self, time: Option<u64>) -> u32 {
         let event = self.events;
         self.events += 1;
         match time {
             Some(time) => {
-                self.runs_backwards |= self.times.last().is_some_and(|last| *last > time);
+                self.is_out_of_order |= self.times.last().is_some_and(|last| *last > time);
                 self.times.push(time);
             }
             None => self.lacks_time = true,
@@ -158,36 +159,39 @@ impl Recorder {
         event
     }
 
-    /// A process asks for the operations read last; `None` if it cannot.
+    /// Records that `process` invoked the operations in `ops`. Returns `None` if the process has
+    /// already ended with an indeterminate transaction.
     pub(super) fn invoke(&mut self, process: u64, time: Option<u64>, line: u32) -> Option<()> {
         let id = self.session(process);
-        let call = self.tick(time);
+        let call = self.next_event(time);
         if self.sessions[id as usize].is_pending {
-            self.give_up(id);
+            self.abandon_pending(id);
         }
         let session = &mut self.sessions[id as usize];
         if session.has_ended {
             return None;
         }
         (session.is_pending, session.call, session.line) = (true, call, line);
-        session.asked.clear();
-        session.asked.append(&mut self.ops);
+        session.invoked.clear();
+        session.invoked.append(&mut self.ops);
         Some(())
     }
 
-    /// Ends a transaction that was never answered, and may have taken effect or yet do so.
-    fn give_up(&mut self, id: u32) {
+    /// Records the pending transaction of session `id` as indeterminate, because it has no
+    /// completion.
+    fn abandon_pending(&mut self, id: u32) {
         let session = &mut self.sessions[id as usize];
         session.is_pending = false;
         let (call, line) = (session.call, session.line);
-        let asked = std::mem::take(&mut session.asked);
+        let invoked = std::mem::take(&mut session.invoked);
         let txn = Txn { first: 0, process: id, call, ret: NEVER, line, outcome: Outcome::Info };
-        let read = std::mem::replace(&mut self.ops, asked);
+        let read = std::mem::replace(&mut self.ops, invoked);
         self.finish_txn(txn);
         self.ops = read;
     }
 
-    /// A process is answered with the operations read last; `None` if it did not ask.
+    /// Records that `process` completed with the operations in `ops`. Returns `None` if it has no
+    /// pending invocation.
     pub(super) fn complete(
         &mut self,
         process: u64,
@@ -196,7 +200,7 @@ impl Recorder {
         line: u32,
     ) -> Option<Result<(), Refusal>> {
         let id = self.session(process);
-        let event = self.tick(time);
+        let event = self.next_event(time);
         let session = &mut self.sessions[id as usize];
         if !session.is_pending {
             return None;
@@ -204,17 +208,17 @@ impl Recorder {
         session.is_pending = false;
         session.has_ended = outcome == Outcome::Info;
         if outcome == Outcome::Ok {
-            let agree = |(asked, answered): (&Op, &Op)| {
-                asked.key == answered.key
-                    && asked.act.is_write() == answered.act.is_write()
-                    && (!asked.act.is_write() || asked == answered)
+            let agree = |(invoked, completed): (&Op, &Op)| {
+                invoked.key == completed.key
+                    && invoked.kind.is_write() == completed.kind.is_write()
+                    && (!invoked.kind.is_write() || invoked == completed)
             };
-            let same_length = session.asked.len() == self.ops.len();
-            if !same_length || !session.asked.iter().zip(&self.ops).all(agree) {
+            let same_length = session.invoked.len() == self.ops.len();
+            if !same_length || !session.invoked.iter().zip(&self.ops).all(agree) {
                 return Some(Err(Refusal::OtherShape { line, since: session.line }));
             }
         } else {
-            std::mem::swap(&mut self.ops, &mut session.asked);
+            std::mem::swap(&mut self.ops, &mut session.invoked);
         }
         let (call, ret) = (session.call, if outcome == Outcome::Info { NEVER } else { event });
         self.finish_txn(Txn { first: 0, process: id, call, ret, line, outcome });
@@ -227,21 +231,21 @@ impl Recorder {
         self.history.ops.append(&mut self.ops);
     }
 
-    /// A whole transaction of a recording without times.
+    /// Records a complete transaction from a history without timestamps.
     pub(super) fn untimed(&mut self, process: u64, outcome: Outcome, line: u32) {
         let process = self.session(process);
-        let call = self.tick(None);
+        let call = self.next_event(None);
         self.finish_txn(Txn { first: 0, process, call, ret: call, line, outcome });
     }
 
-    /// The history, once all events were taken.
+    /// Returns the history, after all events have been recorded.
     pub(super) fn finish(mut self, has_real_time: bool) -> Result<History, Refusal> {
         for id in 0..self.sessions.len() as u32 {
             if self.sessions[id as usize].is_pending {
-                self.give_up(id);
+                self.abandon_pending(id);
             }
         }
-        if self.runs_backwards && !self.lacks_time {
+        if self.is_out_of_order && !self.lacks_time {
             self.rank_by_time();
         }
         let mut history = self.history;
@@ -254,13 +258,13 @@ impl Recorder {
         }
         sets::resolve(&mut history);
         predicate::resolve(&mut history)?;
-        history.written = Written::new(&history)?;
-        versions::trust(&mut history);
+        history.written = WriteIndex::new(&history)?;
+        versions::discard_unreliable(&mut history);
         Ok(history)
     }
 
-    /// Lines of several recorders may be put together in any order; then times tell. What happens
-    /// at the same time is concurrent: invocations come first.
+    /// Orders events by timestamp, because the lines of several recorders may be concatenated in
+    /// any order. At equal times invocations come first, so the transactions are concurrent.
     fn rank_by_time(&mut self) {
         let mut is_return = vec![false; self.times.len()];
         for txn in self.history.txns.iter().filter(|txn| txn.ret != NEVER) {
@@ -283,7 +287,7 @@ pub(super) fn is_separator(byte: u8) -> bool {
     matches!(byte, b' ' | b',')
 }
 
-/// The whole of a text as an integer that surely fits.
+/// Parses all of `text` as an integer of at most 18 digits, which always fits an `i64`.
 #[inline]
 pub(super) fn int(text: &[u8]) -> Option<i64> {
     let (digits, sign) = match text {
@@ -301,7 +305,7 @@ pub(super) fn int(text: &[u8]) -> Option<i64> {
 }
 
 impl List {
-    /// Takes over a longer text that begins with what is known.
+    /// Extends the list from `text`, which must start with the list's current text.
     fn extend(&mut self, text: &[u8]) -> Option<()> {
         let known = self.text.len();
         let is_complete = self.ends.len() == self.elements.len();
@@ -311,7 +315,7 @@ impl List {
         if known > 0 && !is_separator(text[known]) {
             return None;
         }
-        let mut fresh = Vec::new();
+        let mut new_elements = Vec::new();
         let mut at = known;
         while at < text.len() {
             if is_separator(text[at]) {
@@ -320,15 +324,15 @@ impl List {
             }
             let end = text[at..].iter().position(|byte| is_separator(*byte));
             let end = end.map_or(text.len(), |length| at + length);
-            fresh.push((int(&text[at..end])?, end as u32));
+            new_elements.push((int(&text[at..end])?, end as u32));
             at = end;
         }
-        if fresh.last().is_none_or(|(_, end)| *end as usize != text.len()) {
+        if new_elements.last().is_none_or(|(_, end)| *end as usize != text.len()) {
             return None;
         }
         self.text.extend_from_slice(&text[known..]);
-        self.elements.extend(fresh.iter().map(|(element, _)| *element));
-        self.ends.extend(fresh.iter().map(|(_, end)| *end));
+        self.elements.extend(new_elements.iter().map(|(element, _)| *element));
+        self.ends.extend(new_elements.iter().map(|(_, end)| *end));
         Some(())
     }
 }

@@ -1,4 +1,4 @@
-//! The answers for all levels.
+//! The results for all levels.
 
 use std::fmt;
 
@@ -6,96 +6,96 @@ use serde::{Deserialize, Serialize};
 
 use super::{Isolation, Level, Order, Violation};
 
-/// Which levels to decide, and what may be spent on each where the order of some writes is not
-/// known.
+/// The levels to check, and the resource limits for each when the order of some writes is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The strongest isolation that is of interest.
+    /// The strongest isolation level to check.
     pub up_to: Isolation,
-    /// Steps of the search. The same history takes the same steps on every machine.
+    /// Maximum number of search steps. A history takes the same number of steps on every machine.
     pub steps: u64,
-    /// Bytes for what precedes what.
+    /// Maximum memory for vector clocks and inferred edges, in bytes.
     pub memory: usize,
 }
 
 impl Default for Options {
-    /// All levels, less than a minute for each, and 4 GiB.
+    /// Returns options that check all levels, with under a minute of steps for each, and 4 GiB.
     fn default() -> Self {
         Options { up_to: Isolation::Serializable, steps: 500_000_000, memory: 4 << 30 }
     }
 }
 
-/// Why a level is undecided.
+/// The reason why a level is undecided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "kebab-case")]
 pub enum Limit {
-    /// The steps were used up.
+    /// The step limit was reached.
     #[error("undecided after {0} steps; allow more, or let transactions read what they overwrite")]
     Steps(u64),
-    /// What precedes what does not fit.
+    /// The memory limit was reached.
     #[error("needs {} MiB of memory, and {} are allowed", needed >> 20, allowed >> 20)]
     Memory {
-        /// Bytes that are needed.
+        /// Number of bytes needed.
         needed: usize,
-        /// Bytes that are allowed.
+        /// Number of bytes allowed.
         allowed: usize,
     },
-    /// Some reads do not tell which write they saw, or versions do not tell which write was first.
+    /// Some reads cannot be matched to one write, or the reported versions do not order all writes.
     #[error(
-        "some reads of what was deleted, or did not match a predicate, do not tell which write they \
-         saw, or versions do not order all writes; delete a key once, and give each value its own"
+        "some reads of deleted keys, or of keys that did not match a predicate, cannot be matched \
+         to one write, or the reported versions do not order all writes; delete each key at most \
+         once, and give each value its own version"
     )]
     Ambiguous,
-    /// It was not asked for.
+    /// The level was not requested.
     #[error("not asked for")]
     NotAsked,
-    /// The history does not say when transactions were called and returned.
+    /// The history does not record the real-time order of transactions.
     #[error("the history has no times")]
     NoTimes,
 }
 
-/// The answer for one level.
+/// The result for one level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", content = "detail", rename_all = "kebab-case")]
 pub enum Answer {
-    /// The history satisfies it.
+    /// The history satisfies the level.
     Valid,
-    /// It does not, for this one of [`Report::violations`].
+    /// The history violates the level. Holds an index into [`Report::violations`].
     Violation(usize),
-    /// It is unknown.
+    /// The level is undecided.
     Unknown(Limit),
 }
 
-/// An order of a history's transactions that shows that a level holds.
+/// An order of the transactions that proves that a level holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Witness {
-    /// The level.
+    /// The level that the order proves.
     pub level: Level,
-    /// Positions of transactions in the history. At prefix consistency and snapshot isolation each
-    /// stands here twice: where it takes its snapshot, and where it commits.
+    /// Indexes of transactions in the history. For prefix consistency and snapshot isolation, each
+    /// transaction appears twice: at its snapshot and at its commit.
     pub order: Vec<u32>,
 }
 
-/// What a history satisfies, and why no more.
+/// The levels that a history satisfies, and the violations of the others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// An answer for each level.
+    /// The result for each level.
     pub answers: Vec<(Level, Answer)>,
-    /// One violation for each level that does not hold though all weaker ones do, the one of the
-    /// weakest level first.
+    /// One violation for each violated level whose weaker levels are not violated, weakest level
+    /// first.
     pub violations: Vec<Violation>,
-    /// One order for each of [`Report::strongest`].
+    /// One witness for each level in [`Report::strongest`].
     pub witnesses: Vec<Witness>,
 }
 
 impl Report {
-    /// The answer for one level.
+    /// Returns the result for `level`.
     pub fn answer(&self, level: Level) -> Answer {
         let position = level.isolation as usize * Order::ALL.len() + level.order as usize;
         self.answers[position].1
     }
 
-    /// The violation that breaks a level, if one does.
+    /// Returns the violation of `level`, if any.
     pub fn violation(&self, level: Level) -> Option<&Violation> {
         match self.answer(level) {
             Answer::Violation(position) => self.violations.get(position),
@@ -103,7 +103,7 @@ impl Report {
         }
     }
 
-    /// The strongest levels that hold: none of them implies another.
+    /// Returns the strongest levels that hold. None of them implies another.
     pub fn strongest(&self) -> Vec<Level> {
         let valid = || self.answers.iter().filter(|(_, answer)| *answer == Answer::Valid);
         let is_strongest =
@@ -111,7 +111,7 @@ impl Report {
         valid().map(|(level, _)| *level).filter(is_strongest).collect()
     }
 
-    /// The anomaly of the weakest level that does not hold.
+    /// Returns the violation of the weakest violated level, if any.
     pub fn first_violation(&self) -> Option<&Violation> {
         self.violations.first()
     }
@@ -137,13 +137,13 @@ impl fmt::Display for Report {
         for violation in &self.violations {
             write!(f, "\n{violation}")?;
         }
-        // These say enough in the table.
-        let mut said = vec![Limit::NotAsked, Limit::NoTimes];
+        // The table already explains these limits.
+        let mut reported = vec![Limit::NotAsked, Limit::NoTimes];
         for (level, answer) in &self.answers {
             if let Answer::Unknown(limit) = answer
-                && !said.contains(limit)
+                && !reported.contains(limit)
             {
-                said.push(*limit);
+                reported.push(*limit);
                 write!(f, "\n{level}: {limit}")?;
             }
         }

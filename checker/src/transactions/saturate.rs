@@ -1,9 +1,9 @@
-//! Saturation: all orders of events that follow from those known.
+//! Saturation: derives all orderings of events that follow from the known ones.
 //!
-//! A write that was visible to a reader came before the version that it read. A write that overwrote
-//! this version came after its readers (Biswas and Enea, OOPSLA 2019). Each new edge may prove
-//! others, but mostly of events near by. So vector clocks are raised only where they change, and are
-//! restored when an assumption is given up.
+//! Two rules apply (Biswas and Enea, OOPSLA 2019). A write that is visible to a reader precedes the
+//! version that it read. A write that overwrites a version follows the readers of that version.
+//! Each new edge may imply others, mostly between nearby events. Vector clocks are therefore
+//! updated incrementally, and restored when the search backtracks.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -11,74 +11,76 @@ use std::collections::BinaryHeap;
 use super::facts::{Facts, NONE};
 use super::graph::sort;
 use super::lanes::{Lanes, bit};
-use super::links::{Frame, Links, Proof, Why};
+use super::links::{DependencyGraph, EdgeReason, EventLayout, Proof};
 use super::reach::Chains;
 use super::search::Stop;
 use super::table::Table;
 use super::{Limit, Options};
 use crate::linearizability::Budget;
 
-/// Something would have to precede itself.
+/// The error returned when the edges form a cycle.
 #[derive(Debug)]
 pub(super) struct Cycle;
 
-/// A state to come back to.
+/// A checkpoint for backtracking.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mark {
     pub(super) derived: usize,
     trail: usize,
 }
 
-/// New edges are few if there is not one for so many nodes.
-const FEW: usize = 8;
+/// Clocks are updated incrementally once a pass finds at most one new edge per this many nodes.
+const NODES_PER_NEW_EDGE: usize = 8;
 
-/// Writes that contradict each other are mostly concurrent, so no further apart than some
-/// transactions of each chain.
+/// Look-ahead for comparing writes, in transactions per chain. Conflicting writes are usually
+/// concurrent, and so close together.
 const HORIZON: u32 = 16;
 
-/// What is known of the order of events.
+/// The known partial order of events, with vector clocks and an undo trail.
 #[derive(Debug)]
 pub(super) struct Saturation<'a> {
     pub(super) facts: &'a Facts<'a>,
-    links: &'a Links,
-    pub(super) frame: Frame,
-    /// The edges of the links, and those that were derived before anything was tried.
+    links: &'a DependencyGraph,
+    pub(super) layout: EventLayout,
+    /// The edges of `links`, plus those derived before the first assumption.
     pub(super) out: Table<u32>,
-    /// What was inferred or assumed.
-    pub(super) derived: Vec<(u32, u32, Why)>,
-    /// How many of these are in the table.
+    /// The inferred and assumed edges.
+    pub(super) derived: Vec<(u32, u32, EdgeReason)>,
+    /// Number of leading `derived` edges that are also in `out`.
     pub(super) certain: usize,
-    /// For each node its last edge that is not in the table, and for each edge the one before.
-    last: Vec<u32>,
-    before: Vec<u32>,
+    /// Linked lists of the derived edges not in `out`: the last edge of each node, and the previous
+    /// edge of each edge.
+    last_edge: Vec<u32>,
+    previous_edge: Vec<u32>,
     pub(super) lanes: &'a Lanes,
     chains: Chains,
-    /// For each node and each chain: twice the place of the last transaction that precedes, and 1
-    /// if it has begun, 2 if it has ended by then.
+    /// For each node and chain: twice the position of the chain's last preceding transaction, plus
+    /// 1 if only its snapshot precedes the node, or plus 2 if its commit does.
     clocks: Vec<u32>,
     pub(super) rank: Vec<u32>,
     queue: BinaryHeap<Reverse<(u32, u32)>>,
-    /// For each queued node which chains' clocks were raised, each as one bit of 64.
+    /// For each queued node, a 64-bit mask of the chains whose clock entries increased.
     raised: Vec<u64>,
-    /// Positions of clocks that were raised, and what they were.
+    /// Undo trail: the index and previous value of each changed clock entry.
     trail: Vec<(usize, u32)>,
-    /// Nodes that ran already, whose clocks matter no more.
-    pub(super) is_over: Vec<bool>,
-    /// Whether new edges are only collected, and clocks not raised by them.
+    /// Nodes that the replay has already executed. Their clocks are not updated.
+    pub(super) has_run: Vec<bool>,
+    /// Whether new edges are only collected, without updating the clocks.
     is_collecting: bool,
     row: Vec<u32>,
-    /// What was done: clocks and lanes that were looked at, about.
+    /// Work done so far: roughly the number of clocks and lanes visited.
     pub(super) steps: u64,
     options: &'a Options,
     budget: &'a Budget,
-    /// The time or memory limit that cut inference short. After it, a [`Cycle`] is still certain, and success is not.
+    /// The time or memory limit that interrupted inference. After that, a [`Cycle`] is still valid,
+    /// but success is not.
     pub(super) interrupted: Option<Stop>,
 }
 
 impl<'a> Saturation<'a> {
     pub(super) fn new(
         facts: &'a Facts<'a>,
-        links: &'a Links,
+        links: &'a DependencyGraph,
         chains: Chains,
         lanes: &'a Lanes,
         options: &'a Options,
@@ -88,18 +90,18 @@ impl<'a> Saturation<'a> {
         Saturation {
             facts,
             links,
-            frame: links.frame,
+            layout: links.layout,
             out: Table::default(),
             derived: Vec::new(),
             certain: 0,
-            last: vec![NONE; nodes],
-            before: Vec::new(),
+            last_edge: vec![NONE; nodes],
+            previous_edge: Vec::new(),
             lanes,
             clocks: vec![0; nodes * chains.count],
             queue: BinaryHeap::new(),
             raised: vec![0; nodes],
             trail: Vec::new(),
-            is_over: vec![false; nodes],
+            has_run: vec![false; nodes],
             is_collecting: true,
             row: vec![0; chains.count],
             chains,
@@ -114,11 +116,12 @@ impl<'a> Saturation<'a> {
     /// Counts `units` of work against the time and memory limits. Returns `false` once one is exceeded.
     pub(super) fn work(&mut self, units: usize) -> bool {
         if self.interrupted.is_none() {
-            let held = size_of_val(self.clocks.as_slice())
+            let used_bytes = size_of_val(self.clocks.as_slice())
                 + size_of_val(self.trail.as_slice())
                 + size_of_val(self.derived.as_slice());
-            let timely = self.budget.work(units).map_err(Stop::from);
-            self.interrupted = timely.and(Stop::unless_fits(held, self.options)).err();
+            let within_deadline = self.budget.work(units).map_err(Stop::from);
+            self.interrupted =
+                within_deadline.and(Stop::check_memory(used_bytes, self.options)).err();
         }
         self.interrupted.is_none()
     }
@@ -129,17 +132,17 @@ impl<'a> Saturation<'a> {
         self.interrupted.or((self.steps > steps).then_some(Stop::Limit(Limit::Steps(steps))))
     }
 
-    /// How far an event is in its transaction's chain.
+    /// Returns the clock value of `event` within the chain of its transaction `txn`.
     fn place(&self, event: u32, txn: u32) -> u32 {
-        2 * self.chains.place[txn as usize] + 1 + u32::from(self.frame.is_end(event))
+        2 * self.chains.place[txn as usize] + 1 + u32::from(self.layout.is_end(event))
     }
 
     fn clock(&self, node: u32, chain: u32) -> u32 {
         self.clocks[node as usize * self.chains.count + chain as usize]
     }
 
-    /// Whether an event is known to precede another. For a transaction without a chain, only paths through its
-    /// direct successors are known; that suffices to add no edge twice.
+    /// Returns whether `event` is known to precede `other`. For a transaction without a chain, only
+    /// paths through its direct successors are known, which is enough to avoid duplicate edges.
     fn precedes(&self, event: u32, other: u32) -> bool {
         self.precedes_by_clock(event, other).unwrap_or_else(|| {
             let mut next = self.out.row(event).iter().copied().chain(self.derived_from(event));
@@ -150,23 +153,24 @@ impl<'a> Saturation<'a> {
     /// Like [`precedes`](Self::precedes), but `None` for a transaction without a chain.
     #[inline]
     fn precedes_by_clock(&self, event: u32, other: u32) -> Option<bool> {
-        let Some(txn) = self.frame.txn(event) else { return Some(false) };
+        let Some(txn) = self.layout.txn(event) else { return Some(false) };
         let chain = self.chains.chain[txn as usize];
         (chain != NONE).then(|| self.clock(other, chain) >= self.place(event, txn))
     }
 
-    /// Whether a version is known to come before another of the same key.
+    /// Returns whether version `old` is known to precede version `new` of the same key.
     pub(super) fn is_before(&self, old: u32, new: u32) -> bool {
         let (earlier, later) = (self.facts.writer[old as usize], self.facts.writer[new as usize]);
-        // Of two that write one key, neither may begin before the other ends.
-        let event = match self.frame.sees_overwritten() {
-            true => self.frame.begin(earlier),
-            false => self.frame.end(earlier),
+        // Two writers of the same key cannot overlap, so it is enough that one starts before the
+        // other commits.
+        let event = match self.layout.sees_overwritten() {
+            true => self.layout.begin(earlier),
+            false => self.layout.end(earlier),
         };
-        self.precedes(event, self.frame.end(later))
+        self.precedes(event, self.layout.end(later))
     }
 
-    /// How far ahead, in ranks, writes are worth comparing.
+    /// Returns the look-ahead for comparing writes, in ranks.
     pub(super) fn horizon(&self) -> u32 {
         HORIZON * self.chains.count as u32
     }
@@ -175,25 +179,25 @@ impl<'a> Saturation<'a> {
         Mark { derived: self.derived.len(), trail: self.trail.len() }
     }
 
-    /// Forgets all that was added since.
+    /// Discards everything added since `mark`.
     pub(super) fn undo(&mut self, mark: Mark) {
         for (position, clock) in self.trail.drain(mark.trail..).rev() {
             self.clocks[position] = clock;
         }
         for (edge, (from, ..)) in self.derived.drain(mark.derived..).enumerate().rev() {
-            self.last[from as usize] = self.before[mark.derived + edge];
+            self.last_edge[from as usize] = self.previous_edge[mark.derived + edge];
         }
-        self.before.truncate(mark.derived);
+        self.previous_edge.truncate(mark.derived);
         for Reverse((_, node)) in self.queue.drain() {
             self.raised[node as usize] = 0;
         }
     }
 
-    /// Infers all that follows from the history alone.
+    /// Infers all edges that follow from the history alone.
     ///
-    /// At first nearly every clock changes, so all are set anew as long as many edges are found;
-    /// the last few raise only those that they concern.
-    pub(super) fn begin(&mut self) -> Result<(), Cycle> {
+    /// At first almost every clock changes, so all clocks are recomputed as long as a pass finds
+    /// many edges. The last few edges are propagated incrementally.
+    pub(super) fn initialise(&mut self) -> Result<(), Cycle> {
         loop {
             let nodes = self.links.nodes;
             let derived = self.derived.iter().map(|(from, to, _)| (*from, *to));
@@ -221,52 +225,52 @@ impl<'a> Saturation<'a> {
                 }
             }
             self.steps += self.out.len() as u64 * (1 + self.chains.count as u64 / 8);
-            let known = self.derived.len();
+            let derived_count = self.derived.len();
             for node in &sorted {
                 if !self.work(self.chains.count) {
                     return Ok(());
                 }
                 self.infer(*node, u64::MAX)?;
             }
-            let mut new = self.derived.split_off(known);
+            let mut new = self.derived.split_off(derived_count);
             new.sort_unstable_by_key(|(from, to, _)| (*from, *to));
             new.dedup_by_key(|(from, to, _)| (*from, *to));
-            if new.len() > nodes as usize / FEW {
+            if new.len() > nodes as usize / NODES_PER_NEW_EDGE {
                 self.derived.append(&mut new);
                 continue;
             }
             self.is_collecting = false;
-            self.certain = known;
-            self.before = vec![NONE; known];
+            self.certain = derived_count;
+            self.previous_edge = vec![NONE; derived_count];
             for (from, to, why) in new {
                 if !self.work(self.chains.count) {
                     return Ok(());
                 }
                 self.add(from, to, why)?;
             }
-            self.settle()?;
+            self.propagate()?;
             self.trail.clear();
             return Ok(());
         }
     }
 
-    /// Nodes that derived edges lead to.
+    /// Returns the targets of the derived edges of `node` that are not in `out`.
     pub(super) fn derived_from(&self, node: u32) -> impl Iterator<Item = u32> + '_ {
         let edge = |edge: u32| (edge != NONE).then_some(edge);
-        let edges = std::iter::successors(edge(self.last[node as usize]), move |last| {
-            edge(self.before[*last as usize])
+        let edges = std::iter::successors(edge(self.last_edge[node as usize]), move |last| {
+            edge(self.previous_edge[*last as usize])
         });
         edges.map(|edge| self.derived[edge as usize].1)
     }
 
-    /// Puts one version before another of the same key.
+    /// Orders version `old` before version `new` of the same key.
     pub(super) fn order(&mut self, old: u32, new: u32, proof: Proof) -> Result<(), Cycle> {
         let (earlier, later) = (self.facts.writer[old as usize], self.facts.writer[new as usize]);
-        let (from, to) = self.frame.overwrite(earlier, later);
-        self.add(from, to, Why::Overwrite { old, new, proof })
+        let (from, to) = self.layout.overwrite(earlier, later);
+        self.add(from, to, EdgeReason::Overwrite { old, new, proof })
     }
 
-    fn add(&mut self, from: u32, to: u32, why: Why) -> Result<(), Cycle> {
+    fn add(&mut self, from: u32, to: u32, why: EdgeReason) -> Result<(), Cycle> {
         if self.precedes(from, to) {
             return Ok(());
         }
@@ -274,19 +278,19 @@ impl<'a> Saturation<'a> {
             self.derived.push((from, to, why));
             return Ok(());
         }
-        self.before.push(self.last[from as usize]);
-        self.last[from as usize] = self.derived.len() as u32;
+        self.previous_edge.push(self.last_edge[from as usize]);
+        self.last_edge[from as usize] = self.derived.len() as u32;
         self.derived.push((from, to, why));
         self.load(from);
         self.raise(to)
     }
 
-    /// Takes the clocks of a node, itself included, to raise others by.
+    /// Loads the clock of `node`, including the node itself, into `row`.
     fn load(&mut self, node: u32) {
         let width = self.chains.count;
         let at = node as usize * width;
         self.row.copy_from_slice(&self.clocks[at..at + width]);
-        if let Some(txn) = self.frame.txn(node)
+        if let Some(txn) = self.layout.txn(node)
             && self.chains.chain[txn as usize] != NONE
         {
             let place = self.place(node, txn);
@@ -295,9 +299,9 @@ impl<'a> Saturation<'a> {
         }
     }
 
-    /// Raises a node's clocks to those that were taken.
+    /// Merges `row` into the clock of `node`, and queues the node if its clock changed.
     fn raise(&mut self, node: u32) -> Result<(), Cycle> {
-        if self.is_over[node as usize] {
+        if self.has_run[node as usize] {
             return Ok(());
         }
         let width = self.chains.count;
@@ -320,12 +324,12 @@ impl<'a> Saturation<'a> {
             self.queue.push(Reverse((self.rank[node as usize], node)));
         }
         self.raised[node as usize] |= raised;
-        // Every cycle has a transaction that writes, and so one with a chain.
+        // Every cycle contains a writing transaction, and every writing transaction has a chain.
         if self.precedes_by_clock(node, node) == Some(true) { Err(Cycle) } else { Ok(()) }
     }
 
-    /// Infers all that follows.
-    pub(super) fn settle(&mut self) -> Result<(), Cycle> {
+    /// Propagates clock changes and applies the rules until a fixed point is reached.
+    pub(super) fn propagate(&mut self) -> Result<(), Cycle> {
         while self.work(self.chains.count)
             && let Some(Reverse((_, node))) = self.queue.pop()
         {
@@ -343,22 +347,22 @@ impl<'a> Saturation<'a> {
         Ok(())
     }
 
-    /// Infers what follows from those clocks of one node that were raised.
+    /// Applies the rules to `node`, for the chains in the mask `raised`.
     fn infer(&mut self, node: u32, raised: u64) -> Result<(), Cycle> {
-        let Some(txn) = self.frame.txn(node) else { return Ok(()) };
+        let Some(txn) = self.layout.txn(node) else { return Ok(()) };
         let keys = self.facts.reads.row(txn).len() + self.facts.writes.row(txn).len();
         let lanes = if raised == u64::MAX { self.chains.count } else { 1 };
         self.steps += (keys * lanes) as u64;
-        if node == self.frame.begin(txn) {
+        if node == self.layout.begin(txn) {
             self.infer_from_reads(txn, node, raised)?;
         }
-        if self.frame.is_end(node) {
+        if self.layout.is_end(node) {
             self.infer_from_writes(txn, node, raised)?;
         }
         Ok(())
     }
 
-    /// What was visible to a reader came before what it read.
+    /// Orders the writes that are visible to `reader` before the versions that it read.
     fn infer_from_reads(&mut self, reader: u32, event: u32, raised: u64) -> Result<(), Cycle> {
         let (facts, lanes) = (self.facts, self.lanes);
         for read in facts.reads.row(reader) {
@@ -366,7 +370,7 @@ impl<'a> Saturation<'a> {
             if writer == NONE {
                 continue;
             }
-            let (_, overwrites) = self.frame.overwrite(writer, writer);
+            let (_, overwrites) = self.layout.overwrite(writer, writer);
             for lane in lanes.select(facts.key[*read as usize], raised) {
                 let ended = self.clock(event, lane.chain) / 2;
                 if let Some((place, seen)) = lanes.last_before(lane, ended)
@@ -380,16 +384,16 @@ impl<'a> Saturation<'a> {
         Ok(())
     }
 
-    /// What a transaction overwrites was read before.
+    /// Orders the versions that `writer` overwrites, and their readers, before its commit.
     fn infer_from_writes(&mut self, writer: u32, event: u32, raised: u64) -> Result<(), Cycle> {
         let (facts, lanes) = (self.facts, self.lanes);
-        let counts_begun = self.frame.sees_overwritten();
-        let (_, overwrites) = self.frame.overwrite(writer, writer);
+        let counts_started = self.layout.sees_overwritten();
+        let (_, overwrites) = self.layout.overwrite(writer, writer);
         let own = (self.chains.chain[writer as usize], self.chains.place[writer as usize]);
         for new in facts.writes.row(writer) {
             for lane in lanes.select(facts.key[*new as usize], raised) {
                 let clock = self.clock(event, lane.chain);
-                let before = if counts_begun { clock.div_ceil(2) } else { clock / 2 };
+                let before = if counts_started { clock.div_ceil(2) } else { clock / 2 };
                 let is_own = lane.chain == own.0;
                 let before = if is_own { own.1 } else { before };
                 let Some((place, old)) = lanes.last_before(lane, before) else { continue };
@@ -397,7 +401,11 @@ impl<'a> Saturation<'a> {
                     self.order(old, *new, Proof::Seen)?;
                 }
                 for reader in facts.readers.row(old).iter().filter(|reader| **reader != writer) {
-                    self.add(self.frame.begin(*reader), event, Why::Miss { old, new: *new })?;
+                    self.add(
+                        self.layout.begin(*reader),
+                        event,
+                        EdgeReason::AntiDependency { old, new: *new },
+                    )?;
                 }
             }
         }

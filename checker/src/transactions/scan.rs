@@ -1,14 +1,14 @@
-//! The short way for lines as Jepsen and its relatives write them, in EDN or JSON.
+//! Fast scanner for EDN or JSON lines in the form that Jepsen and similar tools write.
 //!
-//! Nearly all of a large history is text of lists that were read before, so it is compared, not
-//! parsed. What this scanner does not understand, it leaves to the readers of
-//! [`history`](crate::history), for the whole file: it answers `None`, and never guesses.
+//! Most of a large history is the text of lists that were read before, so the scanner compares that
+//! text instead of parsing it. On any syntax that it does not support, it returns `None` instead of
+//! guessing, and the parsers in [`history`](crate::history) read the whole file.
 
-use super::history::{Act, Datum};
+use super::history::{Datum, OpKind};
 use super::recorder::{Recorder, int, is_separator};
 use crate::history::{Outcome, Value, needs_attention};
 
-/// Reads plain lines, some at a time.
+/// Scans a history in chunks of complete lines.
 #[derive(Debug, Default)]
 pub(super) struct Scanner {
     pub(super) recorder: Recorder,
@@ -16,7 +16,7 @@ pub(super) struct Scanner {
 }
 
 impl Scanner {
-    /// Takes whole lines; `None` if one is not plain.
+    /// Scans complete `lines`. Returns `None` if one has unsupported syntax.
     pub(super) fn take(&mut self, lines: &[u8]) -> Option<()> {
         let mut start = 0;
         while start < lines.len() {
@@ -26,27 +26,28 @@ impl Scanner {
             let text = lines[start..end].trim_ascii();
             start = end + 1;
             if !text.is_empty() && text[0] != b';' {
-                Line { text: item(text), at: 0 }.event(self.line, &mut self.recorder)?;
+                Line { text: strip_list_syntax(text), at: 0 }
+                    .event(self.line, &mut self.recorder)?;
             }
         }
         Some(())
     }
 }
 
-/// An event without the punctuation of a list in which each has a line.
-fn item(line: &[u8]) -> &[u8] {
+/// Strips the brackets and commas of an enclosing list from a line that holds one event.
+fn strip_list_syntax(line: &[u8]) -> &[u8] {
     let line = line.strip_prefix(b"[").unwrap_or(line).trim_ascii_start();
     line.strip_suffix(b"]").or(line.strip_suffix(b",")).unwrap_or(line).trim_ascii_end()
 }
 
-/// A line, and how far it was read.
+/// A line and the current offset in it.
 struct Line<'a> {
     text: &'a [u8],
     at: usize,
 }
 
-/// Which bytes may stand in a plain keyword.
-const NAMES: [bool; 256] = {
+/// Lookup table of the bytes allowed in a keyword.
+const KEYWORD_BYTES: [bool; 256] = {
     let mut names = [false; 256];
     let mut byte = 0;
     while byte < 256 {
@@ -59,11 +60,11 @@ const NAMES: [bool; 256] = {
 };
 
 #[inline]
-fn is_name(byte: u8) -> bool {
-    NAMES[usize::from(byte)]
+fn is_keyword_byte(byte: u8) -> bool {
+    KEYWORD_BYTES[usize::from(byte)]
 }
 
-/// What a token stands for.
+/// A scalar token.
 enum Token<'a> {
     Int(i64),
     Word(&'a [u8]),
@@ -82,16 +83,16 @@ impl<'a> Line<'a> {
     }
 
     #[inline]
-    fn skip(&mut self) {
+    fn skip_separators(&mut self) {
         while self.peek().is_some_and(is_separator) {
             self.at += 1;
         }
     }
 
-    /// A small integer, a keyword, a plain string, or nothing.
+    /// Parses a small integer, a keyword, a string without escapes, or `nil`.
     #[inline]
     fn token(&mut self) -> Option<Token<'a>> {
-        self.skip();
+        self.skip_separators();
         let start = self.at;
         let ends = |byte: &u8| is_separator(*byte) || matches!(byte, b']' | b')' | b'}' | b':');
         match self.peek()? {
@@ -106,7 +107,7 @@ impl<'a> Line<'a> {
             }
             b':' => {
                 self.at += 1;
-                while is_name(self.peek()?) {
+                while is_keyword_byte(self.peek()?) {
                     self.at += 1;
                 }
                 let word = &self.text[start + 1..self.at];
@@ -125,7 +126,7 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// A number without a sign that surely fits.
+    /// Parses an unsigned integer of at most 18 digits.
     #[inline]
     fn digits(&mut self) -> Option<Token<'a>> {
         let start = self.at;
@@ -138,19 +139,19 @@ impl<'a> Line<'a> {
         (ends && self.at - start <= 18).then_some(Token::Int(value))
     }
 
-    /// One map or object, which is an event.
+    /// Parses one EDN map or JSON object, and records it as an event.
     fn event(mut self, line: u32, recorder: &mut Recorder) -> Option<()> {
         self.eat(b'{')?;
         let (mut kind, mut time, mut process, mut has_operations) = (None, None, None, false);
         let mut is_transaction = true;
         recorder.ops.clear();
         loop {
-            self.skip();
+            self.skip_separators();
             if self.peek()? == b'}' {
                 break;
             }
             let Token::Word(name) = self.token()? else { return None };
-            // JSON has a colon here, EDN none.
+            // JSON has a colon after the key; EDN does not.
             if self.text[self.at - 1] == b'"' {
                 self.eat(b':')?;
             }
@@ -170,11 +171,11 @@ impl<'a> Line<'a> {
                     has_operations = self.operations(kind == b"ok", recorder).is_some();
                     if !has_operations {
                         self.at = start;
-                        self.skip_form()?;
+                        self.skip_value()?;
                     }
                 }
                 _ if needs_attention(str::from_utf8(name).ok()?) => return None,
-                _ => self.skip_form()?,
+                _ => self.skip_value()?,
             }
         }
         self.at += 1;
@@ -183,7 +184,7 @@ impl<'a> Line<'a> {
         }
         let process = match process? {
             Token::Int(process) => u64::try_from(process).ok()?,
-            // The nemesis.
+            // A named process, such as the nemesis. Ignore its events.
             Token::Word(_) => return Some(()),
             Token::Nil => return None,
         };
@@ -205,12 +206,12 @@ impl<'a> Line<'a> {
         recorder.complete(process, outcome, time, line)?.ok()
     }
 
-    /// A list of `[f key value]`; what was read counts only where the transaction committed.
+    /// Parses a list of `[f key value]`. Read results are kept only if the transaction committed.
     fn operations(&mut self, is_ok: bool, recorder: &mut Recorder) -> Option<()> {
-        self.skip();
+        self.skip_separators();
         let close = self.open()?;
         loop {
-            self.skip();
+            self.skip_separators();
             if self.peek()? == close {
                 self.at += 1;
                 return Some(());
@@ -222,22 +223,26 @@ impl<'a> Line<'a> {
                 Token::Word(name) => recorder.key(&text(name)),
                 Token::Nil => return None,
             };
-            self.skip();
+            self.skip_separators();
             match f {
                 // Elle writes `[:r x]` for a read of nil.
                 b"r" if self.peek()? == close => {
-                    recorder.push(key, if is_ok { Act::ReadInitial } else { Act::ReadUnknown }, 0);
+                    recorder.push(
+                        key,
+                        if is_ok { OpKind::ReadInitial } else { OpKind::ReadUnknown },
+                        0,
+                    );
                 }
                 b"r" if self.peek()? == b'[' => self.list(key, is_ok, recorder)?,
                 b"r" => {
-                    let (act, datum) = match self.token()? {
-                        Token::Nil => (Act::ReadInitial, 0),
-                        Token::Int(value) => (Act::Read, value),
+                    let (kind, datum) = match self.token()? {
+                        Token::Nil => (OpKind::ReadInitial, 0),
+                        Token::Int(value) => (OpKind::Read, value),
                         Token::Word(value) => {
-                            (Act::Read, recorder.history.data.datum(&text(value)))
+                            (OpKind::Read, recorder.history.data.datum(&text(value)))
                         }
                     };
-                    recorder.push(key, if is_ok { act } else { Act::ReadUnknown }, datum);
+                    recorder.push(key, if is_ok { kind } else { OpKind::ReadUnknown }, datum);
                 }
                 b"w" | b"append" => {
                     let datum = match self.token()? {
@@ -245,7 +250,11 @@ impl<'a> Line<'a> {
                         Token::Word(value) => recorder.history.data.datum(&text(value)),
                         Token::Nil => return None,
                     };
-                    recorder.push(key, if f == b"w" { Act::Write } else { Act::Append }, datum);
+                    recorder.push(
+                        key,
+                        if f == b"w" { OpKind::Write } else { OpKind::Append },
+                        datum,
+                    );
                 }
                 _ => return None,
             }
@@ -263,13 +272,13 @@ impl<'a> Line<'a> {
         Some(close)
     }
 
-    /// A list that was read.
+    /// Parses the result of a list read.
     fn list(&mut self, key: u32, is_ok: bool, recorder: &mut Recorder) -> Option<()> {
         let start = self.at + 1;
         let end = start + memchr::memchr(b']', &self.text[start..])?;
         self.at = end + 1;
         if !is_ok {
-            recorder.push(key, Act::ReadUnknown, 0);
+            recorder.push(key, OpKind::ReadUnknown, 0);
             return Some(());
         }
         if recorder.push_list_text(key, &self.text[start..end]).is_some() {
@@ -278,7 +287,7 @@ impl<'a> Line<'a> {
         let mut items = Line { text: &self.text[start..=end], at: 0 };
         let mut elements: Vec<Datum> = Vec::new();
         loop {
-            items.skip();
+            items.skip_separators();
             if items.peek()? == b']' {
                 break;
             }
@@ -293,9 +302,9 @@ impl<'a> Line<'a> {
         Some(())
     }
 
-    /// Passes over a value of any form.
-    fn skip_form(&mut self) -> Option<()> {
-        self.skip();
+    /// Skips a value of any type.
+    fn skip_value(&mut self) -> Option<()> {
+        self.skip_separators();
         let mut depth = 0;
         loop {
             match self.peek()? {
@@ -314,7 +323,7 @@ impl<'a> Line<'a> {
                     depth -= 1;
                     self.at += 1;
                 }
-                // Characters such as \{ and comments are for the real reader.
+                // Leave character literals such as `\{`, comments and tags to the general parser.
                 b'\\' | b';' | b'#' => return None,
                 byte if is_separator(byte) => self.at += 1,
                 _ => {

@@ -1,22 +1,22 @@
-//! Sets, put in terms of registers: each element is a register that is written once.
+//! Rewrites set operations as register operations, with one write-once register per element.
 //!
-//! A read of a set tells of every element whether it was there, and so which additions the reader saw and which it
-//! did not. Additions of different elements do not conflict. An element that is read and was never added is a value
-//! that nobody wrote.
+//! A set read reveals for every element whether it is present, and so which additions the reader
+//! observed. Additions of different elements do not conflict. Reading an element that was never
+//! added becomes a thin-air read.
 
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::history::{Act, Datum, History, List, Op};
+use super::history::{Datum, History, List, Op, OpKind};
 use crate::history::Value;
 
 /// The elements of a set, each with the key of its register.
 type Elements = IndexMap<Datum, u32, FxBuildHasher>;
 
-/// Replaces all additions to sets, and the reads of these, if there are any.
+/// Rewrites all set additions and set reads in `history`.
 pub(super) fn resolve(history: &mut History) {
     let mut sets: FxHashMap<u32, Elements> = FxHashMap::default();
-    for op in history.ops.iter().filter(|op| op.act == Act::Add) {
+    for op in history.ops.iter().filter(|op| op.kind == OpKind::Add) {
         sets.entry(op.key).or_default().entry(op.datum).or_insert(0);
     }
     if sets.is_empty() {
@@ -24,10 +24,10 @@ pub(super) fn resolve(history: &mut History) {
     }
     for (key, elements) in &mut sets {
         for (element, register) in elements {
-            *register = name(history, *key, *element);
+            *register = element_key(history, *key, *element);
         }
     }
-    let is_there = history.data.datum(&Value::Bool(true));
+    let present = history.data.datum(&Value::Bool(true));
     let mut ops = Vec::with_capacity(history.ops.len());
     for txn in 0..history.txns.len() as u32 {
         let first = ops.len() as u32;
@@ -36,32 +36,33 @@ pub(super) fn resolve(history: &mut History) {
                 ops.push(op);
                 continue;
             };
-            let found = match op.act {
-                Act::Add => {
-                    ops.push(Op { key: elements[&op.datum], act: Act::Write, datum: is_there });
+            let found = match op.kind {
+                OpKind::Add => {
+                    ops.push(Op { key: elements[&op.datum], kind: OpKind::Write, datum: present });
                     continue;
                 }
-                Act::ReadInitial => Vec::new(),
-                Act::ReadList => {
+                OpKind::ReadInitial => Vec::new(),
+                OpKind::ReadList => {
                     history.lists[op.key as usize].elements[..op.datum as usize].to_vec()
                 }
-                Act::ReadOdd => history.odd[op.datum as usize].to_vec(),
-                // Of what is no set, or what nobody knows, nothing follows.
+                OpKind::ReadDivergent => history.divergent_lists[op.datum as usize].to_vec(),
+                // Non-set operations and reads with an unknown result reveal nothing about the
+                // elements.
                 _ => {
                     ops.push(op);
                     continue;
                 }
             };
             let known = elements.iter().map(|(element, register)| {
-                let act = if found.contains(element) { Act::Read } else { Act::ReadInitial };
-                Op { key: *register, act, datum: is_there }
+                let kind = if found.contains(element) { OpKind::Read } else { OpKind::ReadInitial };
+                Op { key: *register, kind, datum: present }
             });
             ops.extend(known);
             for element in found.into_iter().filter(|element| !elements.contains_key(element)) {
                 ops.push(Op {
-                    key: name(history, op.key, element),
-                    act: Act::Read,
-                    datum: is_there,
+                    key: element_key(history, op.key, element),
+                    kind: OpKind::Read,
+                    datum: present,
                 });
             }
         }
@@ -73,8 +74,8 @@ pub(super) fn resolve(history: &mut History) {
     }
 }
 
-/// The key of an element's register, which people read as `3 in x`.
-fn name(history: &mut History, set: u32, element: Datum) -> u32 {
+/// Returns the key of the register for `element`, which is displayed as `3 in x`.
+fn element_key(history: &mut History, set: u32, element: Datum) -> u32 {
     let (set, element) = (history.keys.get(set).name(), history.data.value(element));
     let key = history.keys.id(&Value::text(format!("{} in {set}", element.name())));
     history.lists.resize(history.keys.len().max(history.lists.len()), List::default());

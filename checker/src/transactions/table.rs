@@ -1,6 +1,6 @@
-//! Rows of different lengths in one allocation.
+//! A jagged array: rows of different lengths in one allocation.
 
-/// For each row, some items.
+/// Rows of items, stored contiguously (compressed sparse row layout).
 #[derive(Clone, Debug, Default)]
 pub(super) struct Table<T> {
     starts: Vec<u32>,
@@ -8,7 +8,8 @@ pub(super) struct Table<T> {
 }
 
 impl<T: Copy + Default> Table<T> {
-    /// Sorts pairs of a row and an item into `rows` rows; within a row their order stays.
+    /// Builds a table with `rows` rows from (row, item) pairs, preserving the order within each
+    /// row.
     pub(super) fn new(rows: usize, pairs: impl Iterator<Item = (u32, T)> + Clone) -> Self {
         let mut starts = vec![0u32; rows + 2];
         for (row, _) in pairs.clone() {
@@ -36,7 +37,7 @@ impl<T: Copy + Default> Table<T> {
         &mut self.items[self.starts[row as usize] as usize..self.starts[row as usize + 1] as usize]
     }
 
-    /// The position of a row's first item among all.
+    /// Returns the index of the first item of `row` among all items.
     pub(super) fn start(&self, row: u32) -> u32 {
         self.starts[row as usize]
     }

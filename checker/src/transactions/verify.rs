@@ -1,7 +1,7 @@
-//! Does an order of transactions really explain a history?
+//! Verifies that a witness order explains a history.
 //!
-//! The other half of a certificate: it replays the transactions, or holds each read to the axioms,
-//! and shares nothing with the engines that found the order.
+//! The verifier replays the transactions, or checks each read against the axiom of the level. It
+//! shares no code with the engines that find the order.
 
 use std::collections::{BinaryHeap, HashMap, HashSet};
 
@@ -9,47 +9,47 @@ use super::history::MicroOp;
 use super::{History, Isolation, Level, Order, Transaction, Witness};
 use crate::history::{Outcome, Value};
 
-/// What an order does not explain.
+/// A transaction that the witness order does not explain.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("transaction {transaction} (line {line}): {what}")]
 pub struct Contradiction {
-    /// Its position in the history.
+    /// The index of the transaction in the history.
     pub transaction: usize,
-    /// Its line.
+    /// The line of the transaction.
     pub line: u32,
-    /// What is wrong.
+    /// A description of the problem.
     pub what: &'static str,
 }
 
-/// Verifies that a history satisfies a level by an order of its transactions. Levels up to causal
-/// consistency take time that grows with the square of the history.
+/// Verifies that `witness` proves its level for `history`. Levels up to causal consistency take
+/// time quadratic in the size of the history.
 ///
 /// # Errors
 ///
-/// The first [`Contradiction`].
+/// Returns the first [`Contradiction`] found.
 pub fn verify(history: &History, witness: &Witness) -> Result<(), Contradiction> {
-    let order = Placed::new(history, witness)?;
-    order.keeps_order()?;
+    let verifier = Verifier::new(history, witness)?;
+    verifier.check_order()?;
     if witness.level.isolation >= Isolation::PrefixConsistency {
-        order.replay()
+        verifier.replay()
     } else {
-        order.axioms()
+        verifier.check_axioms()
     }
 }
 
-struct Placed<'a> {
+struct Verifier<'a> {
     history: &'a History,
     initial: Vec<(&'a Value, Value)>,
     txns: Vec<Transaction<'a>>,
     ops: Vec<Vec<MicroOp>>,
     level: Level,
     order: &'a [u32],
-    /// Where each transaction takes its snapshot and commits, if it took effect.
+    /// Positions of each transaction's snapshot and commit in the order, if it took effect.
     begin: Vec<Option<usize>>,
     end: Vec<usize>,
 }
 
-impl<'a> Placed<'a> {
+impl<'a> Verifier<'a> {
     fn new(history: &'a History, witness: &'a Witness) -> Result<Self, Contradiction> {
         let txns: Vec<_> = history.transactions().collect();
         let mut begin = vec![None; txns.len()];
@@ -60,7 +60,7 @@ impl<'a> Placed<'a> {
         }
         let ops = txns.iter().map(|txn| txn.operations()).collect();
         let initial = history.initial_state().collect();
-        let placed = Placed {
+        let verifier = Verifier {
             history,
             initial,
             ops,
@@ -70,25 +70,30 @@ impl<'a> Placed<'a> {
             end,
             txns,
         };
-        for txn in &placed.txns {
-            match (txn.outcome(), placed.begin[txn.index()]) {
+        for txn in &verifier.txns {
+            match (txn.outcome(), verifier.begin[txn.index()]) {
                 (Outcome::Ok, None) => {
-                    return Err(placed.wrong(txn.index(), "it committed and is missing"));
+                    return Err(verifier.contradiction(
+                        txn.index(),
+                        "it committed, but is missing from the order",
+                    ));
                 }
                 (Outcome::Fail, Some(_)) => {
-                    return Err(placed.wrong(txn.index(), "it aborted and is there"));
+                    return Err(
+                        verifier.contradiction(txn.index(), "it aborted, but is in the order")
+                    );
                 }
                 _ => {}
             }
         }
-        Ok(placed)
+        Ok(verifier)
     }
 
-    fn wrong(&self, transaction: usize, what: &'static str) -> Contradiction {
+    fn contradiction(&self, transaction: usize, what: &'static str) -> Contradiction {
         Contradiction { transaction, line: self.txns[transaction].line(), what }
     }
 
-    /// Whether one transaction must be visible to another by session or real time.
+    /// Returns whether session order or real-time order requires `one` to be visible to `other`.
     fn is_ordered(&self, one: usize, other: usize) -> bool {
         let (one, other) = (self.txns[one], self.txns[other]);
         let in_session =
@@ -101,7 +106,7 @@ impl<'a> Placed<'a> {
         }
     }
 
-    fn keeps_order(&self) -> Result<(), Contradiction> {
+    fn check_order(&self) -> Result<(), Contradiction> {
         let mut last_of_session: HashMap<u32, u32> = HashMap::new();
         let mut last_call = 0;
         let mut versions: HashMap<&Value, i64> = HashMap::new();
@@ -117,28 +122,32 @@ impl<'a> Placed<'a> {
                 let MicroOp::Write(key, value) = op else { continue };
                 let Some(version) = self.history.version(key, value) else { continue };
                 if versions.insert(key, version).is_some_and(|last| last > version) {
-                    return Err(
-                        self.wrong(index, "a later version of what it wrote comes before it")
-                    );
+                    return Err(self.contradiction(
+                        index,
+                        "it is ordered after a newer version of a key that it wrote",
+                    ));
                 }
             }
             let is_late = txn.ret().is_some_and(|ret| ret < last_call);
             if self.level.order == Order::RealTime && is_late {
-                return Err(
-                    self.wrong(index, "a transaction called after its return comes before it")
-                );
+                return Err(self.contradiction(
+                    index,
+                    "it is ordered after a transaction that was invoked after it completed",
+                ));
             }
             let last = last_of_session.entry(txn.session()).or_default();
             let is_late = txn.ret().is_some() && *last > txn.call();
             *last = txn.call().max(*last);
             if self.level.order != Order::Free && is_late {
-                return Err(self.wrong(index, "a later transaction of its session comes before it"));
+                return Err(
+                    self.contradiction(index, "a later transaction of its session comes before it")
+                );
             }
         }
         Ok(())
     }
 
-    /// Runs the transactions: each reads from the state at its snapshot, with its own writes.
+    /// Replays the transactions. Each reads from its snapshot plus its own writes.
     fn replay(&self) -> Result<(), Contradiction> {
         let mut state: HashMap<&Value, Value> = self.initial.iter().cloned().collect();
         let mut changed: HashMap<&Value, usize> = HashMap::new();
@@ -159,7 +168,8 @@ impl<'a> Placed<'a> {
                     if let MicroOp::Read(_, Some(read)) = op
                         && !is_same(read, value)
                     {
-                        return Err(self.wrong(txn, "it read something else than was there"));
+                        return Err(self
+                            .contradiction(txn, "it read a value that differs from its snapshot"));
                     }
                     apply(op, value);
                 }
@@ -171,7 +181,9 @@ impl<'a> Placed<'a> {
                     let is_concurrent =
                         changed.get(key).is_some_and(|at| *at > snapshot && *at < position);
                     if self.level.isolation != Isolation::PrefixConsistency && is_concurrent {
-                        return Err(self.wrong(txn, "a concurrent transaction wrote the same key"));
+                        return Err(
+                            self.contradiction(txn, "a concurrent transaction wrote the same key")
+                        );
                     }
                     changed.insert(key, position);
                     apply(op, state.entry(key).or_default());
@@ -181,8 +193,8 @@ impl<'a> Placed<'a> {
         Ok(())
     }
 
-    /// Holds each read to the axiom of its level.
-    fn axioms(&self) -> Result<(), Contradiction> {
+    /// Checks each read against the axiom of the level.
+    fn check_axioms(&self) -> Result<(), Contradiction> {
         let is_dirty = self.level.isolation == Isolation::ReadUncommitted;
         let mut writer: HashMap<(&Value, &Value), usize> = HashMap::new();
         let mut longest: HashMap<&Value, &[Value]> = HashMap::new();
@@ -211,7 +223,10 @@ impl<'a> Placed<'a> {
             for element in list {
                 let Some(txn) = writer.get(&(key, element)) else { continue };
                 if self.end[*txn] < last {
-                    return Err(self.wrong(*txn, "a list shows it after a later one"));
+                    return Err(self.contradiction(
+                        *txn,
+                        "a list has its append after that of a later transaction",
+                    ));
                 }
                 last = self.end[*txn];
             }
@@ -223,7 +238,7 @@ impl<'a> Placed<'a> {
         for txn in (0..self.ops.len()).filter(|txn| self.begin[*txn].is_some()) {
             let mut visible: HashSet<usize> = HashSet::new();
             if self.level.isolation != Isolation::ReadCommitted {
-                self.see(txn, &mut visible, &sources);
+                self.collect_visible(txn, &mut visible, &sources);
             }
             let mut own = HashSet::new();
             for op in &self.ops[txn] {
@@ -237,7 +252,7 @@ impl<'a> Placed<'a> {
                 };
                 let from = sources(key, read);
                 if from.iter().any(|from| *from != txn && self.end[*from] > self.end[txn]) {
-                    return Err(self.wrong(txn, "it read from a later transaction"));
+                    return Err(self.contradiction(txn, "it read from a later transaction"));
                 }
                 let last = from.iter().copied().rfind(|from| *from != txn);
                 let writes_key = |other: &usize| {
@@ -249,7 +264,7 @@ impl<'a> Placed<'a> {
                     |other: &usize| last.is_none_or(|last| self.end[*other] > self.end[last]);
                 let is_own = own.contains(key) && read.as_list().is_none();
                 if !is_own && visible.iter().any(|other| writes_key(other) && is_newer(other)) {
-                    return Err(self.wrong(txn, "it missed a write that it could see"));
+                    return Err(self.contradiction(txn, "it missed a write that was visible to it"));
                 }
                 visible.extend(from);
             }
@@ -257,19 +272,19 @@ impl<'a> Placed<'a> {
         Ok(())
     }
 
-    /// Collects whom a transaction could see by its reads and its order, and at causal consistency
-    /// whom those could see.
-    fn see(
+    /// Adds to `visible` the transactions that `txn` reads from or must follow. For causal
+    /// consistency, adds their transitive predecessors too.
+    fn collect_visible(
         &self,
         txn: usize,
         visible: &mut HashSet<usize>,
         sources: &impl Fn(&Value, &Value) -> Vec<usize>,
     ) {
-        // Whatever precedes a transaction also precedes the later ones of its session. Visiting the latest first
-        // therefore takes about one scan per session, instead of one per transaction.
+        // A predecessor of a transaction also precedes the later ones of its session. Visiting the
+        // latest first therefore takes about one scan per session, instead of one per transaction.
         let mut scanned: HashMap<u32, u32> = HashMap::new();
-        let mut left = BinaryHeap::from([(self.end[txn], txn)]);
-        while let Some((_, next)) = left.pop() {
+        let mut pending = BinaryHeap::from([(self.end[txn], txn)]);
+        while let Some((_, next)) = pending.pop() {
             let (session, call) = (self.txns[next].session(), self.txns[next].call());
             let is_covered = scanned.get(&session).is_some_and(|latest| *latest >= call);
             if !is_covered {
@@ -284,7 +299,7 @@ impl<'a> Placed<'a> {
             for seen in reads.flatten().chain(before) {
                 if seen != txn && visible.insert(seen) && self.level.isolation == Isolation::Causal
                 {
-                    left.push((self.end[seen], seen));
+                    pending.push((self.end[seen], seen));
                 }
             }
         }
@@ -302,7 +317,7 @@ fn apply(op: &MicroOp, value: &mut Value) {
     }
 }
 
-/// The empty list is the initial state, as `nil` is.
+/// Compares two values, treating `nil` and the empty list as the same initial state.
 fn is_same(one: &Value, other: &Value) -> bool {
     let is_initial = |value: &Value| value.is_nil() || value.as_list().is_some_and(<[_]>::is_empty);
     one == other || is_initial(one) && is_initial(other)

@@ -1,25 +1,26 @@
-//! Versions that the store gave to the values of registers: the order of writes, where no read shows it.
+//! Uses version numbers reported by the store to order register writes that no read orders.
 //!
-//! Databases tell them with each answer, such as the revisions of etcd. They are trusted only if they order all writes
-//! of a key that took effect.
+//! Some databases return a version with each response, such as etcd's revisions. The versions of a
+//! key are trusted only if they order all of its writes that took effect.
 
 use std::cmp::Reverse;
 
 use rustc_hash::FxHashSet;
 
-use super::history::{Act, History, Op};
+use super::history::{History, Op, OpKind};
 use super::written::Write;
 use crate::history::{Outcome, Value};
 
-/// Forgets the versions of keys whose writes they do not order. Then a history that is valid without them may not be so.
-pub(super) fn trust(history: &mut History) {
+/// Discards the versions of keys whose writes they do not fully order. The history is then marked
+/// ambiguous, because it might be valid only without those versions.
+pub(super) fn discard_unreliable(history: &mut History) {
     let keys: FxHashSet<u32> = history.versions.keys().map(|(key, _)| *key).collect();
     if keys.is_empty() {
         return;
     }
-    // Of transactions of unknown outcome, those that somebody read from.
-    let seen = |op: &Op| match op.act {
-        Act::Read => Some(
+    // The transactions that were read from. An indeterminate transaction among them took effect.
+    let seen = |op: &Op| match op.kind {
+        OpKind::Read => Some(
             history.written.of_key(op.key)[history.written.find(op.key, op.datum)? as usize].txn,
         ),
         _ => None,
@@ -39,16 +40,17 @@ pub(super) fn trust(history: &mut History) {
     history.is_ambiguous |= !unclear.is_empty();
 }
 
-/// The writes to a key, by their positions among them, in the order of their versions; `None` if versions contradict
-/// each other.
+/// Returns the positions of the writes to `key`, sorted by version, or `None` if the versions
+/// conflict.
 pub(super) fn order(history: &History, key: u32) -> Option<Vec<u32>> {
     if history.versions.is_empty() {
         return Some(Vec::new());
     }
     let mut writes: Vec<(u32, &Write)> = (0..).zip(history.written.of_key(key)).collect();
     writes.retain(|(_, write)| history.txns[write.txn as usize].outcome != Outcome::Fail);
-    // Only the last write of a transaction need have a version: nobody may see the others.
-    writes.sort_unstable_by_key(|(_, write)| (write.txn, Reverse(write.turn())));
+    // Only a transaction's last write needs a version, because its earlier writes are never
+    // visible.
+    writes.sort_unstable_by_key(|(_, write)| (write.txn, Reverse(write.ordinal())));
     let mut ordered = Vec::with_capacity(writes.len());
     let mut last = None;
     for (position, write) in writes {
@@ -58,7 +60,7 @@ pub(super) fn order(history: &History, key: u32) -> Option<Vec<u32>> {
         };
         let Some(version) = version else { continue };
         last = Some((write.txn, version));
-        ordered.push((version, write.txn, write.turn(), position));
+        ordered.push((version, write.txn, write.ordinal(), position));
     }
     ordered.sort_unstable();
     // The writes of one transaction may share a version.
@@ -67,7 +69,7 @@ pub(super) fn order(history: &History, key: u32) -> Option<Vec<u32>> {
 }
 
 impl History {
-    /// The version of a value, by its store.
+    /// Returns the version that the store reported for `value` of `key`.
     pub(super) fn version(&self, key: &Value, value: &Value) -> Option<i64> {
         let datum = self.data.find(value)?;
         self.versions.get(&(self.keys.find_id(key)?, datum)).copied().flatten()

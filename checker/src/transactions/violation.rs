@@ -1,5 +1,4 @@
-//! Why a level does not hold: a few transactions that cannot all precede each other, and for each
-//! step the values that prove it.
+//! Explains a violation as a short dependency cycle, with the values that prove each edge.
 
 use std::fmt;
 
@@ -8,83 +7,84 @@ use serde::{Deserialize, Serialize};
 use super::anomaly::Anomaly;
 use super::facts::{Facts, Flaw, NONE};
 use super::graph::{shortest_cycle, shortest_path, sort};
-use super::history::{History, MicroOp, short};
-use super::links::{Links, LostUpdate, Proof, Why};
+use super::history::{History, MicroOp, abbreviate};
+use super::links::{DependencyGraph, EdgeReason, LostUpdate, Proof};
 use super::table::Table;
 use super::{Isolation, Level, Order, weak};
 use crate::history::Value;
 use crate::linearizability::Budget;
 
-/// Why a level does not hold.
+/// A counterexample to an isolation level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// What it is called.
+    /// The kind of anomaly.
     pub anomaly: Anomaly,
-    /// The weakest level that it breaks, of those with the same order.
+    /// The weakest violated level among those with the same order.
     pub level: Level,
-    /// The transactions that take part, in the order of their invocations.
+    /// The transactions involved, in invocation order.
     pub transactions: Vec<Participant>,
-    /// What puts each of them before the next, in a circle; none where one read alone is wrong.
+    /// The edges of the dependency cycle. Empty if a single read is invalid on its own.
     pub steps: Vec<Step>,
-    /// What is wrong with one read, where there is no circle.
+    /// A description of the invalid read, if the violation is not a cycle.
     pub sentence: Option<String>,
-    /// Why some writes came before others, where no read shows it directly.
+    /// Justifications for the write orders that no read shows directly.
     pub orders: Vec<Inference>,
 }
 
-/// Why one write came before another of the same key.
+/// The justification for ordering one write before another to the same key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inference {
-    /// What was inferred, and from what.
+    /// A description of the inferred order and its reason.
     pub claim: String,
-    /// What puts the transactions of the claim in order.
+    /// The dependencies that order the transactions named in `claim`.
     pub steps: Vec<Step>,
 }
 
-/// A transaction that takes part in a violation.
+/// A transaction involved in a violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Participant {
-    /// Its position in the history.
+    /// The index of the transaction in the history.
     pub index: usize,
     /// The line of its completion.
     pub line: u32,
-    /// Its session.
+    /// The session of the transaction.
     pub session: u32,
-    /// Its operations on the keys that matter.
+    /// Its operations on the keys involved in the violation.
     pub operations: Vec<String>,
 }
 
-/// Why one transaction precedes another.
+/// A dependency between two transactions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// The transaction that comes first, by its position in [`Violation::transactions`].
+    /// The earlier transaction, as an index into [`Violation::transactions`].
     pub from: usize,
-    /// The one that comes after it.
+    /// The later transaction, as an index into [`Violation::transactions`].
     pub to: usize,
-    /// How the second depends on the first.
+    /// The kind of dependency.
     pub dependency: Dependency,
-    /// The values that prove it, in words.
+    /// A description of the reads and writes that prove the dependency.
     pub because: String,
 }
 
-/// How one transaction depends on another.
+/// The kind of dependency of a later transaction on an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Dependency {
-    /// It read what the other wrote.
+    /// Write-read: the later transaction read a value that the earlier one wrote.
     Wr,
-    /// It overwrote what the other wrote.
+    /// Write-write: the later transaction overwrote a value that the earlier one wrote.
     Ww,
-    /// It overwrote what the other read.
+    /// Read-write (anti-dependency): the later transaction overwrote a value that the earlier one
+    /// read.
     Rw,
-    /// It follows in the same session.
+    /// The later transaction follows the earlier one in the same session.
     Session,
-    /// It was called after the other had returned.
+    /// The later transaction was invoked after the earlier one completed.
     RealTime,
 }
 
 impl Dependency {
-    /// The short name in arrows.
+    /// Returns the short name used to label edges.
     pub fn as_str(self) -> &'static str {
         match self {
             Dependency::Wr => "wr",
@@ -96,18 +96,18 @@ impl Dependency {
     }
 }
 
-/// The transactions and keys that a violation shows.
-struct Cast<'a> {
+/// The transactions and keys involved in a violation.
+struct Involved<'a> {
     history: &'a History,
     txns: Vec<u32>,
     keys: Vec<u32>,
 }
 
-impl<'a> Cast<'a> {
+impl<'a> Involved<'a> {
     fn new(history: &'a History, mut txns: Vec<u32>, keys: Vec<u32>) -> Self {
         txns.sort_unstable_by_key(|txn| history.txns[*txn as usize].call);
         txns.dedup();
-        Cast { history, txns, keys }
+        Involved { history, txns, keys }
     }
 
     fn position(&self, txn: u32) -> usize {
@@ -116,7 +116,7 @@ impl<'a> Cast<'a> {
 
     fn participants(&self) -> Vec<Participant> {
         let names: Vec<&Value> = self.keys.iter().map(|key| self.history.keys.get(*key)).collect();
-        let matters = |op: &MicroOp| match op {
+        let is_relevant = |op: &MicroOp| match op {
             MicroOp::Read(_, None) => false,
             MicroOp::Read(key, _) | MicroOp::Write(key, _) | MicroOp::Append(key, _) => {
                 names.contains(&key)
@@ -126,7 +126,7 @@ impl<'a> Cast<'a> {
             let txn = self.history.transaction(*txn);
             let operations = txn.operations();
             let mut operations: Vec<String> =
-                operations.iter().filter(|op| matters(op)).map(MicroOp::to_string).collect();
+                operations.iter().filter(|op| is_relevant(op)).map(MicroOp::to_string).collect();
             operations.dedup();
             Participant { index: txn.index(), line: txn.line(), session: txn.session(), operations }
         };
@@ -135,13 +135,13 @@ impl<'a> Cast<'a> {
 }
 
 impl Violation {
-    /// A read that is wrong whatever else happened.
-    pub(super) fn of_flaw(history: &History, flaw: &Flaw, order: Order) -> Self {
+    /// Builds the violation for an anomaly that needs no cycle.
+    pub(super) fn from_flaw(history: &History, flaw: &Flaw, order: Order) -> Self {
         let mut txns = vec![flaw.txn];
         txns.extend(Some(flaw.other).filter(|other| *other != NONE));
-        let cast = Cast::new(history, txns, vec![flaw.key]);
-        let name = |txn: u32| format!("T{}", cast.position(txn) + 1);
-        let (key, value) = (name_of(history, flaw.key), history.data.value(flaw.datum));
+        let involved = Involved::new(history, txns, vec![flaw.key]);
+        let name = |txn: u32| format!("T{}", involved.position(txn) + 1);
+        let (key, value) = (key_name(history, flaw.key), history.data.value(flaw.datum));
         let reader = name(flaw.txn);
         let writer = name(if flaw.other == NONE { flaw.txn } else { flaw.other });
         let sentence = match flaw.kind {
@@ -149,24 +149,28 @@ impl Violation {
                 format!("{reader} read {value} in {key}, which was never written")
             }
             Anomaly::Internal => {
-                format!("{reader} wrote {value} to {key}, and then did not read it")
+                format!("{reader} wrote {value} to {key}, but its own later read did not return it")
             }
             Anomaly::FutureRead => {
-                format!("{reader} read {value} in {key} before it wrote that itself")
+                format!("{reader} read {value} in {key} before writing that value itself")
             }
             Anomaly::DuplicateElement => format!("{reader} read {value} in {key} twice"),
             Anomaly::DirtyWrite => {
                 format!(
-                    "{writer} and {reader} wrote to {key} in turn: {reader}'s {value} is torn off"
+                    "the writes of {writer} and {reader} to {key} are interleaved, at {reader}'s \
+                     write of {value}"
                 )
             }
             Anomaly::AbortedRead | Anomaly::DirtyUpdate => {
                 format!(
-                    "{reader} read {value} in {key}, which {writer} wrote, and {writer} aborted"
+                    "{reader} read {value} in {key}, which {writer} wrote, but {writer} aborted"
                 )
             }
             Anomaly::IntermediateRead => {
-                format!("{reader} read {value} in {key}, which {writer} overwrote before its end")
+                format!(
+                    "{reader} read {value} in {key}, an intermediate value that {writer} overwrote \
+                     before committing"
+                )
             }
             Anomaly::NonRepeatableRead => {
                 format!("{reader} read {key} before and after {writer} wrote to it")
@@ -174,10 +178,12 @@ impl Violation {
             _ if flaw.is_missing => {
                 format!("{reader} read {key} without {value}, which {writer} appended")
             }
-            _ => format!("{reader} and {writer} read {key} in different orders, from {value} on"),
+            _ => {
+                format!("{reader} and {writer} read {key} in different orders, starting at {value}")
+            }
         };
-        let level = Level::new(flaw.kind.breaks(), order);
-        let transactions = cast.participants();
+        let level = Level::new(flaw.kind.weakest_violated(), order);
+        let transactions = involved.participants();
         Violation {
             anomaly: flaw.kind,
             level,
@@ -188,21 +194,22 @@ impl Violation {
         }
     }
 
-    /// The shortest cycle among links that have reasons, or the shortest found within `budget`.
-    pub(super) fn of_cycle(facts: &Facts<'_>, links: &Links, budget: &Budget) -> Self {
-        // That a write came later does not make the earlier one visible, so a missed write is
-        // explained without such steps, where that is possible.
-        if matches!(links.frame.level.isolation, Isolation::ReadAtomic | Isolation::Causal) {
+    /// Builds the violation for the shortest cycle in `links` found within `budget`. `links` must
+    /// have reasons.
+    pub(super) fn from_cycle(facts: &Facts<'_>, links: &DependencyGraph, budget: &Budget) -> Self {
+        // A write-write dependency does not make the earlier write visible, so explain a missed
+        // write without such edges if possible.
+        if matches!(links.layout.level.isolation, Isolation::ReadAtomic | Isolation::Causal) {
             let visible = weak::visible(facts, links);
             let out = Table::new(visible.nodes as usize, visible.edges.iter().copied());
             if sort(&out, visible.nodes).len() < visible.nodes as usize {
-                return Self::of_links(facts, &visible, budget);
+                return Self::from_graph(facts, &visible, budget);
             }
         }
-        Self::of_links(facts, links, budget)
+        Self::from_graph(facts, links, budget)
     }
 
-    fn of_links(facts: &Facts<'_>, links: &Links, budget: &Budget) -> Self {
+    fn from_graph(facts: &Facts<'_>, links: &DependencyGraph, budget: &Budget) -> Self {
         if let Some(LostUpdate { version, txns: [one, other] }) = links.lost_update {
             let write = |txn: u32| {
                 let key = facts.key[version as usize];
@@ -212,142 +219,151 @@ impl Violation {
             let hops = [(one, other), (other, one)].map(|(from, to)| Hop {
                 from,
                 to,
-                why: Why::Miss { old: version, new: write(to) },
+                why: EdgeReason::AntiDependency { old: version, new: write(to) },
                 edge: 0,
             });
-            return Self::of_hops(facts, links, hops.to_vec());
+            return Self::from_hops(facts, links, hops.to_vec());
         }
-        Self::of_hops(facts, links, short_cycle(links, budget))
+        Self::from_hops(facts, links, short_cycle(links, budget))
     }
 
-    fn of_hops(facts: &Facts<'_>, links: &Links, mut circle: Vec<Hop>) -> Self {
+    fn from_hops(facts: &Facts<'_>, links: &DependencyGraph, mut cycle: Vec<Hop>) -> Self {
         let history = facts.history;
-        let first = circle.iter().enumerate().min_by_key(|(_, hop)| facts.call(hop.from));
+        let first = cycle.iter().enumerate().min_by_key(|(_, hop)| facts.call(hop.from));
         let start = first.map_or(0, |(position, _)| position);
-        circle.rotate_left(start);
-        join(&mut circle);
-        let orders = orders(facts, links, &circle);
+        cycle.rotate_left(start);
+        merge_order_hops(&mut cycle);
+        let orders = inferred_orders(facts, links, &cycle);
         let (mut txns, mut keys) = (Vec::new(), Vec::new());
-        for hop in circle.iter().chain(orders.iter().flat_map(|order| &order.hops)) {
+        for hop in cycle.iter().chain(orders.iter().flat_map(|order| &order.hops)) {
             txns.extend([hop.from, hop.to]);
             match hop.why {
-                Why::Read(version) => keys.push(facts.key[version as usize]),
-                Why::Miss { old, .. } | Why::Overwrite { old, .. } => {
+                EdgeReason::Read(version) => keys.push(facts.key[version as usize]),
+                EdgeReason::AntiDependency { old, .. } | EdgeReason::Overwrite { old, .. } => {
                     keys.push(facts.key[old as usize]);
                 }
-                Why::Within | Why::Session | Why::RealTime => {}
+                EdgeReason::Within | EdgeReason::Session | EdgeReason::RealTime => {}
             }
         }
         for order in &orders {
             txns.push(facts.writer[order.old as usize]);
             txns.extend(if let Proof::Reader(reader) = order.proof { Some(reader) } else { None });
         }
-        let cast =
-            Cast::new(history, txns.iter().map(|txn| facts.txns[*txn as usize]).collect(), keys);
+        let involved = Involved::new(
+            history,
+            txns.iter().map(|txn| facts.txns[*txn as usize]).collect(),
+            keys,
+        );
         let step = |hop: &Hop| {
-            let position = |node: u32| cast.position(facts.txns[node as usize]);
+            let position = |node: u32| involved.position(facts.txns[node as usize]);
             let (from, to) = (position(hop.from), position(hop.to));
-            let (dependency, because) = because(facts, from, to, hop.why);
+            let (dependency, because) = describe_dependency(facts, from, to, hop.why);
             Step { from, to, dependency, because }
         };
         let orders = orders.iter().map(|order| Inference {
-            claim: order.claim(facts, &cast),
+            claim: order.claim(facts, &involved),
             steps: order.hops.iter().map(step).collect(),
         });
-        let isolation = links.frame.level.isolation;
-        // Without reads by predicate the two are one, and this is the better known name.
+        let isolation = links.layout.level.isolation;
+        // Without predicate reads the two levels are equivalent, and serializable is the
+        // better-known name.
         let isolation = match isolation {
             Isolation::RepeatableRead => Isolation::Serializable,
             _ => isolation,
         };
         Violation {
-            anomaly: classify(isolation, &circle, facts),
-            level: Level::new(isolation, links.frame.level.order),
-            transactions: cast.participants(),
-            steps: circle.iter().map(step).collect(),
+            anomaly: classify(isolation, &cycle, facts),
+            level: Level::new(isolation, links.layout.level.order),
+            transactions: involved.participants(),
+            steps: cycle.iter().map(step).collect(),
             sentence: None,
             orders: orders.collect(),
         }
     }
 }
 
-/// How many edges the search for the shortest cycle may follow: a base, more for each edge, and a maximum.
+/// Limits on the edges followed in the search for the shortest cycle: a base, an allowance per
+/// edge, and a maximum.
 const BASE_STEPS: usize = 1_000_000;
 const STEPS_PER_EDGE: usize = 50;
-const MOST_STEPS: usize = 50_000_000;
-/// The limit while all cycles found are long, if one along sessions is short.
+const MAX_STEPS: usize = 50_000_000;
+/// A lower limit, used while only long cycles are found and a short one along sessions is
+/// available.
 const STEPS_FOR_LONG_CYCLES: usize = 200_000;
-/// A cycle of more transactions is hard to read.
-const READABLE: usize = 8;
+/// Maximum number of transactions in a cycle that is still easy to read.
+const MAX_READABLE_CYCLE: usize = 8;
 
 /// Returns a cycle with few transactions.
-fn short_cycle(links: &Links, budget: &Budget) -> Vec<Hop> {
-    let (frame, reasons) = (links.frame, links.reasons.as_deref().unwrap_or_default());
+fn short_cycle(links: &DependencyGraph, budget: &Budget) -> Vec<Hop> {
+    let (layout, reasons) = (links.layout, links.reasons.as_deref().unwrap_or_default());
     let weight = |edge: u32| {
         let (from, to) = links.edges[edge as usize];
-        usize::from(frame.txn(to).is_some() && frame.txn(from) != frame.txn(to))
+        usize::from(layout.txn(to).is_some() && layout.txn(from) != layout.txn(to))
     };
     let hops_of = |mut cycle: Vec<u32>| {
         let begin =
-            cycle.iter().position(|edge| frame.txn(links.edges[*edge as usize].0).is_some());
+            cycle.iter().position(|edge| layout.txn(links.edges[*edge as usize].0).is_some());
         cycle.rotate_left(begin.unwrap_or(0));
         hops(links, &cycle)
     };
-    let shown = |hops: &[Hop]| {
+    let printed_len = |hops: &[Hop]| {
         let mut hops = hops.to_vec();
-        join(&mut hops);
+        merge_order_hops(&mut hops);
         hops.len()
     };
-    // A read that is stale by thousands of transactions has only long cycles, and comparing them takes quadratic
-    // time. Consecutive steps of a session are shown as one, so a cycle that follows sessions is short to read.
+    // A read that is stale by thousands of transactions has only long cycles, and comparing them
+    // takes quadratic time. Consecutive steps of a session are printed as one, so a cycle that
+    // follows sessions prints short.
     let in_session =
-        |edge: u32| if reasons[edge as usize] == Why::Session { 0 } else { weight(edge) };
-    let along_sessions = (frame.level.order != Order::Free)
+        |edge: u32| if reasons[edge as usize] == EdgeReason::Session { 0 } else { weight(edge) };
+    let along_sessions = (layout.level.order != Order::Free)
         .then(|| hops_of(shortest_cycle(&links.edges, links.nodes, in_session, |_, _| true)))
-        .filter(|hops| shown(hops) <= READABLE);
+        .filter(|hops| printed_len(hops) <= MAX_READABLE_CYCLE);
     let mut counted = 0;
-    let limit = (BASE_STEPS + STEPS_PER_EDGE * links.edges.len()).min(MOST_STEPS);
+    let limit = (BASE_STEPS + STEPS_PER_EDGE * links.edges.len()).min(MAX_STEPS);
     let is_enough = |steps: usize, best: usize| {
-        let has_better = best > READABLE && along_sessions.is_some();
-        let most = if has_better { STEPS_FOR_LONG_CYCLES } else { limit };
+        let has_better = best > MAX_READABLE_CYCLE && along_sessions.is_some();
+        let max_steps = if has_better { STEPS_FOR_LONG_CYCLES } else { limit };
         // No cycle has fewer than two transactions.
         best <= 2
-            || steps > most
+            || steps > max_steps
             || budget.work(steps - std::mem::replace(&mut counted, steps)).is_err()
     };
     let shortest = hops_of(shortest_cycle(&links.edges, links.nodes, weight, is_enough));
-    along_sessions.filter(|_| shown(&shortest) > READABLE).unwrap_or(shortest)
+    along_sessions.filter(|_| printed_len(&shortest) > MAX_READABLE_CYCLE).unwrap_or(shortest)
 }
 
-/// One transaction before another, over helpers or not.
+/// A dependency between two transactions, possibly through auxiliary nodes.
 #[derive(Clone, Copy, Debug)]
 struct Hop {
     from: u32,
     to: u32,
-    why: Why,
-    /// The edge that led to the second.
+    why: EdgeReason,
+    /// The index of the last edge, which enters `to`.
     edge: u32,
 }
 
-/// The transactions on a path of edges that begins at one; the last edge to each tells why.
-fn hops(links: &Links, path: &[u32]) -> Vec<Hop> {
+/// Converts a path of edges that starts at a transaction into hops. Each hop takes the reason of
+/// its last edge.
+fn hops(links: &DependencyGraph, path: &[u32]) -> Vec<Hop> {
     let reasons = links.reasons.as_deref().unwrap_or_default();
     let mut hops = Vec::new();
     let mut from = NONE;
     for edge in path {
         let (start, end) = links.edges[*edge as usize];
-        from = links.frame.txn(start).unwrap_or(from);
-        if let Some(to) = links.frame.txn(end).filter(|to| *to != from) {
+        from = links.layout.txn(start).unwrap_or(from);
+        if let Some(to) = links.layout.txn(end).filter(|to| *to != from) {
             hops.push(Hop { from, to, why: reasons[*edge as usize], edge: *edge });
         }
     }
     hops
 }
 
-/// Joins steps of one session, and steps in time: what came between them does not matter.
-fn join(hops: &mut Vec<Hop>) {
+/// Merges consecutive session-order hops, and consecutive real-time hops.
+fn merge_order_hops(hops: &mut Vec<Hop>) {
     hops.dedup_by(|next, last| {
-        let is_order = matches!(next.why, Why::Session | Why::RealTime) && next.why == last.why;
+        let is_order =
+            matches!(next.why, EdgeReason::Session | EdgeReason::RealTime) && next.why == last.why;
         if is_order {
             last.to = next.to;
         }
@@ -355,7 +371,7 @@ fn join(hops: &mut Vec<Hop>) {
     });
 }
 
-/// An order of two versions that had to be inferred, with the path that proves it.
+/// An inferred order of two versions, with the path that proves it.
 struct Inferred {
     old: u32,
     new: u32,
@@ -363,26 +379,28 @@ struct Inferred {
     hops: Vec<Hop>,
 }
 
-/// More of them are not read by anybody.
-const MOST_ORDERS: usize = 32;
+/// Maximum number of inferred orders to explain; more would be unreadable.
+const MAX_INFERENCES: usize = 32;
 
-/// All orders of versions on which a circle rests, and those on which these rest.
-fn orders(facts: &Facts<'_>, links: &Links, circle: &[Hop]) -> Vec<Inferred> {
-    let frame = links.frame;
+/// Returns the inferred version orders that `cycle` depends on, directly or transitively.
+fn inferred_orders(facts: &Facts<'_>, links: &DependencyGraph, cycle: &[Hop]) -> Vec<Inferred> {
+    let layout = links.layout;
     let reasons = links.reasons.as_deref().unwrap_or_default();
     let is_causal = |edge: u32| {
-        let is_write_order = matches!(reasons[edge as usize], Why::Overwrite { .. });
-        frame.level.isolation > Isolation::Causal || !is_write_order
+        let is_write_order = matches!(reasons[edge as usize], EdgeReason::Overwrite { .. });
+        layout.level.isolation > Isolation::Causal || !is_write_order
     };
     let mut orders: Vec<Inferred> = Vec::new();
-    let mut left: Vec<Hop> = circle.to_vec();
-    while let Some(hop) = left.pop() {
-        if (hop.edge as usize) < links.certain || orders.len() == MOST_ORDERS {
+    let mut pending: Vec<Hop> = cycle.to_vec();
+    while let Some(hop) = pending.pop() {
+        if (hop.edge as usize) < links.certain || orders.len() == MAX_INFERENCES {
             continue;
         }
         let (old, new, proof) = match hop.why {
-            Why::Overwrite { old, new, proof } => (old, new, proof),
-            Why::Miss { old, new } if !facts.precedes(old, new) => (old, new, Proof::Seen),
+            EdgeReason::Overwrite { old, new, proof } => (old, new, proof),
+            EdgeReason::AntiDependency { old, new } if !facts.precedes(old, new) => {
+                (old, new, Proof::Seen)
+            }
             _ => continue,
         };
         if orders.iter().any(|order| (order.old, order.new) == (old, new)) {
@@ -390,15 +408,16 @@ fn orders(facts: &Facts<'_>, links: &Links, circle: &[Hop]) -> Vec<Inferred> {
         }
         let (earlier, later) = (facts.writer[old as usize], facts.writer[new as usize]);
         let (from, to) = match proof {
-            Proof::Reader(reader) => (frame.end(earlier), frame.begin(reader)),
-            Proof::Seen if frame.sees_overwritten() => (frame.begin(earlier), frame.end(later)),
-            Proof::Seen => (frame.end(earlier), frame.end(later)),
+            Proof::Reader(reader) => (layout.end(earlier), layout.begin(reader)),
+            Proof::Seen if layout.sees_overwritten() => (layout.begin(earlier), layout.end(later)),
+            Proof::Seen => (layout.end(earlier), layout.end(later)),
             Proof::Contradiction => {
                 orders.push(Inferred { old, new, proof, hops: Vec::new() });
                 continue;
             }
         };
-        // What the facts show is easier to follow than what was inferred before.
+        // Prefer a path of direct dependencies, which is easier to follow than one with inferred
+        // edges.
         let mut path = Vec::new();
         for limit in [links.certain, hop.edge as usize] {
             if path.is_empty() {
@@ -407,17 +426,17 @@ fn orders(facts: &Facts<'_>, links: &Links, circle: &[Hop]) -> Vec<Inferred> {
             }
         }
         let mut hops = hops(links, &path);
-        join(&mut hops);
-        left.extend(&hops);
+        merge_order_hops(&mut hops);
+        pending.extend(&hops);
         orders.push(Inferred { old, new, proof, hops });
     }
     orders
 }
 
 impl Inferred {
-    fn claim(&self, facts: &Facts<'_>, cast: &Cast<'_>) -> String {
-        let name = |node: u32| format!("T{}", cast.position(facts.txns[node as usize]) + 1);
-        let key = name_of(facts.history, facts.key[self.old as usize]);
+    fn claim(&self, facts: &Facts<'_>, involved: &Involved<'_>) -> String {
+        let name = |node: u32| format!("T{}", involved.position(facts.txns[node as usize]) + 1);
+        let key = key_name(facts.history, facts.key[self.old as usize]);
         let (first, second) = (last_write(facts, self.old), last_write(facts, self.new));
         let earlier = name(facts.writer[self.old as usize]);
         let later = name(facts.writer[self.new as usize]);
@@ -428,51 +447,58 @@ impl Inferred {
                 format!("{claim}: {reader} read {second}, and {earlier} came before {reader}")
             }
             Proof::Seen => format!("{claim}: {earlier} came before {later}"),
-            Proof::Contradiction => format!("{claim}: the other way round is impossible too"),
+            Proof::Contradiction => format!("{claim}: the opposite order also leads to a cycle"),
         }
     }
 }
 
-/// What a key is called in a sentence.
-fn name_of(history: &History, key: u32) -> String {
+/// Formats `key` for a message.
+fn key_name(history: &History, key: u32) -> String {
     match history.keys.get(key) {
         Value::Text(name) => name.escape_debug().to_string(),
         other => format!("key {other}"),
     }
 }
 
-/// The values that prove a step.
-fn because(facts: &Facts<'_>, from: usize, to: usize, why: Why) -> (Dependency, String) {
+/// Returns the kind of a dependency, and a description of the values that prove it.
+fn describe_dependency(
+    facts: &Facts<'_>,
+    from: usize,
+    to: usize,
+    why: EdgeReason,
+) -> (Dependency, String) {
     let (from, to) = (format!("T{}", from + 1), format!("T{}", to + 1));
-    let key = |version: u32| name_of(facts.history, facts.key[version as usize]);
-    let read = |version: u32| short(&state(facts, version));
+    let key = |version: u32| key_name(facts.history, facts.key[version as usize]);
+    let read = |version: u32| abbreviate(&read_value(facts, version));
     let written = |version: u32| last_write(facts, version).to_string();
     match why {
-        Why::Read(version) => {
+        EdgeReason::Read(version) => {
             let (key, read) = (key(version), read(version));
             let text = format!("{to} read {key} = {read}, written by {from}");
             (Dependency::Wr, text)
         }
-        Why::Overwrite { old, new, .. } => {
+        EdgeReason::Overwrite { old, new, .. } => {
             let (key, first, second) = (key(old), written(old), written(new));
             (Dependency::Ww, format!("{from} wrote {first} to {key} before {to} wrote {second}"))
         }
-        Why::Miss { old, new } => {
+        EdgeReason::AntiDependency { old, new } => {
             let (key, read, written) = (key(old), read(old), written(new));
             (
                 Dependency::Rw,
-                format!("{from} read {key} = {read}, without {written} that {to} wrote"),
+                format!("{from} read {key} = {read}, missing {to}'s write of {written}"),
             )
         }
-        Why::Session | Why::Within => {
+        EdgeReason::Session | EdgeReason::Within => {
             (Dependency::Session, format!("{from} came before {to} in one session"))
         }
-        Why::RealTime => (Dependency::RealTime, format!("{from} returned before {to} was called")),
+        EdgeReason::RealTime => {
+            (Dependency::RealTime, format!("{from} returned before {to} was called"))
+        }
     }
 }
 
-/// What a read of a version shows.
-fn state(facts: &Facts<'_>, version: u32) -> Value {
+/// Returns the value that a read of `version` returns.
+fn read_value(facts: &Facts<'_>, version: u32) -> Value {
     let history = facts.history;
     let key = facts.key[version as usize];
     if facts.writer[version as usize] == NONE {
@@ -489,30 +515,31 @@ fn state(facts: &Facts<'_>, version: u32) -> Value {
     }
 }
 
-/// The last value that the writer of a version wrote to its key.
+/// Returns the last value that the writer of `version` wrote to its key.
 fn last_write(facts: &Facts<'_>, version: u32) -> Value {
     let writer = facts.writer[version as usize];
     if writer == NONE {
         return Value::Nil;
     }
     let ops = facts.history.ops_of(facts.txns[writer as usize]).iter();
-    let mut writes = ops.filter(|op| op.key == facts.key[version as usize] && op.act.is_write());
+    let mut writes = ops.filter(|op| op.key == facts.key[version as usize] && op.kind.is_write());
     writes.next_back().map_or(Value::Nil, |op| facts.history.data.value(op.datum))
 }
 
-/// What a cycle is called that breaks an isolation and none weaker.
+/// Classifies a cycle that violates `isolation` but no weaker level.
 fn classify(isolation: Isolation, hops: &[Hop], facts: &Facts<'_>) -> Anomaly {
-    let is_miss = |hop: &&Hop| matches!(hop.why, Why::Miss { .. });
-    let misses = hops.iter().filter(is_miss).count();
-    let is_inferred = |hop: &Hop| matches!(hop.why, Why::Overwrite { proof: Proof::Reader(_), .. });
-    let is_ordered = |hop: &Hop| matches!(hop.why, Why::Session | Why::RealTime);
+    let is_anti_dependency = |hop: &&Hop| matches!(hop.why, EdgeReason::AntiDependency { .. });
+    let anti_dependencies = hops.iter().filter(is_anti_dependency).count();
+    let is_inferred =
+        |hop: &Hop| matches!(hop.why, EdgeReason::Overwrite { proof: Proof::Reader(_), .. });
+    let is_ordered = |hop: &Hop| matches!(hop.why, EdgeReason::Session | EdgeReason::RealTime);
     let missed_key = |hop: &Hop| match hop.why {
-        Why::Miss { old, .. } => facts.key[old as usize],
+        EdgeReason::AntiDependency { old, .. } => facts.key[old as usize],
         _ => NONE,
     };
     match isolation {
         Isolation::ReadUncommitted => Anomaly::DirtyWrite,
-        Isolation::ReadCommitted if misses == 0 && !hops.iter().any(is_inferred) => {
+        Isolation::ReadCommitted if anti_dependencies == 0 && !hops.iter().any(is_inferred) => {
             Anomaly::CircularFlow
         }
         Isolation::ReadCommitted => Anomaly::NonMonotonicRead,
@@ -521,21 +548,25 @@ fn classify(isolation: Isolation, hops: &[Hop], facts: &Facts<'_>) -> Anomaly {
         }
         Isolation::ReadAtomic => Anomaly::FracturedRead,
         Isolation::Causal => Anomaly::CausalityViolation,
-        Isolation::PrefixConsistency | Isolation::SnapshotIsolation => match (misses, hops.len()) {
-            (_, 2) if hops.iter().all(|hop| is_miss(&hop)) => Anomaly::LostUpdate,
-            (0 | 1, _) => Anomaly::GSingle,
-            (2, 4) if isolation == Isolation::PrefixConsistency => Anomaly::LongFork,
-            _ => Anomaly::GNonadjacent,
-        },
-        Isolation::RepeatableRead | Isolation::Serializable => match (misses, hops.len()) {
-            (2, 2) if missed_key(&hops[0]) != missed_key(&hops[1]) => Anomaly::WriteSkew,
-            _ => Anomaly::G2Item,
-        },
+        Isolation::PrefixConsistency | Isolation::SnapshotIsolation => {
+            match (anti_dependencies, hops.len()) {
+                (_, 2) if hops.iter().all(|hop| is_anti_dependency(&hop)) => Anomaly::LostUpdate,
+                (0 | 1, _) => Anomaly::GSingle,
+                (2, 4) if isolation == Isolation::PrefixConsistency => Anomaly::LongFork,
+                _ => Anomaly::GNonadjacent,
+            }
+        }
+        Isolation::RepeatableRead | Isolation::Serializable => {
+            match (anti_dependencies, hops.len()) {
+                (2, 2) if missed_key(&hops[0]) != missed_key(&hops[1]) => Anomaly::WriteSkew,
+                _ => Anomaly::G2Item,
+            }
+        }
     }
 }
 
 impl fmt::Display for Violation {
-    /// The transactions of the cycle, and beneath each arrow the values that prove it.
+    /// Prints the transactions of the cycle, with the evidence for each dependency between them.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}: breaks {}", self.anomaly, self.level)?;
         let row = |f: &mut fmt::Formatter<'_>, position: usize| {
@@ -563,8 +594,8 @@ impl fmt::Display for Violation {
                 writeln!(f, "    {}", step.because)?;
             }
         }
-        let is_aside = |position: &usize| self.steps.iter().all(|step| step.from != *position);
-        for position in (0..self.transactions.len()).filter(is_aside) {
+        let is_off_cycle = |position: &usize| self.steps.iter().all(|step| step.from != *position);
+        for position in (0..self.transactions.len()).filter(is_off_cycle) {
             row(f, position)?;
         }
         Ok(())

@@ -1,78 +1,81 @@
-//! All writes: each value of each key, with its transaction.
+//! An index of all writes by key and value.
 
 use super::error::Refusal;
-use super::history::{Act, Datum, History};
+use super::history::{Datum, History, OpKind};
 use super::table::Table;
 use crate::history::Outcome;
 
-/// A write.
+/// A write of one value, and its transaction.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Write {
     pub(super) datum: Datum,
     pub(super) txn: u32,
-    /// How many writes of the same transaction to this key came before it, and two marks.
-    turn: u32,
+    /// Number of earlier writes to this key in the same transaction, plus the two flag bits.
+    ordinal: u32,
 }
 
 const IS_LAST: u32 = 1 << 31;
 const HAS_FAILED: u32 = 1 << 30;
 
 impl Write {
-    /// Whether its transaction wrote nothing to the key afterwards.
+    /// Returns whether this is its transaction's last write to the key.
     pub(super) fn is_last(&self) -> bool {
-        self.turn & IS_LAST != 0
+        self.ordinal & IS_LAST != 0
     }
 
-    /// Whether its transaction aborted.
+    /// Returns whether the transaction aborted.
     pub(super) fn has_failed(&self) -> bool {
-        self.turn & HAS_FAILED != 0
+        self.ordinal & HAS_FAILED != 0
     }
 
-    /// How many writes of its transaction to the key came before it.
-    pub(super) fn turn(&self) -> u32 {
-        self.turn & !(IS_LAST | HAS_FAILED)
+    /// Returns the number of earlier writes to the key in the same transaction.
+    pub(super) fn ordinal(&self) -> u32 {
+        self.ordinal & !(IS_LAST | HAS_FAILED)
     }
 }
 
-/// All writes by key, and by value within a key.
+/// All writes, grouped by key and sorted by value.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Written {
+pub(super) struct WriteIndex {
     writes: Table<Write>,
 }
 
-impl Written {
-    /// Collects the writes of a history.
+impl WriteIndex {
+    /// Collects the writes of `history`.
     ///
     /// # Errors
     ///
-    /// [`Refusal::WrittenTwice`] if a value does not tell its write.
+    /// Returns [`Refusal::WrittenTwice`] if a value does not identify a unique write.
     pub(super) fn new(history: &History) -> Result<Self, Refusal> {
         let keys = history.keys.len();
         let mut found: Vec<(u32, Write)> = Vec::new();
-        // For each key the last write, which is of the current transaction if its txn says so.
+        // For each key, the index in `found` of its last write, which may be from an earlier
+        // transaction.
         let mut latest = vec![u32::MAX; keys];
         for txn in 0..history.txns.len() as u32 {
             let failed = history.txns[txn as usize].outcome == Outcome::Fail;
-            for op in history.ops_of(txn).iter().filter(|op| op.act.is_write()) {
-                let mut turn = 0;
+            for op in history.ops_of(txn).iter().filter(|op| op.kind.is_write()) {
+                let mut ordinal = 0;
                 if let Some((_, before)) = found.get_mut(latest[op.key as usize] as usize)
                     && before.txn == txn
                 {
-                    before.turn &= !IS_LAST;
-                    turn = before.turn() + 1;
+                    before.ordinal &= !IS_LAST;
+                    ordinal = before.ordinal() + 1;
                 }
                 latest[op.key as usize] = found.len() as u32;
-                let turn = turn | IS_LAST | if failed { HAS_FAILED } else { 0 };
-                found.push((op.key, Write { datum: op.datum, txn, turn }));
+                let ordinal = ordinal | IS_LAST | if failed { HAS_FAILED } else { 0 };
+                found.push((op.key, Write { datum: op.datum, txn, ordinal }));
             }
         }
         let mut writes = Table::new(keys, found.iter().copied());
         drop(found);
         for key in 0..keys as u32 {
             let row = writes.row_mut(key);
-            // Where a value was written by a failed transaction too, the other one is meant.
-            let order =
-                |write: &Write| (write.datum, write.has_failed(), std::cmp::Reverse(write.turn()));
+            // If a failed transaction wrote the same value, sort it last, so that reads resolve to
+            // the other write.
+            let order = |write: &Write| {
+                (write.datum, write.has_failed(), std::cmp::Reverse(write.ordinal()))
+            };
             if !row.is_sorted_by_key(order) {
                 row.sort_unstable_by_key(order);
             }
@@ -93,30 +96,30 @@ impl Written {
                 });
             }
         }
-        Ok(Written { writes })
+        Ok(WriteIndex { writes })
     }
 
-    /// The writes to a key, by value.
+    /// Returns the writes to `key`, sorted by value.
     pub(super) fn of_key(&self, key: u32) -> &[Write] {
         self.writes.row(key)
     }
 
-    /// The position of a key's first write among all writes.
+    /// Returns the position of the first write to `key` among all writes.
     pub(super) fn start(&self, key: u32) -> u32 {
         self.writes.start(key)
     }
 
-    /// How many writes there are.
+    /// Returns the total number of writes.
     pub(super) fn len(&self) -> usize {
         self.writes.len()
     }
 
-    /// The position of a write among those to its key.
+    /// Returns the position of the write of `datum` among the writes to `key`.
     #[inline]
     pub(super) fn find(&self, key: u32, datum: Datum) -> Option<u32> {
         let row = self.writes.row(key);
         let first = row.first()?.datum;
-        // Values are mostly counted, each by one.
+        // Values are usually consecutive integers, so try direct indexing first.
         let guess = usize::try_from(datum.wrapping_sub(first)).ok();
         if let Some(guess) = guess
             && row.get(guess).is_some_and(|write| write.datum == datum)
@@ -131,5 +134,5 @@ impl Written {
 
 fn is_append(history: &History, key: u32, write: &Write) -> bool {
     let is_write = |op: &&super::history::Op| op.key == key && op.datum == write.datum;
-    history.ops_of(write.txn).iter().find(is_write).is_some_and(|op| op.act == Act::Append)
+    history.ops_of(write.txn).iter().find(is_write).is_some_and(|op| op.kind == OpKind::Append)
 }
