@@ -1,4 +1,4 @@
-//! A bank: money is moved between accounts, and all balances are read at once.
+//! The bank workload: clients transfer money between accounts and read all balances at once.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"transfer","value":{"from":1,"to":2,"amount":5}}
@@ -7,11 +7,11 @@
 //! {"process":1,"type":"ok","f":"read","value":{"1":95,"2":5}}
 //! ```
 //!
-//! Whatever is moved, all reads have the same total: snapshot isolation promises that much. This is
-//! Jepsen's `bank`. Each key is a bank of its own.
+//! Every read must return the same total, which snapshot isolation guarantees. This is Jepsen's
+//! `bank`. Each key is a separate bank.
 
 use super::integer::integer;
-use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
+use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
 use crate::history::{History, Operation, Value};
 
 /// The result of a read.
@@ -24,7 +24,7 @@ struct Balances {
     overdrawn: Option<(String, i128)>,
 }
 
-pub(super) fn judge(
+pub(super) fn check(
     history: &History,
     total: Option<i64>,
     may_be_negative: bool,
@@ -34,9 +34,9 @@ pub(super) fn judge(
     let mut malformed = None;
     for (key, operations) in by_key(history) {
         let key = key.as_ref();
-        // The total that every read must have, and the read that it comes from unless it was given.
+        // The expected total and, unless the user specified it, the read that established it.
         let mut expected = total.map(|total| (i128::from(total), None));
-        for read in operations.into_iter().filter(|it| it.f() == "read" && happened(it)) {
+        for read in operations.into_iter().filter(|it| it.f() == "read" && succeeded(it)) {
             let balances = match Balances::of(read) {
                 Ok(balances) => balances,
                 Err(error) => {
@@ -44,16 +44,17 @@ pub(super) fn judge(
                     continue;
                 }
             };
-            let proof = |what: String| (told(read, &what), vec![read.id()]);
+            let proof = |what: String| (describe(read, &what), vec![read.id()]);
             negative.tested += 1;
             if let Some((account, balance)) = balances.overdrawn.filter(|_| !may_be_negative) {
-                negative.broken(key, || {
+                negative.record_violation(key, || {
                     proof(format!("read a balance of {balance} in account {account}"))
                 });
             }
             if let Some(account) = balances.missing {
-                totals
-                    .broken(key, || proof(format!("read nil as the balance of account {account}")));
+                totals.record_violation(key, || {
+                    proof(format!("read nil as the balance of account {account}"))
+                });
                 continue;
             }
             let sum = balances.total;
@@ -63,11 +64,11 @@ pub(super) fn judge(
             };
             totals.tested += 1;
             if sum != total {
-                totals.broken(key, || match source {
+                totals.record_violation(key, || match source {
                     None => proof(format!("read a total of {sum} instead of {total}")),
                     Some(earlier) => {
-                        let this = told(read, &format!("read a total of {sum}"));
-                        let other = told(earlier, &format!("read {total}"));
+                        let this = describe(read, &format!("read a total of {sum}"));
+                        let other = describe(earlier, &format!("read {total}"));
                         (format!("{this}, but {other}"), vec![earlier.id(), read.id()])
                     }
                 });
@@ -75,7 +76,7 @@ pub(super) fn judge(
         }
     }
     // A malformed read must not mask a violation that the other reads prove.
-    if let Some(error) = malformed.filter(|_| totals.broken + negative.broken == 0) {
+    if let Some(error) = malformed.filter(|_| totals.violations + negative.violations == 0) {
         return Err(error);
     }
     let properties = [Some(totals), (!may_be_negative).then_some(negative)];
@@ -85,16 +86,16 @@ pub(super) fn judge(
 impl Balances {
     /// Parses the result of `read`: a map from accounts to balances, or a list of balances.
     fn of(read: Operation<'_>) -> Result<Self, CollectionError> {
-        let answer = read.output();
-        let accounts: Vec<(String, &Value)> = match &answer {
+        let output = read.output();
+        let accounts: Vec<(String, &Value)> = match &output {
             Value::Map(pairs) => pairs.iter().map(|(account, it)| (account.name(), it)).collect(),
             Value::List(items) => {
                 items.iter().enumerate().map(|(account, it)| (account.to_string(), it)).collect()
             }
             _ => {
                 let what =
-                    format!("a read needs all balances by account, but the value is {answer}");
-                return Err(wrong(read, what));
+                    format!("a read needs all balances by account, but the value is {output}");
+                return Err(invalid_operation(read, what));
             }
         };
         let mut balances = Balances::default();
@@ -104,10 +105,16 @@ impl Balances {
                 continue;
             }
             let balance = integer(value).map_err(|why| {
-                wrong(read, format!("the balance of account {account} is {value}, {why}"))
+                invalid_operation(
+                    read,
+                    format!("the balance of account {account} is {value}, {why}"),
+                )
             })?;
             balances.total = balances.total.checked_add(balance).ok_or_else(|| {
-                wrong(read, "the total is outside the range of a signed 128-bit integer".to_owned())
+                invalid_operation(
+                    read,
+                    "the total is outside the range of a signed 128-bit integer".to_owned(),
+                )
             })?;
             if balance < 0 {
                 balances.overdrawn.get_or_insert((account, balance));
@@ -119,7 +126,7 @@ impl Balances {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{judged, sentence};
+    use super::super::tests::{check_log, sentence};
 
     fn reads(balances: &[&str]) -> String {
         let read = |it: &&str| format!("0 :invoke :read nil\n0 :ok :read {it}\n");
@@ -127,25 +134,28 @@ mod tests {
     }
 
     #[test]
-    fn money_is_neither_made_nor_lost() {
+    fn total_must_stay_constant() {
         let good = reads(&["{1 100, 2 0}", "{1 90, 2 10}", "{1 0, 2 100}"]);
-        assert_eq!(judged("bank", &good), (vec![], vec!["constant-total", "no-negative-balances"]));
+        assert_eq!(
+            check_log("bank", &good),
+            (vec![], vec!["constant-total", "no-negative-balances"])
+        );
         let bad = reads(&["{1 100, 2 0}", "{1 90, 2 0}", "{1 0, 2 90}"]);
-        assert_eq!(judged("bank", &bad).0, ["constant-total"]);
+        assert_eq!(check_log("bank", &bad).0, ["constant-total"]);
         assert_eq!(
             sentence("bank", "constant-total", &bad),
             "process 0 read a total of 90 (line 4), but process 0 read 100 (line 2); 1 more like this"
         );
-        assert_eq!(judged("bank(total=200)", &good).0, ["constant-total"]);
-        assert_eq!(judged("bank(total=100)", &good).0, [""; 0]);
+        assert_eq!(check_log("bank(total=200)", &good).0, ["constant-total"]);
+        assert_eq!(check_log("bank(total=100)", &good).0, [""; 0]);
     }
 
     #[test]
-    fn an_account_may_be_overdrawn_if_that_is_said() {
+    fn negative_option_allows_overdrafts() {
         let log = reads(&["[100 0]", "[101 -1]"]);
-        assert_eq!(judged("bank", &log).0, ["no-negative-balances"]);
-        let told = sentence("bank", "no-negative-balances", &log);
-        assert_eq!(told, "process 0 read a balance of -1 in account 1 (line 4)");
+        assert_eq!(check_log("bank", &log).0, ["no-negative-balances"]);
+        let message = sentence("bank", "no-negative-balances", &log);
+        assert_eq!(message, "process 0 read a balance of -1 in account 1 (line 4)");
         let properties = super::super::tests::properties("bank(negative)", &log);
         assert!(properties.iter().all(|it| it.name != "no-negative-balances"));
     }

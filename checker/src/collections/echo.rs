@@ -1,28 +1,31 @@
-//! Messages that come back as they were sent.
+//! The echo workload: each response must equal its request.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"echo","value":7}
 //! {"process":0,"type":"ok","f":"echo","value":7}
 //! ```
 //!
-//! This is Maelstrom's `echo`, and the first challenge of Gossip Glomers. Maelstrom records the whole reply, so
-//! the result may also be a map with the payload under `echo`.
+//! This is Maelstrom's `echo`, and the first challenge of Gossip Glomers. Maelstrom records the
+//! whole reply, so the result may also be a map with the payload under `echo`.
 
-use super::{Property, Tally, happened, told};
+use super::{Property, Tally, describe, succeeded};
 use crate::history::{History, Value};
 
-pub(super) fn judge(history: &History) -> Vec<Property> {
+pub(super) fn check(history: &History) -> Vec<Property> {
     let mut same = Tally::new("same-echo", true);
-    for operation in history.operations().filter(happened) {
+    for operation in history.operations().filter(succeeded) {
         same.tested += 1;
         if operation.input_id() == operation.output_id() {
             continue;
         }
         let (sent, reply) = (operation.input(), operation.output());
-        let came = payload(&reply).unwrap_or(&reply);
-        if *came != sent {
-            same.broken(operation.key().as_ref(), || {
-                (told(operation, &format!("sent {sent} and got {came} back")), vec![operation.id()])
+        let echoed = payload(&reply).unwrap_or(&reply);
+        if *echoed != sent {
+            same.record_violation(operation.key().as_ref(), || {
+                (
+                    describe(operation, &format!("sent {sent} and got {echoed} back")),
+                    vec![operation.id()],
+                )
             });
         }
     }
@@ -37,14 +40,14 @@ fn payload(reply: &Value) -> Option<&Value> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{judged, sentence};
+    use super::super::tests::{check_log, sentence};
 
     #[test]
-    fn what_is_sent_comes_back() {
-        let log = |came: &str| format!("0 :invoke :echo 7\n0 :ok :echo {came}\n");
-        assert_eq!(judged("echo", &log("7")), (vec![], vec!["same-echo"]));
-        let told = sentence("echo", "same-echo", &log("8"));
-        assert_eq!(told, "process 0 sent 7 and got 8 back (line 2)");
-        assert_eq!(judged("echo", "0 :invoke :echo 7\n0 :info :echo 8\n"), (vec![], vec![]));
+    fn response_must_equal_request() {
+        let log = |echoed: &str| format!("0 :invoke :echo 7\n0 :ok :echo {echoed}\n");
+        assert_eq!(check_log("echo", &log("7")), (vec![], vec!["same-echo"]));
+        let message = sentence("echo", "same-echo", &log("8"));
+        assert_eq!(message, "process 0 sent 7 and got 8 back (line 2)");
+        assert_eq!(check_log("echo", "0 :invoke :echo 7\n0 :info :echo 8\n"), (vec![], vec![]));
     }
 }

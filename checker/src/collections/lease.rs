@@ -1,4 +1,5 @@
-//! Leases: each key is one lease, which lives for a time unless it is renewed or revoked.
+//! The lease workload: each key is one lease, which expires unless it is renewed, and can be
+//! revoked.
 //!
 //! ```json
 //! {"time":0,"process":0,"type":"invoke","f":"grant","key":"a","value":2000}
@@ -7,22 +8,23 @@
 //! {"time":9900000,"process":1,"type":"ok","f":"alive","key":"a","value":true}
 //! ```
 //!
-//! `grant` and `renew` have the time to live in milliseconds. It counts from their invocation, which is all that a
-//! holder can rely on (Gray and Cheriton, "Leases", SOSP 1989). A lease may last longer: etcd starts all of them
-//! anew with each leader. A renewal replaces the time to live, also by a shorter one, and so does a shorter time in
-//! the result.
+//! The value of `grant` and `renew` is the time to live (TTL) in milliseconds. It is measured from
+//! the invocation, which is all that a holder can rely on (Gray and Cheriton, "Leases", SOSP 1989).
+//! A lease may last longer: etcd restarts all TTLs when the leader changes. A renewal replaces the
+//! TTL, even with a shorter one. If the result has a shorter TTL than the request, the shorter one
+//! applies.
 
-use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
+use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
 use crate::history::{History, NEVER, Operation, Outcome, Value};
 
 const MILLISECOND: u64 = 1_000_000;
 
 /// A grant or renewal that did not fail.
 #[derive(Clone, Copy)]
-struct Promise<'h> {
+struct Term<'h> {
     operation: Operation<'h>,
     /// The time of the invocation, in nanoseconds.
-    began: u64,
+    invoked_at: u64,
     /// The time to live, in milliseconds.
     ttl: u64,
 }
@@ -30,18 +32,18 @@ struct Promise<'h> {
 /// The operations on one lease.
 #[derive(Default)]
 struct Lease<'h> {
-    grant: Option<Promise<'h>>,
+    grant: Option<Term<'h>>,
     failed_grant: Option<Operation<'h>>,
-    renewals: Vec<Promise<'h>>,
+    renewals: Vec<Term<'h>>,
     /// The revocations that did not fail.
     revocations: Vec<Operation<'h>>,
     /// The operations that prove that the lease was alive: acknowledged renewals, and reads of `true`.
     alive: Vec<Operation<'h>>,
     /// The reads of `false`.
-    gone: Vec<Operation<'h>>,
+    expired: Vec<Operation<'h>>,
 }
 
-pub(super) fn judge(history: &History) -> Result<Vec<Property>, CollectionError> {
+pub(super) fn check(history: &History) -> Result<Vec<Property>, CollectionError> {
     let mut early = Tally::new("no-early-expiry", true);
     let mut revived = Tally::new("no-revived-leases", true);
     let shortest = history.operations().filter_map(shortened_ttl).min();
@@ -49,14 +51,14 @@ pub(super) fn judge(history: &History) -> Result<Vec<Property>, CollectionError>
         let (key, mut lease) = (key.as_ref(), Lease::default());
         operations.into_iter().try_for_each(|operation| lease.add(operation, shortest))?;
         lease.check_granted(key, &mut revived);
-        // Until something proves that the lease exists, its grant may still be on the way.
-        let grant = lease.grant.map(|grant| grant.operation).filter(happened);
+        // Until an operation proves that the lease exists, its grant may still be in flight.
+        let grant = lease.grant.map(|grant| grant.operation).filter(succeeded);
         let Some(exists) = grant.iter().chain(&lease.alive).map(|it| it.ret()).min() else {
             continue;
         };
-        lease.gone.retain(|read| exists < read.call());
-        lease.check_lasts(key, exists, &mut early);
-        lease.check_stays_gone(key, exists, &mut revived);
+        lease.expired.retain(|read| exists < read.call());
+        lease.check_no_early_expiry(key, exists, &mut early);
+        lease.check_not_revived(key, exists, &mut revived);
     }
     Ok(vec![early.finish(), revived.finish()])
 }
@@ -67,7 +69,7 @@ fn milliseconds(value: &Value) -> Option<u64> {
 
 /// Returns the time to live in the result of a grant or renewal, if it is shorter than the requested one.
 fn shortened_ttl(operation: Operation<'_>) -> Option<u64> {
-    if !happened(&operation) || !matches!(operation.f(), "grant" | "renew") {
+    if !succeeded(&operation) || !matches!(operation.f(), "grant" | "renew") {
         return None;
     }
     let requested = milliseconds(&operation.input())?;
@@ -75,14 +77,15 @@ fn shortened_ttl(operation: Operation<'_>) -> Option<u64> {
 }
 
 impl<'h> Lease<'h> {
-    /// Records `operation`. If it is indeterminate, the store may have cut its time to live to `shortest`.
+    /// Records `operation`. If it is indeterminate, the store may have shortened its TTL to
+    /// `shortest`.
     fn add(
         &mut self,
         operation: Operation<'h>,
         shortest: Option<u64>,
     ) -> Result<(), CollectionError> {
-        let wrong = |what: &str| wrong(operation, what.to_owned());
-        let untimed = || wrong("events of leases need a `time`, in nanoseconds");
+        let invalid = |what: &str| invalid_operation(operation, what.to_owned());
+        let untimed = || invalid("events of leases need a `time`, in nanoseconds");
         match (operation.f(), operation.outcome()) {
             ("grant", Outcome::Fail) => self.failed_grant = Some(operation),
             (_, Outcome::Fail) | ("alive", Outcome::Info) => {}
@@ -91,23 +94,24 @@ impl<'h> Lease<'h> {
                 operation.call_time().and(operation.return_time()).ok_or_else(untimed)?;
                 match operation.output() {
                     Value::Bool(true) => self.alive.push(operation),
-                    Value::Bool(false) => self.gone.push(operation),
-                    _ => return Err(wrong("`alive` returns true or false")),
+                    Value::Bool(false) => self.expired.push(operation),
+                    _ => return Err(invalid("`alive` returns true or false")),
                 }
             }
             (f, outcome) => {
-                let began = operation.call_time().ok_or_else(untimed)?;
-                let requested = milliseconds(&operation.input())
-                    .ok_or_else(|| wrong("the value must be the time to live, in milliseconds"))?;
+                let invoked_at = operation.call_time().ok_or_else(untimed)?;
+                let requested = milliseconds(&operation.input()).ok_or_else(|| {
+                    invalid("the value must be the time to live, in milliseconds")
+                })?;
                 let limit =
                     if outcome == Outcome::Ok { shortened_ttl(operation) } else { shortest };
                 let ttl = limit.map_or(requested, |limit| limit.min(requested));
-                let promise = Promise { operation, began, ttl };
+                let term = Term { operation, invoked_at, ttl };
                 if f == "renew" {
-                    self.renewals.push(promise);
-                    self.alive.extend(Some(operation).filter(happened));
-                } else if self.grant.replace(promise).is_some() {
-                    return Err(wrong(
+                    self.renewals.push(term);
+                    self.alive.extend(Some(operation).filter(succeeded));
+                } else if self.grant.replace(term).is_some() {
+                    return Err(invalid(
                         "this lease was granted before: give each lease a key of its own",
                     ));
                 }
@@ -116,19 +120,19 @@ impl<'h> Lease<'h> {
         Ok(())
     }
 
-    /// Checks that the lease is not alive before its grant began, or although its grant failed. A lease without
-    /// any grant is older than the history.
+    /// Checks that the lease is not alive before its grant was invoked, or after a failed grant. A
+    /// lease without any grant is assumed to predate the history.
     fn check_granted(&self, key: Option<&Value>, tally: &mut Tally) {
         let Some(&first) = self.alive.iter().min_by_key(|it| it.ret()) else { return };
         match (self.grant.map(|grant| grant.operation), self.failed_grant) {
-            (Some(grant), _) if first.ret() < grant.call() => tally.broken(key, || {
+            (Some(grant), _) if first.ret() < grant.call() => tally.record_violation(key, || {
                 let (client, place) = (grant.client(), grant.call_place());
                 let sentence =
-                    format!("{} before {client} asked for it ({place})", found_alive(first));
+                    format!("{} before {client} requested it ({place})", found_alive(first));
                 (sentence, vec![first.id(), grant.id()])
             }),
-            (None, Some(grant)) => tally.broken(key, || {
-                let failed = told(grant, "was told that the grant failed");
+            (None, Some(grant)) => tally.record_violation(key, || {
+                let failed = describe(grant, "failed to acquire it");
                 (format!("{}, but {failed}", found_alive(first)), vec![grant.id(), first.id()])
             }),
             _ => {}
@@ -137,28 +141,30 @@ impl<'h> Lease<'h> {
 
     /// Returns the earliest time at which the lease may expire, given the operations invoked before rank `end`,
     /// and the grant or renewal that allows it.
-    fn deadline(&self, end: u32) -> Option<(u64, Promise<'h>)> {
+    fn deadline(&self, end: u32) -> Option<(u64, Term<'h>)> {
         let renewals = || self.renewals.iter().filter(|it| it.operation.call() < end);
-        let acknowledged = || renewals().filter(|it| happened(&it.operation));
+        let acknowledged = || renewals().filter(|it| succeeded(&it.operation));
         let latest =
             self.grant.iter().chain(acknowledged()).max_by_key(|it| it.operation.call())?;
-        // The promise in force is the last to take effect: any that had not ended when `latest` began. It took
-        // effect after both had begun. The grant precedes every renewal.
+        // The term in force is the last to take effect, which may be any that had not completed
+        // when `latest` was invoked. It took effect after both were invoked. The grant precedes
+        // every renewal.
         let grant = self.grant.iter().filter(|_| acknowledged().next().is_none());
         let last =
             grant.chain(renewals()).filter(|it| latest.operation.call() < it.operation.ret());
-        let until = |it: &Promise<'_>| {
-            it.began.max(latest.began).saturating_add(it.ttl.saturating_mul(MILLISECOND))
+        let until = |it: &Term<'_>| {
+            it.invoked_at.max(latest.invoked_at).saturating_add(it.ttl.saturating_mul(MILLISECOND))
         };
-        last.map(|it| (until(it), *it)).min_by_key(|(until, it)| (*until, !happened(&it.operation)))
+        last.map(|it| (until(it), *it))
+            .min_by_key(|(until, it)| (*until, !succeeded(&it.operation)))
     }
 
     /// Checks that no read finds the lease gone before its deadline, unless it may have been revoked. `exists` is
     /// the rank from which the lease is known to have been granted.
-    fn check_lasts(&self, key: Option<&Value>, exists: u32, tally: &mut Tally) {
-        // Whatever explains the first read of `false` explains the later ones.
-        let first_gone = self.gone.iter().min_by_key(|read| read.ret());
-        let Some((until, promise)) = self.deadline(first_gone.map_or(NEVER, |read| read.ret()))
+    fn check_no_early_expiry(&self, key: Option<&Value>, exists: u32, tally: &mut Tally) {
+        // If the first read of `false` is valid, so are the later ones.
+        let first_expired = self.expired.iter().min_by_key(|read| read.ret());
+        let Some((until, term)) = self.deadline(first_expired.map_or(NEVER, |read| read.ret()))
         else {
             return;
         };
@@ -168,50 +174,52 @@ impl<'h> Lease<'h> {
         let effective =
             self.revocations.iter().filter(|it| exists < it.call() || last_alive < Some(it.ret()));
         let revoked = effective.map(|it| it.call()).min().unwrap_or(NEVER);
-        let left = |read: &Operation<'_>| until.saturating_sub(read.return_time().unwrap_or(until));
-        let is_in_time = |read: &&Operation<'_>| left(read) > 0 && read.ret() < revoked;
+        let remaining =
+            |read: &Operation<'_>| until.saturating_sub(read.return_time().unwrap_or(until));
+        let is_in_time = |read: &&Operation<'_>| remaining(read) > 0 && read.ret() < revoked;
         let reads = self.alive.iter().filter(|it| it.f() == "alive" && exists < it.call());
         tally.tested += reads.filter(is_in_time).count() as u64;
-        if let Some(read) = first_gone.filter(is_in_time) {
-            tally.broken(key, || {
-                let Promise { operation, ttl, .. } = promise;
-                let early = left(read).div_ceil(MILLISECOND);
-                let found = told(*read, &format!("found the lease gone {early} ms early"));
-                let verb = match (operation.f(), happened(&operation)) {
+        if let Some(read) = first_expired.filter(is_in_time) {
+            tally.record_violation(key, || {
+                let Term { operation, ttl, .. } = term;
+                let early = remaining(read).div_ceil(MILLISECOND);
+                let found = describe(*read, &format!("found the lease gone {early} ms early"));
+                let verb = match (operation.f(), succeeded(&operation)) {
                     ("grant", true) => "was granted",
-                    ("grant", false) => "asked for",
+                    ("grant", false) => "requested",
                     (_, true) => "renewed",
                     (_, false) => "may have renewed",
                 };
-                let promised = told(operation, &format!("{verb} it for {ttl} ms"));
+                let granted = describe(operation, &format!("{verb} it for {ttl} ms"));
                 let hint = if is_instant(operation) && is_instant(*read) {
                     "; both took under 10 µs, so if the times are not nanoseconds, name their unit, \
                      as in --map time-unit=ms"
                 } else {
                     ""
                 };
-                (format!("{found}: {promised}{hint}"), vec![operation.id(), read.id()])
+                (format!("{found}: {granted}{hint}"), vec![operation.id(), read.id()])
             });
         }
     }
 
     /// Checks that the lease is neither found alive nor renewed after it was revoked or found gone.
-    fn check_stays_gone(&self, key: Option<&Value>, exists: u32, tally: &mut Tally) {
-        let revoked = self.revocations.iter().filter(|it| happened(it) && exists < it.call());
-        let Some(end) = revoked.chain(&self.gone).min_by_key(|it| it.ret()) else { return };
+    fn check_not_revived(&self, key: Option<&Value>, exists: u32, tally: &mut Tally) {
+        let revoked = self.revocations.iter().filter(|it| succeeded(it) && exists < it.call());
+        let Some(end) = revoked.chain(&self.expired).min_by_key(|it| it.ret()) else { return };
         let is_later = |read: &&Operation<'_>| end.ret() < read.call();
-        tally.tested += self.gone.iter().filter(is_later).count() as u64;
+        tally.tested += self.expired.iter().filter(is_later).count() as u64;
         if let Some(alive) = self.alive.iter().find(is_later) {
-            tally.broken(key, || {
-                let did = if end.f() == "revoke" { "revoked it" } else { "found it gone" };
-                let sentence = format!("{} after {}", found_alive(*alive), told(*end, did));
+            tally.record_violation(key, || {
+                let action = if end.f() == "revoke" { "revoked it" } else { "found it gone" };
+                let sentence = format!("{} after {}", found_alive(*alive), describe(*end, action));
                 (sentence, vec![end.id(), alive.id()])
             });
         }
     }
 }
 
-/// Whether `operation` is not known to have taken as long as a request over a network does.
+/// Returns whether `operation` has no known duration or took under 10 µs, too fast for a network
+/// request.
 fn is_instant(operation: Operation<'_>) -> bool {
     let times = operation.call_time().zip(operation.return_time());
     times.is_none_or(|(call, ret)| ret.saturating_sub(call) < MILLISECOND / 100)
@@ -219,7 +227,7 @@ fn is_instant(operation: Operation<'_>) -> bool {
 
 /// Describes an operation that proves that the lease was alive.
 fn found_alive(operation: Operation<'_>) -> String {
-    told(
+    describe(
         operation,
         if operation.f() == "renew" { "renewed the lease" } else { "found the lease alive" },
     )
@@ -231,9 +239,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::super::Collection;
-    use super::super::tests::{history, judged, sentence};
+    use super::super::tests::{check_log, history, sentence};
 
-    /// An operation: when it began and ended in milliseconds, its function, its outcome and its value.
+    /// An operation: invocation and completion times in milliseconds, function, outcome and value.
     type Line<'a> = (u64, u64, &'a str, &'a str, &'a str);
 
     const GRANT: Line<'_> = (0, 2, "grant", "ok", "100");
@@ -251,46 +259,49 @@ mod tests {
         events.into_iter().map(|(_, line)| line).collect()
     }
 
-    fn broken(lines: &[Line<'_>]) -> Vec<&'static str> {
-        judged("lease-ttl", &log(lines)).0
+    fn violated(lines: &[Line<'_>]) -> Vec<&'static str> {
+        check_log("lease-ttl", &log(lines)).0
     }
 
-    fn gone(at: u64) -> Line<'static> {
+    fn expired(at: u64) -> Line<'static> {
         (at, at + 1, "alive", "ok", "false")
     }
 
     #[test]
-    fn a_lease_lasts_as_long_as_it_was_promised_to() {
-        assert_eq!(broken(&[GRANT, gone(98)]), ["no-early-expiry"]);
-        assert_eq!(broken(&[GRANT, gone(99)]), [""; 0]);
+    fn lease_must_not_expire_before_its_ttl() {
+        assert_eq!(violated(&[GRANT, expired(98)]), ["no-early-expiry"]);
+        assert_eq!(violated(&[GRANT, expired(99)]), [""; 0]);
         let renewal = |outcome| (50, 60, "renew", outcome, "100");
-        assert_eq!(broken(&[GRANT, renewal("info"), gone(120)]), [""; 0]);
+        assert_eq!(violated(&[GRANT, renewal("info"), expired(120)]), [""; 0]);
         assert_eq!(
-            sentence("lease-ttl", "no-early-expiry", &log(&[GRANT, renewal("ok"), gone(120)])),
+            sentence("lease-ttl", "no-early-expiry", &log(&[GRANT, renewal("ok"), expired(120)])),
             "process 2 found the lease gone 29 ms early (line 6): process 1 renewed it for 100 ms (line 4)"
         );
         let revocation = |outcome| (10, 11, "revoke", outcome, "null");
-        assert_eq!(broken(&[GRANT, revocation("info"), gone(20)]), [""; 0]);
-        assert_eq!(broken(&[GRANT, revocation("fail"), gone(20)]), ["no-early-expiry"]);
+        assert_eq!(violated(&[GRANT, revocation("info"), expired(20)]), [""; 0]);
+        assert_eq!(violated(&[GRANT, revocation("fail"), expired(20)]), ["no-early-expiry"]);
     }
 
     #[test]
     fn times_in_milliseconds_get_a_hint() {
-        let log = log(&[GRANT, gone(150)]).replace("000000,", ",");
+        let log = log(&[GRANT, expired(150)]).replace("000000,", ",");
         assert!(sentence("lease-ttl", "no-early-expiry", &log).ends_with("--map time-unit=ms"));
     }
 
     #[test]
-    fn a_lease_that_is_gone_stays_gone() {
+    fn expired_or_revoked_lease_must_not_revive() {
         let alive = (200, 201, "alive", "ok", "true");
-        assert_eq!(broken(&[GRANT, alive]), [""; 0], "it may last longer");
-        assert_eq!(broken(&[GRANT, gone(150), alive]), ["no-revived-leases"]);
-        assert_eq!(broken(&[GRANT, (9, 10, "revoke", "ok", "null"), alive]), ["no-revived-leases"]);
-        assert_eq!(broken(&[(0, 2, "grant", "info", "100"), gone(150), alive]), [""; 0]);
+        assert_eq!(violated(&[GRANT, alive]), [""; 0], "it may last longer");
+        assert_eq!(violated(&[GRANT, expired(150), alive]), ["no-revived-leases"]);
+        assert_eq!(
+            violated(&[GRANT, (9, 10, "revoke", "ok", "null"), alive]),
+            ["no-revived-leases"]
+        );
+        assert_eq!(violated(&[(0, 2, "grant", "info", "100"), expired(150), alive]), [""; 0]);
     }
 
     #[test]
-    fn what_is_no_lease_is_refused() {
+    fn invalid_lease_operations_are_rejected() {
         for (log, words) in [
             (log(&[GRANT, GRANT]), "a key of its own"),
             (log(&[(0, 1, "alive", "ok", "5")]), "true or false"),
@@ -303,16 +314,16 @@ mod tests {
     }
 
     proptest! {
-        /// Requests and answers take any time, and some answers are lost.
+        /// Requests and responses have arbitrary delays, and some responses are lost.
         #[test]
-        fn a_correct_store_is_never_blamed(
+        fn correct_store_has_no_violations(
             steps in vec((0..10, 1_u64..60, 1_u64..90, 1_u64..90, 0..5), 1..25),
         ) {
             let (mut now, mut until, mut lines) = (100, None, Vec::new());
-            for (choice, gap, before, after, luck) in steps {
+            for (choice, gap, before, after, loss_roll) in steps {
                 now += gap;
                 let is_alive = until.is_some_and(|until| now < until);
-                let outcome = if luck == 0 { "info" } else { "ok" };
+                let outcome = if loss_roll == 0 { "info" } else { "ok" };
                 let (f, outcome, value, next) = match choice {
                     0..4 if until.is_none() => ("grant", outcome, "100", Some(now + 100)),
                     0..4 if is_alive => ("renew", outcome, "100", Some(now + 100)),
@@ -323,7 +334,7 @@ mod tests {
                 until = next;
                 lines.push((now - before, now + after, f, outcome, value));
             }
-            prop_assert_eq!(broken(&lines), [""; 0]);
+            prop_assert_eq!(violated(&lines), [""; 0]);
         }
     }
 }

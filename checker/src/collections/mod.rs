@@ -1,11 +1,13 @@
-//! Checks of whole collections: what is lost, doubled or made up, without asking for one order.
+//! Checks whole collections for lost, duplicated or unexpected elements, without requiring a total
+//! order.
 //!
-//! Jepsen has a checker for each of these workloads, and its users miss them elsewhere. They decide
-//! less than a [model](crate::model): a set may show an element late, and a queue may hand out its
-//! messages in any order. So they say what is wrong with a system that never was linearizable.
+//! Jepsen has a checker for each of these workloads. The checks are weaker than a
+//! [model](crate::model): a set may reveal an element late, and a queue may deliver messages in any
+//! order. This makes them useful for systems that are not meant to be linearizable.
 //!
-//! Each file has its workload's operations at the top. A check gives a row for each property, some of
-//! which are only told: at-least-once delivery is no violation, and worth knowing.
+//! Each submodule documents the operations of its workload. A check returns one result per
+//! property. Some properties are only informational: for example, duplicate delivery is reported,
+//! but is not a violation for an at-least-once queue.
 
 mod bank;
 mod echo;
@@ -35,33 +37,33 @@ use crate::vocabulary;
 /// Written and parsed as `name` or `name(options)`: `bank(total=100, negative)`, `set-full(linearizable)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Collection {
-    /// Accounts among which money is moved: `transfer`, and `read` of all balances.
+    /// Transfers between accounts: `transfer`, and `read` of all balances.
     Bank {
-        /// What all accounts hold together; that of the first read if not given.
+        /// The expected sum of all balances. Defaults to the sum in the first read.
         total: Option<i64>,
         /// Whether an account may be overdrawn.
         negative: bool,
     },
     /// A set that is read as a whole: `add` (or `broadcast`), `read`.
     SetFull {
-        /// Whether what was added must be seen at once.
+        /// Whether an added element must be visible immediately.
         linearizable: bool,
     },
-    /// A queue whose messages may come out in any order: `enqueue`, `dequeue`, `drain`.
+    /// A queue that may deliver messages in any order: `enqueue`, `dequeue`, `drain`.
     TotalQueue {
-        /// Whether no message may come out twice.
+        /// Whether duplicate delivery is a violation.
         once: bool,
     },
-    /// Identifiers: `generate`.
+    /// A generator of unique identifiers: `generate`.
     UniqueIds,
-    /// Messages that come back: `echo`.
+    /// A service that returns each request unchanged: `echo`.
     Echo,
-    /// A number that never falls: `read`, `increment`.
+    /// A number that never decreases: `read`, `increment`.
     Monotonic {
-        /// Whether each process is judged by itself.
+        /// Whether the number must be monotonic only within each process.
         session: bool,
     },
-    /// Messages with offsets: `send`, `poll`.
+    /// A log of messages with offsets: `send`, `poll`.
     Log,
     /// Streams of changes: `watch`, `put`.
     Watch,
@@ -69,48 +71,49 @@ pub enum Collection {
     Lease,
 }
 
-/// A property of a collection, and what a history says of it.
+/// A property of a collection, and the result of checking it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Property {
-    /// Its name: `no-lost-elements`.
+    /// The name of the property, such as `no-lost-elements`.
     pub name: &'static str,
-    /// Whether it is a violation to break it.
+    /// Whether the property must hold. Otherwise its result is only informational.
     pub is_required: bool,
-    /// What was found.
+    /// The result of the check.
     pub finding: Finding,
 }
 
 impl Property {
-    /// The guarantee for single objects that says the same, if there is one: who loses no writes loses no messages.
+    /// Returns the equivalent consistency guarantee, if any. For example, `no-lost-messages`
+    /// corresponds to `no-lost-writes`.
     pub fn guarantee(&self) -> Option<Guarantee> {
         Guarantee::of_property(self.name)
     }
 }
 
-/// Why a collection cannot be judged.
+/// An event that is invalid for the collection being checked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{place}: {what}")]
 pub struct CollectionError {
-    /// The event.
+    /// The location of the event.
     pub place: Place,
-    /// What is wrong with it.
+    /// A description of the problem.
     pub what: String,
 }
 
-/// A text that names no collection.
+/// The error returned when parsing an invalid collection name or option.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseCollectionError {
-    /// No collection of this name.
-    #[error("there is no collection `{0}`; there are {list}", list = Collection::NAMES.join(", "))]
+    /// The name is not that of a collection.
+    #[error("unknown collection `{0}`; expected one of {list}", list = Collection::NAMES.join(", "))]
     Unknown(String),
-    /// An option that it does not have.
+    /// The collection does not have this option.
     #[error("{name} has no option `{option}`; write {usage}")]
     Option {
-        /// The collection.
+        /// The name of the collection.
         name: &'static str,
-        /// The option.
+        /// The unknown option.
         option: String,
-        /// What would be right.
+        /// An example of valid usage.
         usage: &'static str,
     },
 }
@@ -119,7 +122,7 @@ impl Collection {
     /// The names of all collections.
     pub const NAMES: [&'static str; 9] = vocabulary::COLLECTIONS;
 
-    /// The name without options.
+    /// Returns the name of the collection, without options.
     pub fn name(&self) -> &'static str {
         match self {
             Collection::Bank { .. } => "bank",
@@ -134,13 +137,14 @@ impl Collection {
         }
     }
 
-    /// The operations of the collection of this name; none if there is no such collection.
+    /// Returns the operations of the collection called `name`, or an empty list if the name is
+    /// unknown.
     pub fn operations(name: &str) -> &'static [&'static str] {
         vocabulary::collection_operations(name)
     }
 
-    /// The collection that only the operations of such a one can be of. Where a model understands them
-    /// too, as with sets, the stronger question is the model's.
+    /// Returns the collection that the operations of `history` unambiguously belong to. Returns
+    /// `None` if a model also supports them, as with sets, because the model is the stronger check.
     pub fn suggest(history: &History) -> Option<Collection> {
         let uses = Uses::of(history);
         let has_only = |name: &str| uses.has_only(Collection::operations(name));
@@ -167,16 +171,17 @@ impl Collection {
         }
     }
 
-    /// The names of the collections that have all operations of a history, whatever their values.
+    /// Returns the names of the collections that support every operation in `history`, ignoring
+    /// values.
     pub fn candidates(history: &History) -> Vec<&'static str> {
         let fits = |name: &&str| history.functions().all(|f| Self::operations(name).contains(&f));
         Self::NAMES.into_iter().filter(fits).collect()
     }
 
-    /// Judges a history, property by property.
+    /// Checks `history` against each property of the collection.
     ///
     /// # Errors
-    /// [`CollectionError`] naming the first event that makes no sense for such a collection.
+    /// Returns a [`CollectionError`] for the first event that is invalid for this collection.
     pub fn judge(&self, history: &History) -> Result<Vec<Property>, CollectionError> {
         self.judge_within(history, &Budget::unlimited())
     }
@@ -194,18 +199,21 @@ impl Collection {
         if let Some(operation) = history.operations().find(is_other) {
             let (f, name) = (operation.f(), self.name());
             let known = functions.join(", ");
-            return Err(wrong(operation, format!("{name} has no operation `{f}`, only {known}")));
+            return Err(invalid_operation(
+                operation,
+                format!("{name} has no operation `{f}`, only {known}"),
+            ));
         }
         match self {
-            Collection::Bank { total, negative } => bank::judge(history, *total, *negative),
-            Collection::SetFull { linearizable } => set::judge(history, *linearizable),
-            Collection::TotalQueue { once } => queue::judge(history, *once),
-            Collection::UniqueIds => Ok(unique_ids::judge(history)),
-            Collection::Echo => Ok(echo::judge(history)),
-            Collection::Monotonic { session } => monotonic::judge(history, *session),
-            Collection::Log => log::judge(history, budget),
-            Collection::Watch => watch::judge(history, budget),
-            Collection::Lease => lease::judge(history),
+            Collection::Bank { total, negative } => bank::check(history, *total, *negative),
+            Collection::SetFull { linearizable } => set::check(history, *linearizable),
+            Collection::TotalQueue { once } => queue::check(history, *once),
+            Collection::UniqueIds => Ok(unique_ids::check(history)),
+            Collection::Echo => Ok(echo::check(history)),
+            Collection::Monotonic { session } => monotonic::check(history, *session),
+            Collection::Log => log::check(history, budget),
+            Collection::Watch => watch::check(history, budget),
+            Collection::Lease => lease::check(history),
         }
     }
 }
@@ -231,23 +239,23 @@ impl FromStr for Collection {
             _ => return Err(ParseCollectionError::Unknown(name.to_owned())),
         };
         for option in options.split(',').map(str::trim).filter(|option| !option.is_empty()) {
-            collection.set(option)?;
+            collection.set_option(option)?;
         }
         Ok(collection)
     }
 }
 
 impl Collection {
-    fn set(&mut self, option: &str) -> Result<(), ParseCollectionError> {
+    fn set_option(&mut self, option: &str) -> Result<(), ParseCollectionError> {
         let name = self.name();
-        let usage = match self {
+        let flag = match self {
             Collection::Bank { total, negative } => {
                 let number =
                     option.strip_prefix("total").map(|it| it.trim_start_matches([' ', '=']));
                 match number.and_then(|number| number.parse().ok()) {
                     Some(number) => *total = Some(number),
                     None if option == "negative" => *negative = true,
-                    None => return Err(unknown(name, option, "bank(total=100, negative)")),
+                    None => return Err(unknown_option(name, option, "bank(total=100, negative)")),
                 }
                 return Ok(());
             }
@@ -255,28 +263,28 @@ impl Collection {
             Collection::TotalQueue { once: on } if option == "once" => on,
             Collection::Monotonic { session: on } if option == "session" => on,
             Collection::SetFull { .. } => {
-                return Err(unknown(name, option, "set-full(linearizable)"));
+                return Err(unknown_option(name, option, "set-full(linearizable)"));
             }
             Collection::TotalQueue { .. } => {
-                return Err(unknown(name, option, "total-queue(once)"));
+                return Err(unknown_option(name, option, "total-queue(once)"));
             }
             Collection::Monotonic { .. } => {
-                return Err(unknown(name, option, "monotonic(session)"));
+                return Err(unknown_option(name, option, "monotonic(session)"));
             }
             Collection::UniqueIds
             | Collection::Echo
             | Collection::Log
             | Collection::Watch
             | Collection::Lease => {
-                return Err(unknown(name, option, "it alone"));
+                return Err(unknown_option(name, option, "the name without options"));
             }
         };
-        *usage = true;
+        *flag = true;
         Ok(())
     }
 }
 
-fn unknown(name: &'static str, option: &str, usage: &'static str) -> ParseCollectionError {
+fn unknown_option(name: &'static str, option: &str, usage: &'static str) -> ParseCollectionError {
     ParseCollectionError::Option { name, option: option.to_owned(), usage }
 }
 
@@ -284,9 +292,9 @@ impl fmt::Display for Collection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let total = |total: &i64| format!("total={total}");
         let options: Vec<String> = match self {
-            Collection::Bank { total: told, negative } => {
+            Collection::Bank { total: expected, negative } => {
                 let negative = negative.then(|| "negative".to_owned());
-                told.iter().map(total).chain(negative).collect()
+                expected.iter().map(total).chain(negative).collect()
             }
             Collection::SetFull { linearizable: true } => vec!["linearizable".to_owned()],
             Collection::TotalQueue { once: true } => vec!["once".to_owned()],
@@ -300,12 +308,12 @@ impl fmt::Display for Collection {
     }
 }
 
-/// An error about an operation.
-fn wrong(operation: Operation<'_>, what: String) -> CollectionError {
+/// Returns an error located at the completion of `operation`, or else at its invocation.
+fn invalid_operation(operation: Operation<'_>, what: String) -> CollectionError {
     CollectionError { place: operation.return_place().unwrap_or(operation.call_place()), what }
 }
 
-/// The operations by key, keys in the order of their first operation.
+/// Groups the operations by key, with the keys in order of first use.
 fn by_key(history: &History) -> Vec<(Option<Value>, Vec<Operation<'_>>)> {
     let mut keys: IndexMap<Option<ValueId>, Vec<Operation<'_>>, FxBuildHasher> =
         IndexMap::default();
@@ -316,27 +324,32 @@ fn by_key(history: &History) -> Vec<(Option<Value>, Vec<Operation<'_>>)> {
     keys.into_iter().map(|(key, operations)| (name(key), operations)).collect()
 }
 
-/// Counts how often a property was tested and broken, over all keys, and keeps the first proof.
+/// Counts the tests and violations of one property over all keys, and keeps the first
+/// counterexample.
 #[derive(Debug)]
 struct Tally {
     name: &'static str,
     is_required: bool,
     tested: u64,
-    broken: u64,
+    violations: u64,
     first: Option<(String, Vec<OpId>)>,
     unknown: Option<String>,
 }
 
 impl Tally {
     fn new(name: &'static str, is_required: bool) -> Self {
-        Tally { name, is_required, tested: 0, broken: 0, first: None, unknown: None }
+        Tally { name, is_required, tested: 0, violations: 0, first: None, unknown: None }
     }
 
-    /// Notes a proof that it was broken. Only the first is told in full.
-    fn broken(&mut self, key: Option<&Value>, tell: impl FnOnce() -> (String, Vec<OpId>)) {
-        self.broken += 1;
+    /// Records a violation. `explain` is called only for the first one.
+    fn record_violation(
+        &mut self,
+        key: Option<&Value>,
+        explain: impl FnOnce() -> (String, Vec<OpId>),
+    ) {
+        self.violations += 1;
         if self.first.is_none() {
-            let (sentence, proof) = tell();
+            let (sentence, proof) = explain();
             let key =
                 key.map_or(String::new(), |key| format!("key {}: ", crate::explain::key_name(key)));
             self.first = Some((key + &sentence, proof));
@@ -351,8 +364,8 @@ impl Tally {
     fn finish(self) -> Property {
         let finding = match (self.first, self.unknown) {
             (Some((mut sentence, proof)), _) => {
-                if self.broken > 1 {
-                    sentence += &format!("; {} more like this", self.broken - 1);
+                if self.violations > 1 {
+                    sentence += &format!("; {} more like this", self.violations - 1);
                 }
                 Finding::Violated(Violation::new(sentence, proof))
             }
@@ -363,13 +376,13 @@ impl Tally {
     }
 }
 
-/// `process 3 … (line 7)`, the way all sentences tell an operation.
-fn told(operation: Operation<'_>, did: &str) -> String {
+/// Describes an operation for a message, in the form `process 3 <action> (line 7)`.
+fn describe(operation: Operation<'_>, action: &str) -> String {
     let place = operation.return_place().unwrap_or(operation.call_place());
-    format!("{} {did} ({place})", operation.client())
+    format!("{} {action} ({place})", operation.client())
 }
 
-fn happened(operation: &Operation<'_>) -> bool {
+fn succeeded(operation: &Operation<'_>) -> bool {
     operation.outcome() == Outcome::Ok
 }
 
@@ -378,12 +391,13 @@ mod tests {
     use super::*;
     use crate::history::read_bytes;
 
-    /// Judges a log of Jepsen's, and says which properties were broken, and which held.
-    pub(super) fn judged(collection: &str, log: &str) -> (Vec<&'static str>, Vec<&'static str>) {
+    /// Checks a Jepsen log. Returns the names of the violated properties, and of those that were
+    /// tested and held.
+    pub(super) fn check_log(collection: &str, log: &str) -> (Vec<&'static str>, Vec<&'static str>) {
         let properties = properties(collection, log);
-        let names = |such: fn(&Finding) -> bool| {
-            let such = properties.iter().filter(|property| such(&property.finding));
-            such.map(|property| property.name).collect()
+        let names = |matching: fn(&Finding) -> bool| {
+            let matching = properties.iter().filter(|property| matching(&property.finding));
+            matching.map(|property| property.name).collect()
         };
         (
             names(|finding| matches!(finding, Finding::Violated(_))),
@@ -396,7 +410,7 @@ mod tests {
         collection.judge(&history(log)).unwrap_or_else(|error| panic!("{error}\n{log}"))
     }
 
-    /// What is said of a broken property.
+    /// Returns the message of the violated property `name`.
     pub(super) fn sentence(collection: &str, name: &str, log: &str) -> String {
         let property = properties(collection, log).into_iter().find(|it| it.name == name);
         match property.map(|property| property.finding) {
@@ -412,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn names_with_options_come_back_as_they_were() {
+    fn names_with_options_round_trip() {
         for text in [
             "bank",
             "bank(total=100)",
@@ -429,7 +443,7 @@ mod tests {
             assert_eq!(collection.to_string(), text);
         }
         for (text, words) in [
-            ("bag", "there are bank, set-full"),
+            ("bag", "expected one of bank, set-full"),
             ("bank(rich)", "write bank(total=100, negative)"),
             ("log(x)", "log has no option `x`"),
         ] {
@@ -452,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_that_a_collection_does_not_have_is_named() {
+    fn unsupported_operation_is_named_in_the_error() {
         let log = "0 :invoke :read nil\n0 :ok :read {1 5}\n0 :invoke :deposit 7\n";
         let error = Collection::Bank { total: None, negative: false }.judge(&history(log));
         let error = error.unwrap_err().to_string();

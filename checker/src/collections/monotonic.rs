@@ -1,4 +1,5 @@
-//! A number that never falls: a revision, a term, a sequence, a clock.
+//! The monotonic workload: a number that never decreases, such as a revision, term, sequence number
+//! or clock.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"increment"}
@@ -7,51 +8,54 @@
 //! {"process":1,"type":"ok","f":"read","value":5}
 //! ```
 //!
-//! No answer may be lower than one that had ended before it began; with `monotonic(session)`, than one
-//! of the same process. How much is added does not matter; that is the model `counter`.
+//! No operation may return less than one that completed before it was invoked. With
+//! `monotonic(session)`, this is required only within each process. The size of increments is not
+//! checked; use the `counter` model for that.
 
 use rustc_hash::FxHashMap;
 
 use super::integer::integer;
-use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
+use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
 use crate::history::{History, Operation, Value, ValueId};
 
-pub(super) fn judge(history: &History, session: bool) -> Result<Vec<Property>, CollectionError> {
-    let mut everywhere = Tally::new("monotonic", !session);
-    let mut own = Tally::new("monotonic-per-process", true);
+pub(super) fn check(history: &History, session: bool) -> Result<Vec<Property>, CollectionError> {
+    let mut global = Tally::new("monotonic", !session);
+    let mut per_process = Tally::new("monotonic-per-process", true);
     for (key, operations) in by_key(history) {
         let key = key.as_ref();
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         for &operation in
-            operations.iter().filter(|it| happened(it) && it.output_id() != ValueId::NIL)
+            operations.iter().filter(|it| succeeded(it) && it.output_id() != ValueId::NIL)
         {
             let value = operation.output();
-            let answer = integer(&value)
-                .map_err(|why| wrong(operation, format!("the value is {value}, {why}")))?;
-            answers.push((operation, answer));
+            let result = integer(&value).map_err(|why| {
+                invalid_operation(operation, format!("the value is {value}, {why}"))
+            })?;
+            results.push((operation, result));
         }
         let mut last: FxHashMap<u64, (Operation<'_>, i128)> = FxHashMap::default();
-        for &(operation, answer) in &answers {
+        for &(operation, result) in &results {
             if let Some(&before) = last.get(&operation.process()) {
-                compare(&mut own, key, before, (operation, answer));
+                compare(&mut per_process, key, before, (operation, result));
             }
-            last.insert(operation.process(), (operation, answer));
+            last.insert(operation.process(), (operation, result));
         }
-        let mut ended = answers.clone();
-        crate::sort::by_key(&mut ended, |(operation, _)| operation.ret());
-        crate::sort::by_key(&mut answers, |(operation, _)| operation.call());
-        let mut ended = ended.into_iter().peekable();
+        let mut completed = results.clone();
+        crate::sort::by_key(&mut completed, |(operation, _)| operation.ret());
+        crate::sort::by_key(&mut results, |(operation, _)| operation.call());
+        let mut completed = completed.into_iter().peekable();
         let mut highest: Option<(Operation<'_>, i128)> = None;
-        for answer in answers {
-            while let Some(before) = ended.next_if(|(before, _)| before.ret() < answer.0.call()) {
+        for result in results {
+            while let Some(before) = completed.next_if(|(before, _)| before.ret() < result.0.call())
+            {
                 highest = highest.filter(|(_, highest)| *highest >= before.1).or(Some(before));
             }
             if let Some(highest) = highest {
-                compare(&mut everywhere, key, highest, answer);
+                compare(&mut global, key, highest, result);
             }
         }
     }
-    Ok(vec![everywhere.finish(), own.finish()])
+    Ok(vec![global.finish(), per_process.finish()])
 }
 
 fn compare(
@@ -62,40 +66,40 @@ fn compare(
 ) {
     tally.tested += 1;
     if lower < higher {
-        tally.broken(key, || {
-            let got = told(after, &format!("got {lower}"));
-            let had = told(before, &format!("got {higher}"));
-            (format!("{got} after {had}"), vec![before.id(), after.id()])
+        tally.record_violation(key, || {
+            let got = describe(after, &format!("got {lower}"));
+            let earlier = describe(before, &format!("got {higher}"));
+            (format!("{got} after {earlier}"), vec![before.id(), after.id()])
         });
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{judged, sentence};
+    use super::super::tests::{check_log, sentence};
 
-    fn log(answers: &[(u8, i64)]) -> String {
-        let read = |(process, answer): &(u8, i64)| {
-            format!("{process} :invoke :read nil\n{process} :ok :read {answer}\n")
+    fn log(results: &[(u8, i64)]) -> String {
+        let read = |(process, result): &(u8, i64)| {
+            format!("{process} :invoke :read nil\n{process} :ok :read {result}\n")
         };
-        answers.iter().map(read).collect()
+        results.iter().map(read).collect()
     }
 
     #[test]
-    fn an_answer_is_never_lower_than_one_before() {
+    fn result_must_not_be_lower_than_an_earlier_one() {
         let good = log(&[(0, 1), (1, 1), (0, 4), (1, 4)]);
-        assert_eq!(judged("monotonic", &good).0, [""; 0]);
+        assert_eq!(check_log("monotonic", &good).0, [""; 0]);
         let stale = log(&[(0, 1), (1, 1), (0, 4), (1, 3)]);
-        assert_eq!(judged("monotonic", &stale).0, ["monotonic"]);
-        let told = sentence("monotonic", "monotonic", &stale);
-        assert_eq!(told, "process 1 got 3 (line 8) after process 0 got 4 (line 6)");
-        let own = log(&[(0, 4), (0, 3)]);
-        assert_eq!(judged("monotonic", &own).0, ["monotonic", "monotonic-per-process"]);
+        assert_eq!(check_log("monotonic", &stale).0, ["monotonic"]);
+        let message = sentence("monotonic", "monotonic", &stale);
+        assert_eq!(message, "process 1 got 3 (line 8) after process 0 got 4 (line 6)");
+        let per_process = log(&[(0, 4), (0, 3)]);
+        assert_eq!(check_log("monotonic", &per_process).0, ["monotonic", "monotonic-per-process"]);
     }
 
     #[test]
-    fn answers_beside_each_other_have_no_order() {
+    fn concurrent_results_are_not_compared() {
         let log = "0 :invoke :read nil\n1 :invoke :read nil\n0 :ok :read 5\n1 :ok :read 4\n";
-        assert_eq!(judged("monotonic", log).0, [""; 0]);
+        assert_eq!(check_log("monotonic", log).0, [""; 0]);
     }
 }

@@ -1,4 +1,4 @@
-//! A queue whose messages may come out in any order, but must all come out.
+//! The total-queue workload: every message must be delivered, in any order.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"enqueue","value":7}
@@ -9,167 +9,182 @@
 //! {"process":1,"type":"ok","f":"drain","value":[8,9]}
 //! ```
 //!
-//! This is Jepsen's `total-queue`. A message that stayed inside is not lost; so the queue must have been
-//! emptied in the end: by a `drain`, or, where nobody drains, by a `dequeue` that found nothing after the
-//! last `enqueue`. A `dequeue` of unknown outcome may have taken any message, so a loss is certain only if
-//! more are missing than there were such dequeues. The model `queue` also asks for the order.
+//! This is Jepsen's `total-queue`. A message that is still in the queue is not lost, so loss can be
+//! proven only if the queue was finally emptied: by a `drain` or, if the history has none, by an
+//! empty `dequeue` after the last `enqueue`. An indeterminate `dequeue` may have removed any
+//! message, so a loss is certain only if more messages are missing than there are such dequeues. To
+//! check the order as well, use the `queue` model.
 
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
-use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
+use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
 use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
 
-/// What became of the messages with one value.
+/// The enqueues and deliveries of the messages with one value.
 #[derive(Debug, Default)]
 struct Messages<'h> {
     /// The enqueues that did not fail, ordered by invocation.
-    attempted: Vec<Operation<'h>>,
-    /// The operations that returned the value, once for each copy, ordered by completion.
-    taken: Vec<Operation<'h>>,
+    enqueues: Vec<Operation<'h>>,
+    /// The operations that returned the value, once per delivery, ordered by completion.
+    deliveries: Vec<Operation<'h>>,
 }
 
 impl Messages<'_> {
-    /// Returns the position of the first delivery that outnumbers the enqueues that had begun by its end.
+    /// Returns the position of the first delivery that exceeds the number of enqueues invoked
+    /// before it completed.
     fn first_surplus(&self) -> Option<usize> {
-        (0..self.taken.len()).find(|&position| {
-            self.attempted.get(position).is_none_or(|put| self.taken[position].ret() < put.call())
+        (0..self.deliveries.len()).find(|&position| {
+            self.enqueues
+                .get(position)
+                .is_none_or(|put| self.deliveries[position].ret() < put.call())
         })
     }
 
-    /// Returns the acknowledged enqueues that are left after matching each with a delivery that ended after it began.
+    /// Returns the acknowledged enqueues that remain after matching each with a delivery that
+    /// completed after it was invoked.
     fn missing(&self) -> impl Iterator<Item = OpId> {
-        let mut taken = self.taken.iter();
-        let acknowledged = self.attempted.iter().filter(|put| happened(put));
+        let mut deliveries = self.deliveries.iter();
+        let acknowledged = self.enqueues.iter().filter(|put| succeeded(put));
         acknowledged
-            .filter(move |put| !taken.any(|take| put.call() < take.ret()))
+            .filter(move |put| !deliveries.any(|take| put.call() < take.ret()))
             .map(|put| put.id())
     }
 }
 
-type All<'h> = IndexMap<ValueId, Messages<'h>, FxBuildHasher>;
+type MessagesByValue<'h> = IndexMap<ValueId, Messages<'h>, FxBuildHasher>;
 
-pub(super) fn judge(history: &History, once: bool) -> Result<Vec<Property>, CollectionError> {
+pub(super) fn check(history: &History, once: bool) -> Result<Vec<Property>, CollectionError> {
     let mut lost = Tally::new("no-lost-messages", true);
-    let mut nowhere = Tally::new("no-messages-from-nowhere", true);
-    let mut twice = Tally::new("no-duplicates", once);
+    let mut unexpected = Tally::new("no-messages-from-nowhere", true);
+    let mut duplicates = Tally::new("no-duplicates", once);
     for (key, operations) in by_key(history) {
         let (key, was_emptied) = (key.as_ref(), was_emptied(&operations));
         let mut missing = Vec::new();
-        let tell = |id: &OpId, what: String| told(history.operation(*id), &what);
-        for (id, messages) in gather(history, &operations)? {
+        let describe_id = |id: &OpId, what: String| describe(history.operation(*id), &what);
+        for (id, messages) in group_by_value(history, &operations)? {
             let message = || history.values().get(id);
-            let Messages { attempted, taken } = &messages;
-            let took = || told(taken[0], &format!("took out {}", message()));
-            let takers = || taken.iter().map(|it| it.id()).collect();
-            nowhere.tested += u64::from(!taken.is_empty());
-            twice.tested += u64::from(!taken.is_empty());
-            lost.tested += u64::from(was_emptied && attempted.iter().any(happened));
-            match (messages.first_surplus(), attempted.first()) {
+            let Messages { enqueues, deliveries } = &messages;
+            let first_delivery = || describe(deliveries[0], &format!("dequeued {}", message()));
+            let consumers = || deliveries.iter().map(|it| it.id()).collect();
+            unexpected.tested += u64::from(!deliveries.is_empty());
+            duplicates.tested += u64::from(!deliveries.is_empty());
+            lost.tested += u64::from(was_emptied && enqueues.iter().any(succeeded));
+            match (messages.first_surplus(), enqueues.first()) {
                 (None, _) => {}
-                (Some(_), None) => nowhere.broken(key, || {
-                    let what = format!("took out {}, which nobody put in", message());
-                    (told(taken[0], &what), takers())
+                (Some(_), None) => unexpected.record_violation(key, || {
+                    let what = format!("dequeued {}, which was never enqueued", message());
+                    (describe(deliveries[0], &what), consumers())
                 }),
-                (Some(0), Some(put)) => nowhere.broken(key, || {
+                (Some(0), Some(put)) => unexpected.record_violation(key, || {
                     let (client, place) = (put.client(), put.call_place());
-                    let sentence =
-                        format!("{} before {client} began to put it in ({place})", took());
-                    (sentence, vec![taken[0].id(), put.id()])
+                    let sentence = format!(
+                        "{} before {client} began to enqueue it ({place})",
+                        first_delivery()
+                    );
+                    (sentence, vec![deliveries[0].id(), put.id()])
                 }),
-                (Some(surplus), Some(_)) => twice.broken(key, || {
-                    let again = told(taken[surplus], "took it out again");
-                    (format!("{}, and {again}", took()), takers())
+                (Some(surplus), Some(_)) => duplicates.record_violation(key, || {
+                    let again = describe(deliveries[surplus], "dequeued it again");
+                    (format!("{}, and {again}", first_delivery()), consumers())
                 }),
             }
             missing.extend(messages.missing());
         }
-        let put = |id: &OpId| tell(id, format!("put in {}", history.operation(*id).input()));
-        let unseen = was_emptied.then(|| unseen(&operations));
-        judge_missing(&mut lost, key, &missing, unseen, put);
+        let put =
+            |id: &OpId| describe_id(id, format!("enqueued {}", history.operation(*id).input()));
+        let max_unobserved = was_emptied.then(|| max_indeterminate_dequeues(&operations));
+        check_missing(&mut lost, key, &missing, max_unobserved, put);
     }
-    Ok(vec![lost.finish(), nowhere.finish(), twice.finish()])
+    Ok(vec![lost.finish(), unexpected.finish(), duplicates.finish()])
 }
 
-/// Whether messages that nobody took out are lost. Operations of unknown outcome may have taken so many; `None` if
-/// the queue may not be empty.
-fn judge_missing(
+/// Decides whether the `missing` messages are lost. `max_unobserved` is the number that
+/// indeterminate operations may have removed, or `None` if the queue may not be empty.
+fn check_missing(
     lost: &mut Tally,
     key: Option<&Value>,
     missing: &[OpId],
-    unseen: Option<usize>,
+    max_unobserved: Option<usize>,
     put: impl Fn(&OpId) -> String,
 ) {
     let Some(first) = missing.first() else { return };
     let count = missing.len();
-    let why = match unseen {
+    let why = match max_unobserved {
         Some(0) => {
             for id in missing {
-                lost.broken(key, || (format!("{}, and nobody took it out", put(id)), vec![*id]));
+                lost.record_violation(key, || {
+                    (format!("{}, but it was never dequeued", put(id)), vec![*id])
+                });
             }
             return;
         }
-        Some(unseen) if unseen < count => {
-            return lost.broken(key, || {
-                let told = format!(
-                    "{}, and nobody took it out; {count} messages are missing, and operations of unknown \
-                     outcome can have taken {unseen} of them",
+        Some(max_unobserved) if max_unobserved < count => {
+            return lost.record_violation(key, || {
+                let sentence = format!(
+                    "{}, but it was never dequeued; {count} messages are missing, and \
+                     indeterminate operations could have removed at most {max_unobserved} of them",
                     put(first)
                 );
-                (told, missing.to_vec())
+                (sentence, missing.to_vec())
             });
         }
-        Some(_) => "and only an operation of unknown outcome can have taken it out",
-        None => "nobody took it out, and nothing shows that the queue was emptied",
+        Some(_) => "and it is missing, but an indeterminate operation may have dequeued it",
+        None => "and it was never dequeued, but nothing shows that the queue was emptied",
     };
     lost.unknown.get_or_insert_with(|| format!("{}, {why}", put(first)));
 }
 
-fn gather<'h>(history: &History, operations: &[Operation<'h>]) -> Result<All<'h>, CollectionError> {
-    let mut all = All::default();
+fn group_by_value<'h>(
+    history: &History,
+    operations: &[Operation<'h>],
+) -> Result<MessagesByValue<'h>, CollectionError> {
+    let mut all = MessagesByValue::default();
     for &operation in operations {
         match (operation.f(), operation.outcome(), operation.output_id()) {
             ("enqueue", Outcome::Ok | Outcome::Info, _) => {
-                all.entry(operation.input_id()).or_default().attempted.push(operation);
+                all.entry(operation.input_id()).or_default().enqueues.push(operation);
             }
             (_, Outcome::Info | Outcome::Fail, _) | (_, _, ValueId::NIL) => {}
             ("dequeue", Outcome::Ok, message) => {
-                all.entry(message).or_default().taken.push(operation);
+                all.entry(message).or_default().deliveries.push(operation);
             }
             (_, Outcome::Ok, messages) => {
                 let messages = history.values().items(messages).ok_or_else(|| {
                     let found = operation.output();
-                    wrong(
+                    invalid_operation(
                         operation,
                         format!("a drain needs a list of messages, but the value is {found}"),
                     )
                 })?;
                 for message in messages {
-                    all.entry(*message).or_default().taken.push(operation);
+                    all.entry(*message).or_default().deliveries.push(operation);
                 }
             }
         }
     }
     for messages in all.values_mut() {
-        crate::sort::by_key(&mut messages.attempted, |put| put.call());
-        crate::sort::by_key(&mut messages.taken, |take| take.ret());
+        crate::sort::by_key(&mut messages.enqueues, |put| put.call());
+        crate::sort::by_key(&mut messages.deliveries, |take| take.ret());
     }
     Ok(all)
 }
 
-/// How many messages may have been taken out by operations whose answer nobody has seen.
-fn unseen(operations: &[Operation<'_>]) -> usize {
-    let most = |operation: &Operation<'_>| match (operation.f(), operation.outcome()) {
+/// Returns the maximum number of messages that indeterminate operations may have removed.
+fn max_indeterminate_dequeues(operations: &[Operation<'_>]) -> usize {
+    let max_removed = |operation: &Operation<'_>| match (operation.f(), operation.outcome()) {
         ("dequeue", Outcome::Info) => 1,
         ("drain", Outcome::Info) => usize::MAX,
         _ => 0,
     };
-    operations.iter().map(most).fold(0, usize::saturating_add)
+    operations.iter().map(max_removed).fold(0, usize::saturating_add)
 }
 
-/// Whether a dequeue failed because there was nothing, as Jepsen's clients do; others fail for want of an answer.
-fn says_empty(operation: &Operation<'_>) -> bool {
-    // Whole phrases, because an empty reply or an exhausted pool says nothing about the queue.
+/// Returns whether a dequeue failed because the queue was empty, as Jepsen's clients report it, and
+/// not for a reason such as a timeout.
+fn reports_empty(operation: &Operation<'_>) -> bool {
+    // Match whole phrases, because errors such as "empty reply" or "pool exhausted" are not about
+    // the queue.
     let phrases =
         ["empty", "exhausted", "emptyqueue", "queueempty", "queueisempty", "thequeueisempty"];
     operation.error().is_none_or(|error| {
@@ -178,23 +193,23 @@ fn says_empty(operation: &Operation<'_>) -> bool {
     })
 }
 
-/// Whether somebody found the queue empty after the last message was put in. Where it is drained, or a dequeue has
-/// failed for want of an answer, one that finds nothing does not count: what is left may be on its way back from a
-/// client that did not confirm it.
+/// Returns whether the queue was observed empty after the last acknowledged enqueue. If the history
+/// has a drain, or a dequeue that failed for another reason, an empty dequeue does not count: an
+/// unacknowledged message may still be redelivered.
 fn was_emptied(operations: &[Operation<'_>]) -> bool {
-    let is_unconfirmed = |it: &Operation<'_>| it.outcome() == Outcome::Fail && !says_empty(it);
-    let comes_later = |it: &Operation<'_>| match it.f() {
+    let failed_otherwise = |it: &Operation<'_>| it.outcome() == Outcome::Fail && !reports_empty(it);
+    let allows_redelivery = |it: &Operation<'_>| match it.f() {
         "drain" => true,
-        f => f == "dequeue" && is_unconfirmed(it),
+        f => f == "dequeue" && failed_otherwise(it),
     };
-    let may_return = operations.iter().any(comes_later);
-    let puts = operations.iter().filter(|it| it.f() == "enqueue" && happened(it));
+    let may_redeliver = operations.iter().any(allows_redelivery);
+    let puts = operations.iter().filter(|it| it.f() == "enqueue" && succeeded(it));
     let last = puts.map(|put| put.ret()).max();
     let is_after = |operation: &&Operation<'_>| last.is_none_or(|last| last < operation.call());
     let found_nothing = |operation: &Operation<'_>| match (operation.f(), operation.outcome()) {
         ("drain", outcome) => outcome == Outcome::Ok,
-        _ if may_return => false,
-        ("dequeue", Outcome::Fail) => says_empty(operation),
+        _ if may_redeliver => false,
+        ("dequeue", Outcome::Fail) => reports_empty(operation),
         ("dequeue", Outcome::Ok) => operation.output_id() == ValueId::NIL,
         _ => false,
     };
@@ -203,7 +218,7 @@ fn was_emptied(operations: &[Operation<'_>]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{judged, properties, sentence};
+    use super::super::tests::{check_log, properties, sentence};
     use crate::consistency::Finding;
 
     fn log(steps: &[&str]) -> String {
@@ -216,44 +231,42 @@ mod tests {
     }
 
     #[test]
-    fn what_went_in_comes_out_in_any_order() {
+    fn every_message_must_be_delivered_in_any_order() {
         let good = log(&["+1", "+2", "+3", "2", "[3 1]"]);
         let all = vec!["no-lost-messages", "no-messages-from-nowhere", "no-duplicates"];
-        assert_eq!(judged("total-queue(once)", &good), (vec![], all));
+        assert_eq!(check_log("total-queue(once)", &good), (vec![], all));
         let lost = log(&["+1", "+2", "2", "nil"]);
-        assert_eq!(judged("total-queue", &lost).0, ["no-lost-messages"]);
-        let told = sentence("total-queue", "no-lost-messages", &lost);
-        assert_eq!(told, "process 0 put in 1 (line 2), and nobody took it out");
+        assert_eq!(check_log("total-queue", &lost).0, ["no-lost-messages"]);
+        let message = sentence("total-queue", "no-lost-messages", &lost);
+        assert_eq!(message, "process 0 enqueued 1 (line 2), but it was never dequeued");
     }
 
     #[test]
-    fn what_may_still_be_inside_is_not_lost() {
+    fn message_that_may_still_be_queued_is_not_lost() {
         for still in [log(&["+1", "+2", "2"]), log(&["+1", "nil", "+2", "2"])] {
             let lost = &properties("total-queue", &still)[0];
             assert!(
                 matches!(&lost.finding, Finding::Unknown { why } if why.contains("was emptied"))
             );
         }
-        // Somebody drained the queue and got no answer.
+        // The drain is indeterminate.
         let tried = log(&["+1", "nil"]) + "2 :invoke :drain nil\n2 :info :drain nil\n";
-        assert_eq!(judged("total-queue", &tried).0, [""; 0]);
+        assert_eq!(check_log("total-queue", &tried).0, [""; 0]);
     }
 
     #[test]
-    fn a_dequeue_of_unknown_outcome_may_have_taken_one_message() {
+    fn indeterminate_dequeue_may_have_removed_one_message() {
         let unknown = "2 :invoke :dequeue nil\n2 :info :dequeue nil\n";
         let one = log(&["+1", "+2", "2"]) + unknown + &log(&["[]"]);
         let lost = &properties("total-queue", &one)[0];
-        assert!(
-            matches!(&lost.finding, Finding::Unknown { why } if why.contains("unknown outcome"))
-        );
+        assert!(matches!(&lost.finding, Finding::Unknown { why } if why.contains("indeterminate")));
         let two = log(&["+1", "+2", "+3", "2"]) + unknown + &log(&["[]"]);
-        let told = sentence("total-queue", "no-lost-messages", &two);
-        assert!(told.contains("2 messages are missing"), "{told}");
+        let message = sentence("total-queue", "no-lost-messages", &two);
+        assert!(message.contains("2 messages are missing"), "{message}");
     }
 
     #[test]
-    fn a_dequeue_without_an_answer_does_not_show_an_empty_queue() {
+    fn timed_out_dequeue_does_not_prove_an_empty_queue() {
         let failed = |error: &str, then: &[&str]| {
             let sent = log(&["+1", "+2", "2"]);
             let lines: String =
@@ -262,25 +275,28 @@ mod tests {
         };
         assert!(matches!(failed(":exhausted", &[]), Finding::Violated(_)));
         assert!(matches!(failed(":timeout", &[]), Finding::Unknown { .. }));
-        // The message may be on its way back while the next one finds nothing.
+        // The message may be awaiting redelivery when the next dequeue returns nothing.
         assert!(matches!(failed(":timeout", &["nil"]), Finding::Unknown { .. }));
         assert!(matches!(failed(":timeout", &["nil", "[]"]), Finding::Violated(_)));
     }
 
     #[test]
-    fn a_message_that_was_refused_never_comes_out() {
-        let refused = "0 :invoke :enqueue 1\n0 :fail :enqueue 1\n";
-        assert_eq!(judged("total-queue", &(refused.to_owned() + &log(&["[]"]))).0, [""; 0]);
-        let taken = judged("total-queue", &(refused.to_owned() + &log(&["[1]"])));
-        assert_eq!(taken.0, ["no-messages-from-nowhere"]);
+    fn failed_enqueue_must_not_be_delivered() {
+        let failed = "0 :invoke :enqueue 1\n0 :fail :enqueue 1\n";
+        assert_eq!(check_log("total-queue", &(failed.to_owned() + &log(&["[]"]))).0, [""; 0]);
+        let result = check_log("total-queue", &(failed.to_owned() + &log(&["[1]"])));
+        assert_eq!(result.0, ["no-messages-from-nowhere"]);
     }
 
     #[test]
-    fn messages_come_once_and_from_somewhere() {
-        let twice = log(&["+1", "1", "1", "[]"]);
-        assert_eq!(judged("total-queue(once)", &twice).0, ["no-duplicates"]);
-        assert!(!properties("total-queue", &twice)[2].is_required);
-        assert_eq!(judged("total-queue", &log(&["+1", "[1 7]"])).0, ["no-messages-from-nowhere"]);
-        assert_eq!(judged("total-queue(once)", &log(&["+1", "+1", "1", "1", "[]"])).0, [""; 0]);
+    fn duplicate_and_unexpected_messages_are_detected() {
+        let duplicates = log(&["+1", "1", "1", "[]"]);
+        assert_eq!(check_log("total-queue(once)", &duplicates).0, ["no-duplicates"]);
+        assert!(!properties("total-queue", &duplicates)[2].is_required);
+        assert_eq!(
+            check_log("total-queue", &log(&["+1", "[1 7]"])).0,
+            ["no-messages-from-nowhere"]
+        );
+        assert_eq!(check_log("total-queue(once)", &log(&["+1", "+1", "1", "1", "[]"])).0, [""; 0]);
     }
 }

@@ -1,4 +1,4 @@
-//! A set that is read as a whole, element by element: which were lost, came late, or came from nowhere.
+//! The set-full workload: checks each element of a set for being lost, stale or never added.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"add","value":7}
@@ -7,74 +7,75 @@
 //! {"process":1,"type":"ok","f":"read","value":[3,7]}
 //! ```
 //!
-//! An element is known once its `add` was acknowledged or a read has shown it. It is *lost* if a read
-//! that began later misses it and no read after that one has it, and *stale* if one missed it and a
-//! later one has it. The definitions are those of Jepsen's `set-full`. Maelstrom's `broadcast` is an `add`.
+//! An element is *known* once its `add` is acknowledged or a read returns it. It is *lost* if a
+//! read invoked after that lacks it and no later read contains it. It is *stale* if such a read
+//! lacks it but a later read contains it. These are the definitions of Jepsen's `set-full`.
+//! Maelstrom's `broadcast` counts as an `add`.
 
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::{CollectionError, Property, Tally, by_key, happened, told, wrong};
+use super::{CollectionError, Property, Tally, by_key, describe, invalid_operation, succeeded};
 use crate::history::{History, Operation, Outcome, ValueId};
 
-/// What is known of an element.
+/// The operations that determine the status of one element.
 #[derive(Clone, Copy, Debug)]
 struct Element<'h> {
-    /// The attempt to add it that began first, of those that did not fail.
+    /// The earliest-invoked `add` of the element that did not fail.
     added: Option<Operation<'h>>,
-    /// The operation that first showed that it is there.
+    /// The first operation to complete that proves that the element is in the set.
     known: Option<Operation<'h>>,
-    /// The read that began last of those that have it.
+    /// The last-invoked read that contains the element.
     present: Option<Operation<'h>>,
-    /// The read that began last of those that miss it.
+    /// The last-invoked read that lacks the element.
     absent: Option<Operation<'h>>,
 }
 
 type Elements<'h> = IndexMap<ValueId, Element<'h>, FxBuildHasher>;
 
-pub(super) fn judge(
+pub(super) fn check(
     history: &History,
     linearizable: bool,
 ) -> Result<Vec<Property>, CollectionError> {
     let mut lost = Tally::new("no-lost-elements", true);
-    let mut nowhere = Tally::new("no-elements-from-nowhere", true);
-    let mut twice = Tally::new("no-duplicates", true);
+    let mut unexpected = Tally::new("no-elements-from-nowhere", true);
+    let mut duplicates = Tally::new("no-duplicates", true);
     let mut stale = Tally::new("no-stale-reads", linearizable);
     for (key, operations) in by_key(history) {
         let key = key.as_ref();
         let mut reads = Vec::new();
-        for read in operations.iter().filter(|it| it.f() == "read" && happened(it)) {
+        for read in operations.iter().filter(|it| it.f() == "read" && succeeded(it)) {
             reads.push((*read, elements(history, *read)?));
         }
         crate::sort::by_key(&mut reads, |(read, _)| read.call());
         for (read, elements) in &reads {
-            twice.tested += 1;
-            if let Some(element) = doubled(elements) {
+            duplicates.tested += 1;
+            if let Some(element) = find_duplicate(elements) {
                 let element = history.values().get(element);
-                twice.broken(key, || {
-                    (told(*read, &format!("read {element} twice")), vec![read.id()])
+                duplicates.record_violation(key, || {
+                    (describe(*read, &format!("read {element} twice")), vec![read.id()])
                 });
             }
         }
-        for (id, element) in follow(&operations, &reads) {
+        for (id, element) in track_elements(&operations, &reads) {
             let name = || history.values().get(id);
             let Some(known) = element.known else { continue };
             let Some(added) = element.added else {
-                nowhere.broken(key, || {
-                    let what = format!("read {}, which nobody added", name());
-                    (told(known, &what), vec![known.id()])
+                unexpected.record_violation(key, || {
+                    let what = format!("read {}, which was never added", name());
+                    (describe(known, &what), vec![known.id()])
                 });
                 continue;
             };
             if known.ret() < added.call() {
-                nowhere.broken(key, || {
-                    let read = told(known, &format!("read {}", name()));
+                unexpected.record_violation(key, || {
+                    let read = describe(known, &format!("read {}", name()));
                     let (client, place) = (added.client(), added.call_place());
                     let sentence = format!("{read} before {client} began to add it ({place})");
                     (sentence, vec![known.id(), added.id()])
                 });
             }
-            nowhere.tested += u64::from(element.present.is_some());
+            unexpected.tested += u64::from(element.present.is_some());
             let missed = element.absent.filter(|read| known.ret() < read.call());
             let seen_since = |read: Operation<'_>| {
                 element.present.is_some_and(|present| read.call() < present.call())
@@ -85,17 +86,17 @@ pub(super) fn judge(
             stale.tested += u64::from(is_tested);
             let Some(missed) = missed else { continue };
             let tally = if seen_since(missed) { &mut stale } else { &mut lost };
-            tally.broken(key, || {
-                let did = if is_add(&known) { "added" } else { "had read" };
-                let before = told(known, &format!("{did} {}", name()));
+            tally.record_violation(key, || {
+                let action = if is_add(&known) { "added" } else { "had read" };
+                let before = describe(known, &format!("{action} {}", name()));
                 (
-                    format!("{before}, but {}", told(missed, "did not read it")),
+                    format!("{before}, but {}", describe(missed, "read the set without it")),
                     vec![known.id(), missed.id()],
                 )
             });
         }
     }
-    Ok(vec![lost.finish(), nowhere.finish(), twice.finish(), stale.finish()])
+    Ok(vec![lost.finish(), unexpected.finish(), duplicates.finish(), stale.finish()])
 }
 
 fn is_add(operation: &Operation<'_>) -> bool {
@@ -107,10 +108,10 @@ fn elements<'h>(
     read: Operation<'h>,
 ) -> Result<&'h [ValueId], CollectionError> {
     match read.output_id() {
-        // A set that nobody touched.
+        // `nil` is a set that was never written.
         ValueId::NIL => Ok(&[]),
-        answer => history.values().items(answer).ok_or_else(|| {
-            wrong(
+        output => history.values().items(output).ok_or_else(|| {
+            invalid_operation(
                 read,
                 format!("a read needs a list of all elements, but the value is {}", read.output()),
             )
@@ -118,14 +119,17 @@ fn elements<'h>(
     }
 }
 
-fn doubled(elements: &[ValueId]) -> Option<ValueId> {
+fn find_duplicate(elements: &[ValueId]) -> Option<ValueId> {
     let mut sorted = elements.to_vec();
     sorted.sort_unstable();
     sorted.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
 }
 
-/// What became of every element; the reads are in the order in which they began.
-fn follow<'h>(operations: &[Operation<'h>], reads: &[(Operation<'h>, &[ValueId])]) -> Elements<'h> {
+/// Returns the status of every element. `reads` must be in invocation order.
+fn track_elements<'h>(
+    operations: &[Operation<'h>],
+    reads: &[(Operation<'h>, &[ValueId])],
+) -> Elements<'h> {
     let mut elements = Elements::default();
     let unknown = Element { added: None, known: None, present: None, absent: None };
     let earlier = |known: &mut Option<Operation<'h>>, operation: Operation<'h>| {
@@ -138,7 +142,7 @@ fn follow<'h>(operations: &[Operation<'h>], reads: &[(Operation<'h>, &[ValueId])
         if element.added.is_none_or(|first| add.call() < first.call()) {
             element.added = Some(*add);
         }
-        if happened(add) {
+        if succeeded(add) {
             earlier(&mut element.known, *add);
         }
     }
@@ -149,19 +153,19 @@ fn follow<'h>(operations: &[Operation<'h>], reads: &[(Operation<'h>, &[ValueId])
             element.present = Some(*read);
         }
     }
-    // From the last read back: an element is looked for only until one misses it, so that all this takes
-    // no longer than reading what was read.
-    let mut sought: Vec<usize> = (0..elements.len()).collect();
+    // Scan the reads backwards, and drop each element once a read lacks it. This keeps the work
+    // linear in the total size of the reads.
+    let mut remaining: Vec<usize> = (0..elements.len()).collect();
     let mut seen: FxHashMap<ValueId, usize> = FxHashMap::default();
     for (number, (read, present)) in reads.iter().enumerate().rev() {
         seen.extend(present.iter().map(|id| (*id, number)));
-        sought.retain(|&position| {
-            let (id, element) = elements.get_index_mut(position).expect("a position");
-            let is_there = seen.get(id) == Some(&number);
-            if !is_there {
+        remaining.retain(|&position| {
+            let (id, element) = elements.get_index_mut(position).expect("the position is in range");
+            let is_present = seen.get(id) == Some(&number);
+            if !is_present {
                 element.absent = Some(*read);
             }
-            is_there
+            is_present
         });
     }
     elements
@@ -169,7 +173,7 @@ fn follow<'h>(operations: &[Operation<'h>], reads: &[(Operation<'h>, &[ValueId])
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{judged, properties, sentence};
+    use super::super::tests::{check_log, properties, sentence};
 
     const LOST: &str = "no-lost-elements";
     const STALE: &str = "no-stale-reads";
@@ -183,41 +187,48 @@ mod tests {
     }
 
     #[test]
-    fn what_was_added_stays() {
+    fn acknowledged_element_must_not_be_lost() {
         let good = log(&["nil", "add 1", "add 2", "[1 2]", "add 3", "[3 2 1]"]);
-        let (broken, held) = judged("set-full(linearizable)", &good);
-        assert_eq!((broken, held.len()), (vec![], 4));
+        let (violated, held) = check_log("set-full(linearizable)", &good);
+        assert_eq!((violated, held.len()), (vec![], 4));
         let lost = log(&["add 1", "add 2", "[1 2]", "[2]", "[2]"]);
-        assert_eq!(judged("set-full", &lost).0, [LOST]);
-        let told = sentence("set-full", LOST, &lost);
-        assert_eq!(told, "process 0 added 1 (line 2), but process 1 did not read it (line 10)");
+        assert_eq!(check_log("set-full", &lost).0, [LOST]);
+        let message = sentence("set-full", LOST, &lost);
+        assert_eq!(
+            message,
+            "process 0 added 1 (line 2), but process 1 read the set without it (line 10)"
+        );
     }
 
     #[test]
-    fn an_element_that_comes_late_is_stale_and_not_lost() {
+    fn late_element_is_stale_not_lost() {
         let late = log(&["add 1", "[]", "[1]"]);
-        assert_eq!(judged("set-full", &late).0, [STALE]);
+        assert_eq!(check_log("set-full", &late).0, [STALE]);
         assert!(properties("set-full", &late).iter().all(|it| it.name != STALE || !it.is_required));
         assert!(properties("set-full(linearizable)", &late).iter().all(|it| it.is_required));
     }
 
-    /// A read that began before the end of the `add` may miss it, and what failed or was never
-    /// acknowledged need not be there.
+    /// A read invoked before the `add` completed may miss the element, and a failed or
+    /// indeterminate `add` need not be visible.
     #[test]
-    fn only_what_is_known_can_be_lost() {
-        let beside = "0 :invoke :add 1\n1 :invoke :read nil\n0 :ok :add 1\n1 :ok :read []\n";
-        assert_eq!(judged("set-full", beside).0, [""; 0]);
-        let unsure = "0 :invoke :add 1\n0 :info :add 1\n1 :invoke :read nil\n1 :ok :read []\n";
-        assert_eq!(judged("set-full", unsure).0, [""; 0]);
+    fn only_known_elements_can_be_lost() {
+        let concurrent = "0 :invoke :add 1\n1 :invoke :read nil\n0 :ok :add 1\n1 :ok :read []\n";
+        assert_eq!(check_log("set-full", concurrent).0, [""; 0]);
+        let indeterminate =
+            "0 :invoke :add 1\n0 :info :add 1\n1 :invoke :read nil\n1 :ok :read []\n";
+        assert_eq!(check_log("set-full", indeterminate).0, [""; 0]);
         let shown = log(&["[1]", "[]"]).replacen("1 :invoke", "2 :invoke :add 1\n1 :invoke", 1);
-        assert_eq!(judged("set-full", &shown).0, [LOST]);
+        assert_eq!(check_log("set-full", &shown).0, [LOST]);
     }
 
     #[test]
-    fn elements_come_once_and_from_somewhere() {
-        assert_eq!(judged("set-full", &log(&["add 1", "[1 1]"])).0, ["no-duplicates"]);
-        assert_eq!(judged("set-full", &log(&["add 1", "[1 7]"])).0, ["no-elements-from-nowhere"]);
+    fn duplicate_and_unexpected_elements_are_detected() {
+        assert_eq!(check_log("set-full", &log(&["add 1", "[1 1]"])).0, ["no-duplicates"]);
+        assert_eq!(
+            check_log("set-full", &log(&["add 1", "[1 7]"])).0,
+            ["no-elements-from-nowhere"]
+        );
         let failed = "0 :invoke :add 1\n0 :fail :add 1\n".to_owned() + &log(&["[1]"]);
-        assert_eq!(judged("set-full", &failed).0, ["no-elements-from-nowhere"]);
+        assert_eq!(check_log("set-full", &failed).0, ["no-elements-from-nowhere"]);
     }
 }

@@ -1,32 +1,32 @@
-//! Identifiers of which no two may be the same.
+//! The unique-ids workload: no identifier may be generated twice.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"generate"}
 //! {"process":0,"type":"ok","f":"generate","value":"n1-17"}
 //! ```
 //!
-//! This is Jepsen's `unique-ids`, and the second challenge of Gossip Glomers. Each key is a generator of
-//! its own.
+//! This is Jepsen's `unique-ids`, and the second challenge of Gossip Glomers. Each key is a
+//! separate generator.
 
 use rustc_hash::FxHashMap;
 
-use super::{Property, Tally, by_key, happened, told};
+use super::{Property, Tally, by_key, describe, succeeded};
 use crate::history::{History, OpId, ValueId};
 
-pub(super) fn judge(history: &History) -> Vec<Property> {
+pub(super) fn check(history: &History) -> Vec<Property> {
     let mut unique = Tally::new("unique", true);
     for (key, operations) in by_key(history) {
         let mut owners: FxHashMap<ValueId, OpId> = FxHashMap::default();
-        for operation in operations.into_iter().filter(happened) {
+        for operation in operations.into_iter().filter(succeeded) {
             // The first identifier has nothing to collide with.
             unique.tested += u64::from(!owners.is_empty());
             let first = *owners.entry(operation.output_id()).or_insert(operation.id());
             if first != operation.id() {
-                unique.broken(key.as_ref(), || {
-                    let had =
-                        told(history.operation(first), &format!("got {}", operation.output()));
-                    let got = told(operation, "got it again");
-                    (format!("{had}, and {got}"), vec![first, operation.id()])
+                unique.record_violation(key.as_ref(), || {
+                    let earlier =
+                        describe(history.operation(first), &format!("got {}", operation.output()));
+                    let got = describe(operation, "got it again");
+                    (format!("{earlier}, and {got}"), vec![first, operation.id()])
                 });
             }
         }
@@ -36,18 +36,18 @@ pub(super) fn judge(history: &History) -> Vec<Property> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{judged, sentence};
+    use super::super::tests::{check_log, sentence};
 
     #[test]
-    fn no_identifier_is_given_twice() {
+    fn duplicate_identifier_is_a_violation() {
         let log = |ids: [&str; 3]| -> String {
             let line = |id| format!("0 :invoke :generate nil\n0 :ok :generate {id}\n");
             ids.map(line).concat()
         };
-        assert_eq!(judged("unique-ids", &log(["1", "2", "\"2\""])), (vec![], vec!["unique"]));
-        let told = sentence("unique-ids", "unique", &log(["1", "2", "1"]));
-        assert_eq!(told, "process 0 got 1 (line 2), and process 0 got it again (line 6)");
+        assert_eq!(check_log("unique-ids", &log(["1", "2", "\"2\""])), (vec![], vec!["unique"]));
+        let message = sentence("unique-ids", "unique", &log(["1", "2", "1"]));
+        assert_eq!(message, "process 0 got 1 (line 2), and process 0 got it again (line 6)");
         let unknown = "0 :invoke :generate nil\n0 :info :generate 1\n";
-        assert_eq!(judged("unique-ids", unknown), (vec![], vec![]));
+        assert_eq!(check_log("unique-ids", unknown), (vec![], vec![]));
     }
 }

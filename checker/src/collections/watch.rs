@@ -1,39 +1,45 @@
-//! Watches: streams of changes, as stores send them to clients that watch some keys.
+//! The watch workload: streams of changes that a store sends to clients that watch keys.
 //!
 //! ```json
 //! {"process":0,"type":"invoke","f":"watch","value":{"prefix":"a","revision":2}}
 //! {"process":0,"type":"ok","f":"watch","value":[{"events":[[2,"a1",5],[3,"a2",null]]},{"revision":9}]}
 //! ```
 //!
-//! An operation is one watch from its beginning to its end, however it ended, and its answer is the list of
-//! messages that came. An event is the revision, the key, and the new value, `null` for a deletion. A
-//! message without events says that all up to its `revision` has been sent. What was asked for is a `key`,
-//! a `prefix`, or nothing for all keys; without `revision` the watch may begin anywhere. A number alone
-//! is the revision from which all keys are watched, or only the operation's key if it has one.
+//! Each operation is one whole watch, however it ended, and its result is the list of messages
+//! received. An event consists of the revision, the key and the new value (`null` for a deletion).
+//! A message without events is a progress notification: all changes up to its `revision` have been
+//! sent.
 //!
-//! The history may also have the writes, all of them then: a `put` of a value to a key returns `[revision, value]`.
-//! Deletions need not be recorded, because stores also delete keys by themselves. A `put` of `null` records one.
+//! The request has a `key`, a `prefix`, or neither to watch all keys. Without `revision`, the watch
+//! may start anywhere. A request that is just a number is the start revision, and watches the
+//! operation's key if it has one, or else all keys.
 //!
-//! The properties are those that etcd promises (its documentation, "Watch API guarantees"): ordered, unique,
-//! atomic, reliable, resumable, bookmarkable. What one watch has seen, all others on the same keys must see.
+//! The history may also contain the writes, in which case it must contain all of them. A `put` of a
+//! value to a key returns `[revision, value]`. Deletions need not be recorded, because stores also
+//! delete keys on their own; a `put` of `null` records one.
+//!
+//! The properties are those that etcd guarantees ("Watch API guarantees" in its documentation):
+//! ordered, unique, atomic, reliable, resumable and bookmarkable. A change that one watch received
+//! must be received by every watch that covers its key and revision.
 
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{CollectionError, Property, Tally, happened, told, wrong};
+use super::{CollectionError, Property, Tally, describe, invalid_operation, succeeded};
 use crate::history::{History, Operation, Value};
 use crate::linearizability::Budget;
 
-/// The fields of a request: those that are read, then those that do not select events.
+/// The allowed fields of a request: first those that the check uses, then those that do not affect
+/// which events are sent.
 const REQUEST_FIELDS: &str =
     "key prefix revision start_revision id watch_id node timeout prev_kv progress_notify";
 
-/// When something changed, and what.
+/// A change, identified by its revision and key.
 type Change = (i64, String);
 
 /// A change that was acknowledged or delivered.
-struct Known<'a> {
+struct KnownChange<'a> {
     value: &'a Value,
     /// The first operation that reported the change.
     first: Operation<'a>,
@@ -41,7 +47,7 @@ struct Known<'a> {
     second: Option<Operation<'a>>,
 }
 
-/// A watch as it was answered.
+/// A completed watch: its request and the messages it received.
 struct Watch<'a> {
     operation: Operation<'a>,
     key: Option<String>,
@@ -53,30 +59,31 @@ struct Watch<'a> {
 
 struct Message {
     events: Vec<(Change, Value)>,
-    /// All up to here was sent, if there are no events.
+    /// For a progress notification, the revision up to which all changes have been sent.
     revision: i64,
 }
 
-pub(super) fn judge(history: &History, budget: &Budget) -> Result<Vec<Property>, CollectionError> {
+pub(super) fn check(history: &History, budget: &Budget) -> Result<Vec<Property>, CollectionError> {
     let (puts, watches): (Vec<_>, Vec<_>) = history.operations().partition(is_put);
     let watches: Vec<Watch<'_>> =
-        watches.into_iter().filter(happened).map(Watch::of).collect::<Result<_, _>>()?;
-    let made: Vec<_> = puts.iter().copied().filter(happened).map(made).collect::<Result<_, _>>()?;
+        watches.into_iter().filter(succeeded).map(Watch::of).collect::<Result<_, _>>()?;
+    let put_events: Vec<_> =
+        puts.iter().copied().filter(succeeded).map(put_event).collect::<Result<_, _>>()?;
     let seen = watches.iter().flat_map(|watch| watch.events().map(|it| (it, watch.operation)));
     let mut tallies = Tallies::new();
-    let mut known: BTreeMap<&Change, Known<'_>> = BTreeMap::new();
-    for ((change, value), by) in made.iter().map(|(event, put)| (event, *put)).chain(seen) {
-        let entry = known.entry(change).or_insert(Known { value, first: by, second: None });
+    let mut known: BTreeMap<&Change, KnownChange<'_>> = BTreeMap::new();
+    for ((change, value), by) in put_events.iter().map(|(event, put)| (event, *put)).chain(seen) {
+        let entry = known.entry(change).or_insert(KnownChange { value, first: by, second: None });
         let (before, other) = (entry.value, entry.first);
         if other.id() != by.id() {
             entry.second.get_or_insert(by);
             tallies.same.tested += 1;
         }
         if before != value {
-            tallies.same.broken(None, || {
+            tallies.same.record_violation(None, || {
                 let of = |it: Operation<'_>, value| {
                     let verb = if is_put(&it) { "put" } else { "saw" };
-                    told(it, &format!("{verb} {value} in {}", change.1))
+                    describe(it, &format!("{verb} {value} in {}", change.1))
                 };
                 let (one, two) = (of(other, before), of(by, value));
                 (format!("at revision {} {one}, but {two}", change.0), vec![other.id(), by.id()])
@@ -84,18 +91,18 @@ pub(super) fn judge(history: &History, budget: &Budget) -> Result<Vec<Property>,
         }
     }
     for watch in &watches {
-        watch.judge_alone(&mut tallies);
+        watch.check_stream(&mut tallies);
     }
     for watch in &watches {
-        watch.judge_beside(&known, &mut tallies.whole, budget);
-        if tallies.whole.unknown.is_some() {
+        watch.check_completeness(&known, &mut tallies.complete, budget);
+        if tallies.complete.unknown.is_some() {
             break;
         }
     }
-    let Tallies { ordered, unique, atomic, bookmarks, requested, whole, same } = tallies;
-    let sources = (!puts.is_empty()).then(|| sources::check(&puts, &made, &watches));
+    let Tallies { ordered, unique, atomic, bookmarks, requested, complete, same } = tallies;
+    let sources = (!puts.is_empty()).then(|| sources::check(&puts, &put_events, &watches));
     let all =
-        [ordered, unique, atomic, bookmarks, requested, whole, same].into_iter().chain(sources);
+        [ordered, unique, atomic, bookmarks, requested, complete, same].into_iter().chain(sources);
     Ok(all.map(Tally::finish).collect())
 }
 
@@ -103,13 +110,16 @@ fn is_put(operation: &Operation<'_>) -> bool {
     operation.f() == "put"
 }
 
-/// The event that an acknowledged write stands for.
-fn made(put: Operation<'_>) -> Result<((Change, Value), Operation<'_>), CollectionError> {
+/// Returns the event that an acknowledged `put` causes.
+fn put_event(put: Operation<'_>) -> Result<((Change, Value), Operation<'_>), CollectionError> {
     match (put.key(), put.output().as_list()) {
         (Some(key), Some([Value::Int(revision), _])) => {
             Ok((((*revision, key.name()), put.input()), put))
         }
-        _ => Err(wrong(put, "a put has a key, and returns [revision, value]".to_owned())),
+        _ => Err(invalid_operation(
+            put,
+            "a put needs a key, and must return [revision, value]".to_owned(),
+        )),
     }
 }
 
@@ -119,7 +129,7 @@ struct Tallies {
     atomic: Tally,
     bookmarks: Tally,
     requested: Tally,
-    whole: Tally,
+    complete: Tally,
     same: Tally,
 }
 
@@ -132,7 +142,7 @@ impl Tallies {
             atomic: of("revisions-whole"),
             bookmarks: of("nothing-late"),
             requested: of("only-requested"),
-            whole: of("nothing-skipped"),
+            complete: of("nothing-skipped"),
             same: of("same-events"),
         }
     }
@@ -140,40 +150,44 @@ impl Tallies {
 
 impl<'a> Watch<'a> {
     fn of(operation: Operation<'a>) -> Result<Self, CollectionError> {
-        let asked = operation.input();
+        let request = operation.input();
         let may_select = |value: &Value| !matches!(value, Value::Nil | Value::Bool(false));
-        if let Some(name) = unknown_field(&asked, REQUEST_FIELDS, may_select) {
+        if let Some(name) = unknown_field(&request, REQUEST_FIELDS, may_select) {
             let what = format!(
                 "the field {name:?} of a watch would be ignored; rename it to key, prefix or \
                  revision, or remove it"
             );
-            return Err(wrong(operation, what));
+            return Err(invalid_operation(operation, what));
         }
-        let text = |name| member(&asked, name).map(Value::name);
-        let start = ["revision", "start_revision"].iter().find_map(|name| member(&asked, name));
-        let from = start.unwrap_or(&asked).as_int().filter(|from| *from > 0);
+        let text = |name| field(&request, name).map(Value::name);
+        let start = ["revision", "start_revision"].iter().find_map(|name| field(&request, name));
+        let from = start.unwrap_or(&request).as_int().filter(|from| *from > 0);
         let (key, prefix) = match (text("key"), text("prefix")) {
             (None, None) => (operation.key().map(|key| key.name()), String::new()),
             (key, prefix) => (key, prefix.unwrap_or_default()),
         };
-        let answer = operation.output();
-        // A message whose events have another name would count as a report of progress.
-        let is_filled = |value: &Value| value.as_list().is_some_and(|items| !items.is_empty());
-        let messages = answer.as_list().unwrap_or_default().iter();
-        let mut bare = messages.filter(|message| member(message, "events").is_none());
-        if let Some(name) = bare.find_map(|message| unknown_field(message, "events", is_filled)) {
+        let output = operation.output();
+        // Reject events under another field name, because the message would be mistaken for a
+        // progress notification.
+        let is_non_empty_list =
+            |value: &Value| value.as_list().is_some_and(|items| !items.is_empty());
+        let messages = output.as_list().unwrap_or_default().iter();
+        let mut without_events = messages.filter(|message| field(message, "events").is_none());
+        if let Some(name) =
+            without_events.find_map(|message| unknown_field(message, "events", is_non_empty_list))
+        {
             let what = format!(
                 "a message has no events, and its field {name:?} would be ignored; rename it to \
                  events, or remove it"
             );
-            return Err(wrong(operation, what));
+            return Err(invalid_operation(operation, what));
         }
-        let messages = answer.as_list().map(|messages| messages.iter().map(message).collect());
+        let messages = output.as_list().map(|messages| messages.iter().map(message).collect());
         let messages: Option<Vec<Message>> = messages.flatten();
         let messages = messages.ok_or_else(|| {
             let what = "a watch needs a list of messages, each with events [revision, key, value], but \
                         the value is";
-            wrong(operation, format!("{what} {answer}"))
+            invalid_operation(operation, format!("{what} {output}"))
         })?;
         Ok(Watch { operation, key, prefix, from, messages })
     }
@@ -182,13 +196,13 @@ impl<'a> Watch<'a> {
         self.messages.iter().flat_map(|message| &message.events)
     }
 
-    fn hears_of(&self, key: &str) -> bool {
+    fn covers_key(&self, key: &str) -> bool {
         self.key.as_ref().map_or_else(|| key.starts_with(&self.prefix), |own| own == key)
     }
 
-    /// What one watch shows by itself.
-    fn judge_alone(&self, tallies: &mut Tallies) {
-        let proof = |did: String| (told(self.operation, &did), vec![self.operation.id()]);
+    /// Checks the properties that depend only on this watch.
+    fn check_stream(&self, tallies: &mut Tallies) {
+        let proof = |action: String| (describe(self.operation, &action), vec![self.operation.id()]);
         let (mut last, mut sent) = (i64::MIN, 0);
         let mut seen: BTreeSet<&Change> = BTreeSet::new();
         for message in &self.messages {
@@ -197,7 +211,7 @@ impl<'a> Watch<'a> {
                 tallies.atomic.tested += 1;
                 if first == last {
                     let what = format!("got the changes of revision {first} in two messages");
-                    tallies.atomic.broken(None, || proof(what));
+                    tallies.atomic.record_violation(None, || proof(what));
                 }
             }
             for (change, _) in &message.events {
@@ -207,29 +221,29 @@ impl<'a> Watch<'a> {
                     crate::text::one_line(key)
                 );
                 tallies.requested.tested += 1;
-                if !self.hears_of(key) {
+                if !self.covers_key(key) {
                     let what = format!("{event}, although it did not watch that key");
-                    tallies.requested.broken(None, || proof(what));
+                    tallies.requested.record_violation(None, || proof(what));
                 } else if let Some(from) = self.from.filter(|from| revision < from) {
                     let what = format!("{event}, although it watched from revision {from}");
-                    tallies.requested.broken(None, || proof(what));
+                    tallies.requested.record_violation(None, || proof(what));
                 }
                 tallies.ordered.tested += 1;
                 if *revision < last {
                     tallies
                         .ordered
-                        .broken(None, || proof(format!("{event} after revision {last}")));
+                        .record_violation(None, || proof(format!("{event} after revision {last}")));
                 }
                 tallies.unique.tested += 1;
                 if !seen.insert(change) {
-                    tallies.unique.broken(None, || proof(format!("{event} twice")));
+                    tallies.unique.record_violation(None, || proof(format!("{event} twice")));
                 }
                 if sent > 0 {
                     tallies.bookmarks.tested += 1;
                     if *revision <= sent {
                         let what =
-                            format!("{event}, after it was told that all up to {sent} was sent");
-                        tallies.bookmarks.broken(None, || proof(what));
+                            format!("{event}, after a progress notification for revision {sent}");
+                        tallies.bookmarks.record_violation(None, || proof(what));
                     }
                 }
                 last = *revision;
@@ -241,21 +255,22 @@ impl<'a> Watch<'a> {
     }
 
     /// Checks that the watch got every change in its range that another operation reported.
-    fn judge_beside(
+    fn check_completeness(
         &self,
-        known: &BTreeMap<&Change, Known<'_>>,
+        known: &BTreeMap<&Change, KnownChange<'_>>,
         tally: &mut Tally,
         budget: &Budget,
     ) {
         let own: BTreeSet<&Change> = self.events().map(|(change, _)| change).collect();
         let progress = self.messages.iter().filter(|it| it.events.is_empty() && it.revision > 0);
         let progress = progress.map(|message| message.revision);
-        // Without a start revision, the watch has begun by its first event or just after its first progress message.
+        // Without a start revision, the watch covers changes from its first event, or from just
+        // after its first progress notification.
         let after_progress = progress.clone().map(|revision| revision.saturating_add(1));
-        let begun = own.first().map(|change| change.0).into_iter().chain(after_progress).min();
+        let start = own.first().map(|change| change.0).into_iter().chain(after_progress).min();
         let to = own.last().map(|change| change.0).into_iter().chain(progress).max();
-        let Some((from, to)) = self.from.or(begun).zip(to) else { return };
-        for (change, Known { value, first, second }) in
+        let Some((from, to)) = self.from.or(start).zip(to) else { return };
+        for (change, KnownChange { value, first, second }) in
             known.range::<Change, _>((from, String::new())..)
         {
             if change.0 > to || !tally.work(1, budget) {
@@ -264,22 +279,22 @@ impl<'a> Watch<'a> {
             // A change that only this watch reported could not have been found missing.
             let other =
                 if first.id() == self.operation.id() { second.as_ref() } else { Some(first) };
-            let Some(other) = other.filter(|_| self.hears_of(&change.1)) else { continue };
+            let Some(other) = other.filter(|_| self.covers_key(&change.1)) else { continue };
             tally.tested += 1;
             if !own.contains(change) {
-                tally.broken(None, || {
+                tally.record_violation(None, || {
                     let (revision, key) = change;
                     let kind = if **value == Value::Nil { "deletion" } else { "change" };
-                    let did = format!(
+                    let action = format!(
                         "never got the {kind} of {} at revision {revision}",
                         crate::text::one_line(key)
                     );
-                    let did = told(self.operation, &did);
+                    let action = describe(self.operation, &action);
                     let ids = vec![other.id(), self.operation.id()];
                     (
                         format!(
-                            "{did}, which {}",
-                            told(*other, if is_put(other) { "made" } else { "got" })
+                            "{action}, which {}",
+                            describe(*other, if is_put(other) { "made" } else { "got" })
                         ),
                         ids,
                     )
@@ -289,7 +304,7 @@ impl<'a> Watch<'a> {
     }
 }
 
-fn member<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
+fn field<'v>(value: &'v Value, name: &str) -> Option<&'v Value> {
     let Value::Map(pairs) = value else { return None };
     let found = pairs
         .iter()
@@ -306,42 +321,42 @@ fn unknown_field(value: &Value, known: &str, matters: impl Fn(&Value) -> bool) -
 
 fn message(value: &Value) -> Option<Message> {
     let Value::Map(_) = value else { return None };
-    let events = member(value, "events").map_or(Some(&[][..]), Value::as_list)?;
+    let events = field(value, "events").map_or(Some(&[][..]), Value::as_list)?;
     let event = |event: &Value| match event.as_list() {
         Some([revision, key, value]) => Some(((revision.as_int()?, key.name()), value.clone())),
         _ => None,
     };
     let events: Option<Vec<_>> = events.iter().map(event).collect();
-    let revision = member(value, "revision").map_or(Some(0), Value::as_int)?;
+    let revision = field(value, "revision").map_or(Some(0), Value::as_int)?;
     Some(Message { events: events?, revision })
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::Collection;
-    use super::super::tests::{history, judged, sentence};
+    use super::super::tests::{check_log, history, sentence};
 
-    /// Watches, each by itself: what was asked, and what came.
+    /// Builds a history of sequential watches from (request, messages) pairs.
     fn watches(watches: &[(&str, &str)]) -> String {
-        let watch = |(asked, came): &(&str, &str)| {
-            format!("0 :invoke :watch {asked}\n0 :ok :watch [{came}]\n")
+        let watch = |(request, received): &(&str, &str)| {
+            format!("0 :invoke :watch {request}\n0 :ok :watch [{received}]\n")
         };
         watches.iter().map(watch).collect()
     }
 
-    fn broken(all: &[(&str, &str)]) -> Vec<&'static str> {
-        judged("watch", &watches(all)).0
+    fn violated(all: &[(&str, &str)]) -> Vec<&'static str> {
+        check_log("watch", &watches(all)).0
     }
 
     const ALL: (&str, &str) =
         ("{:revision 2}", "{:events [[2 :a 1] [3 :b 1]]} {:events [[4 :a 2]]} {:revision 6}");
 
     #[test]
-    fn watches_that_saw_the_same_are_sound() {
+    fn consistent_watches_have_no_violations() {
         let only_a = ("{:key :a}", "{:events [[2 :a 1]]} {:events [[4 :a 2]]}");
         let later = ("{:prefix \"b\" :revision 3}", "{:events [[3 :b 1]]}");
-        let (broken, held) = judged("watch", &watches(&[ALL, only_a, later]));
-        assert_eq!(broken, [""; 0]);
+        let (violated, held) = check_log("watch", &watches(&[ALL, only_a, later]));
+        assert_eq!(violated, [""; 0]);
         assert_eq!(held.len(), 6, "{held:?}");
     }
 
@@ -357,35 +372,41 @@ mod tests {
         }
         let harmless =
             ("{:revision 2 :watch_id 7}", "{:created true} {:events [[2 :a 1]] :time 5}");
-        assert_eq!(broken(&[ALL, harmless]), [""; 0]);
+        assert_eq!(violated(&[ALL, harmless]), [""; 0]);
     }
 
     #[test]
-    fn each_promise_of_etcd_can_be_broken() {
-        let case = |came| broken(&[("{}", came)]);
+    fn violation_of_each_etcd_guarantee_is_detected() {
+        let case = |received| violated(&[("{}", received)]);
         assert_eq!(case("{:events [[3 :a 1] [2 :b 1]]}"), ["in-order"]);
         assert_eq!(case("{:events [[3 :a 1] [3 :a 1]]}"), ["no-duplicates"]);
         assert_eq!(case("{:events [[3 :a 1]]} {:events [[3 :b 1]]}"), ["revisions-whole"]);
         assert_eq!(case("{:revision 5} {:events [[5 :a 1]]}"), ["nothing-late"]);
         let gap = ("{}", "{:events [[2 :a 1] [4 :a 2]]}");
-        assert_eq!(broken(&[ALL, gap]), ["nothing-skipped"]);
-        assert_eq!(broken(&[ALL, ("{:revision 3}", "{:events [[4 :a 2]]}")]), ["nothing-skipped"]);
-        assert_eq!(broken(&[ALL, ("{:revision 3 :key :a}", "{:revision 5}")]), ["nothing-skipped"]);
-        assert_eq!(broken(&[ALL, ("{}", "{:events [[4 :a 3]]}")]), ["same-events"]);
+        assert_eq!(violated(&[ALL, gap]), ["nothing-skipped"]);
+        assert_eq!(
+            violated(&[ALL, ("{:revision 3}", "{:events [[4 :a 2]]}")]),
+            ["nothing-skipped"]
+        );
+        assert_eq!(
+            violated(&[ALL, ("{:revision 3 :key :a}", "{:revision 5}")]),
+            ["nothing-skipped"]
+        );
+        assert_eq!(violated(&[ALL, ("{}", "{:events [[4 :a 3]]}")]), ["same-events"]);
     }
 
     #[test]
-    fn watches_are_held_to_the_writes() {
-        let put = |value: u8, end: &str, answer: &str| {
+    fn events_are_checked_against_puts() {
+        let put = |value: u8, end: &str, output: &str| {
             let head = format!("{{:process {value} :f :put :key :a :type");
-            format!("{head} :invoke :value {value}}}\n{head} :{end} :value {answer}}}\n")
+            format!("{head} :invoke :value {value}}}\n{head} :{end} :value {output}}}\n")
         };
         let puts = put(1, "ok", "[2 1]") + &put(2, "info", "2") + &put(3, "fail", "3");
         let case = |events: &str| {
             let head = "{:process 0 :f :watch :type";
             let watch =
                 format!("{head} :invoke :value 2}}\n{head} :ok :value [{{:events {events}}}]}}\n");
-            judged("watch", &format!("{puts}{watch}")).0
+            check_log("watch", &format!("{puts}{watch}")).0
         };
         assert_eq!(case("[[2 :a 1] [3 :a 2]]"), [""; 0]);
         assert_eq!(case("[[3 :a 2]]"), ["nothing-skipped"]);
@@ -395,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_told_with_who_saw_what_was_missed() {
+    fn gap_message_names_the_watch_that_got_the_change() {
         let log = watches(&[ALL, ("{}", "{:events [[2 :a 1] [4 :a 2]]}")]);
         assert_eq!(
             sentence("watch", "nothing-skipped", &log),

@@ -1,6 +1,6 @@
 //! Decodes the values of log operations: transaction steps, acknowledgements, records and keys.
 
-use super::super::{CollectionError, wrong};
+use super::super::{CollectionError, invalid_operation};
 use crate::history::{Operation, Value};
 
 /// One step of a transaction in Jepsen's notation.
@@ -32,23 +32,24 @@ fn offset_of(value: &Value) -> Option<i64> {
     value.as_int().or_else(|| value.as_text()?.parse().ok())
 }
 
-/// Returns the offset, if known, and the message of a send of `sent` that was acknowledged with `answer`.
-pub(super) fn acknowledged<'v>(sent: &'v Value, answer: &'v Value) -> (Option<i64>, &'v Value) {
-    // An echo comes first, because a message may itself look like an offset or a pair.
-    if answer == sent {
+/// Returns the offset, if known, and the message of a send with input `sent` and result `output`.
+pub(super) fn acknowledged<'v>(sent: &'v Value, output: &'v Value) -> (Option<i64>, &'v Value) {
+    // Check for an echoed message first, because a message may itself look like an offset or a
+    // pair.
+    if output == sent {
         return (None, sent);
     }
-    match (answer, answer.as_list()) {
+    match (output, output.as_list()) {
         (_, Some([offset @ (Value::Int(_) | Value::Nil), message])) => {
             (offset.as_int(), if message.is_nil() { sent } else { message })
         }
         (_, Some([offset, message])) if message == sent => (offset_of(offset), sent),
-        _ if sent.is_nil() => (None, answer),
+        _ if sent.is_nil() => (None, output),
         (Value::Map(fields), _) => {
             let offset = fields.iter().find(|(name, _)| name.as_text() == Some("offset"));
             (offset.and_then(|(_, offset)| offset_of(offset)), sent)
         }
-        _ => (answer.as_int(), sent),
+        _ => (output.as_int(), sent),
     }
 }
 
@@ -67,7 +68,7 @@ pub(super) fn records<'v>(
     value.as_list().and_then(|list| list.iter().map(record).collect()).ok_or_else(|| {
         let f = operation.f();
         let what = format!("a {f} needs a list of [offset message], but the value is {value}");
-        wrong(operation, what)
+        invalid_operation(operation, what)
     })
 }
 
@@ -96,14 +97,17 @@ pub(super) fn by_log<'v>(operation: Operation<'_>, value: &'v Value) -> Vec<(Val
 
 /// Decodes the offsets in the result of an `assign` or a `commit`, by log.
 pub(super) fn offsets(operation: Operation<'_>) -> Result<Vec<(Value, i64)>, CollectionError> {
-    let answer = operation.output();
-    let is_keyed_offset = operation.key().is_some() && answer.as_int().is_some();
-    if !is_keyed_offset && !matches!(answer, Value::Map(_)) {
+    let output = operation.output();
+    let is_keyed_offset = operation.key().is_some() && output.as_int().is_some();
+    if !is_keyed_offset && !matches!(output, Value::Map(_)) {
         return Ok(Vec::new());
     }
     let decode = |(name, offset): (Value, &Value)| match offset.as_int() {
         Some(offset) => Ok((name, offset)),
-        None => Err(wrong(operation, format!("{} needs offsets, not {offset}", operation.f()))),
+        None => Err(invalid_operation(
+            operation,
+            format!("{} needs offsets, not {offset}", operation.f()),
+        )),
     };
-    by_log(operation, &answer).into_iter().map(decode).collect()
+    by_log(operation, &output).into_iter().map(decode).collect()
 }

@@ -3,8 +3,8 @@
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::super::{CollectionError, happened, wrong};
-use super::shapes::{self, Step};
+use super::super::{CollectionError, invalid_operation, succeeded};
+use super::decode::{self, Step};
 use super::{POLLS, SENDS};
 use crate::history::{History, Operation, Outcome, Value};
 
@@ -17,7 +17,7 @@ pub(super) struct Sent<'h> {
 }
 
 impl Sent<'_> {
-    /// `sent 5 at offset 7`.
+    /// Describes the send, such as `sent 5 at offset 7`.
     pub(super) fn described(&self) -> String {
         let at = self.offset.map_or(String::new(), |offset| format!(" at offset {offset}"));
         format!("sent {}{at}", self.message)
@@ -30,7 +30,8 @@ pub(super) struct Read<'h> {
     pub(super) by: Operation<'h>,
     pub(super) offset: i64,
     pub(super) message: Value,
-    /// Whether it is the first record after an `assign`, which may have sought the beginning of the log.
+    /// Whether this is the first record after an `assign`, which may have rewound to the start of
+    /// the log.
     pub(super) follows_assign: bool,
 }
 
@@ -41,10 +42,10 @@ pub(super) struct Run<'h> {
     pub(super) read: Vec<Read<'h>>,
 }
 
-/// Where a run starts.
+/// The start position of a run.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Start<'h> {
-    /// The history does not record it.
+    /// The history does not record the position.
     Anywhere,
     /// At the offset that an `assign` returned.
     At(i64, Operation<'h>),
@@ -55,13 +56,13 @@ pub(super) enum Start<'h> {
 /// The operations on one log, such as a partition or a stream.
 #[derive(Debug, Default)]
 pub(super) struct Log<'h> {
-    /// In the order of invocation, and within a transaction in the order of its steps.
+    /// The sends in invocation order and, within a transaction, in step order.
     pub(super) sent: Vec<Sent<'h>>,
     /// The first failed send of each message.
     pub(super) failed: FxHashMap<Value, Operation<'h>>,
     pub(super) runs: Vec<Run<'h>>,
     pub(super) commits: Vec<(i64, Operation<'h>)>,
-    /// Indeterminate polls of this log alone.
+    /// Indeterminate polls that address only this log.
     pub(super) indeterminate_polls: Vec<Operation<'h>>,
 }
 
@@ -93,10 +94,11 @@ struct Cursor {
     follows_assign: bool,
 }
 
-/// The consumer side of a process.
+/// The consumer state of a process.
 #[derive(Debug, Default)]
 struct Consumer {
-    /// Whether it is in a consumer group, where a rebalance may move it before any poll.
+    /// Whether the consumer is in a consumer group, where a rebalance may change its position
+    /// before any poll.
     is_subscribed: bool,
     cursors: FxHashMap<Value, Cursor>,
 }
@@ -122,24 +124,24 @@ impl<'h> Logs<'h> {
     }
 
     fn add(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
-        let is_ok = happened(&operation);
+        let is_ok = succeeded(&operation);
         match operation.f() {
             "assign" | "subscribe" if is_ok => self.assign(operation)?,
             "commit" if is_ok => {
-                for (name, offset) in shapes::offsets(operation)? {
+                for (name, offset) in decode::offsets(operation)? {
                     self.log(name).commits.push((offset, operation));
                 }
             }
             "crash" if is_ok => drop(self.consumers.remove(&operation.process())),
             "read" if is_ok => {
-                for (name, records) in shapes::by_log(operation, &operation.output()) {
+                for (name, records) in decode::by_log(operation, &operation.output()) {
                     let log = self.log(name);
                     let mut cursor = log.begin(Start::Whole(operation));
-                    log.extend(&mut cursor, operation, shapes::records(operation, records)?);
+                    log.extend(&mut cursor, operation, decode::records(operation, records)?);
                 }
             }
             f if f == "txn" || SENDS.contains(&f) || POLLS.contains(&f) => {
-                self.transfer(operation)?;
+                self.add_send_or_poll(operation)?;
             }
             _ => {}
         }
@@ -147,20 +149,23 @@ impl<'h> Logs<'h> {
     }
 
     /// Adds a send, a poll or a transaction of them.
-    fn transfer(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
+    fn add_send_or_poll(&mut self, operation: Operation<'h>) -> Result<(), CollectionError> {
         let input = operation.input();
-        let output = if happened(&operation) { operation.output() } else { Value::Nil };
-        let invoked = shapes::steps(&input);
-        if let Some(steps) = shapes::steps(&output).as_ref().or(invoked.as_ref()) {
+        let output = if succeeded(&operation) { operation.output() } else { Value::Nil };
+        let invoked = decode::steps(&input);
+        if let Some(steps) = decode::steps(&output).as_ref().or(invoked.as_ref()) {
             return self.transaction(operation, invoked.as_deref().unwrap_or_default(), steps);
         }
-        let name = shapes::log_name(operation, None);
+        let name = decode::log_name(operation, None);
         match operation.f() {
             "txn" => {
                 let is_empty = |value: &&Value| value.is_nil() || value.as_list() == Some(&[]);
                 if let Some(value) = [&input, &output].into_iter().find(|it| !is_empty(it)) {
                     let what = "a txn needs a list of [send key message] and [poll]";
-                    return Err(wrong(operation, format!("{what}, but the value is {value}")));
+                    return Err(invalid_operation(
+                        operation,
+                        format!("{what}, but the value is {value}"),
+                    ));
                 }
             }
             f if SENDS.contains(&f) => self.send(operation, name, &input, &output),
@@ -180,14 +185,14 @@ impl<'h> Logs<'h> {
     ) -> Result<(), CollectionError> {
         for (index, step) in steps.iter().enumerate() {
             match (*step, operation.outcome()) {
-                (Step::Send(key, answer), _) => {
+                (Step::Send(key, output), _) => {
                     let sent = match invoked.get(index) {
                         Some(Step::Send(_, sent)) => sent,
                         _ => &Value::Nil,
                     };
-                    self.send(operation, shapes::log_name(operation, Some(key)), sent, answer);
+                    self.send(operation, decode::log_name(operation, Some(key)), sent, output);
                 }
-                (Step::Poll(Some(answer)), Outcome::Ok) => self.poll(operation, answer)?,
+                (Step::Poll(Some(output)), Outcome::Ok) => self.poll(operation, output)?,
                 (Step::Poll(_), Outcome::Info) => self.indeterminate_polls.push(operation),
                 (Step::Poll(_), _) => {}
             }
@@ -195,8 +200,8 @@ impl<'h> Logs<'h> {
         Ok(())
     }
 
-    fn send(&mut self, by: Operation<'h>, name: Value, sent: &Value, answer: &Value) {
-        let (offset, message) = shapes::acknowledged(sent, answer);
+    fn send(&mut self, by: Operation<'h>, name: Value, sent: &Value, output: &Value) {
+        let (offset, message) = decode::acknowledged(sent, output);
         let log = self.log(name);
         if by.outcome() == Outcome::Fail {
             log.failed.entry(message.clone()).or_insert(by);
@@ -205,10 +210,10 @@ impl<'h> Logs<'h> {
         }
     }
 
-    fn poll(&mut self, operation: Operation<'h>, answer: &Value) -> Result<(), CollectionError> {
+    fn poll(&mut self, operation: Operation<'h>, output: &Value) -> Result<(), CollectionError> {
         let consumer = self.consumers.entry(operation.process()).or_default();
-        for (name, records) in shapes::by_log(operation, answer) {
-            let records = shapes::records(operation, records)?;
+        for (name, records) in decode::by_log(operation, output) {
+            let records = decode::records(operation, records)?;
             let log = self.by_name.entry(name.clone()).or_default();
             let cursor = consumer.cursors.entry(name).or_insert_with(|| log.begin(Start::Anywhere));
             log.extend(cursor, operation, records);
@@ -227,16 +232,16 @@ impl<'h> Logs<'h> {
         if !consumer.is_subscribed {
             let names: Vec<Value> = match operation.input() {
                 Value::List(keys) => {
-                    keys.iter().map(|key| shapes::log_name(operation, Some(key))).collect()
+                    keys.iter().map(|key| decode::log_name(operation, Some(key))).collect()
                 }
-                Value::Nil if operation.key().is_some() => vec![shapes::log_name(operation, None)],
+                Value::Nil if operation.key().is_some() => vec![decode::log_name(operation, None)],
                 _ => Vec::new(),
             };
             for (name, cursor) in names.iter().filter_map(|name| previous.remove_entry(name)) {
                 consumer.cursors.insert(name, Cursor { follows_assign: true, ..cursor });
             }
         }
-        for (name, offset) in shapes::offsets(operation)? {
+        for (name, offset) in decode::offsets(operation)? {
             let log = self.by_name.entry(name.clone()).or_default();
             consumer.cursors.insert(name, log.begin(Start::At(offset, operation)));
         }

@@ -7,9 +7,11 @@ use crate::history::Operation;
 
 /// A set of indeterminate or unfinished polls.
 pub(super) struct IndeterminatePolls {
-    /// Sorted by the rank of the invocation: that rank, and the latest end of this poll and all before it.
+    /// For each poll, in invocation order: its invocation rank, and the latest end of it and all
+    /// earlier polls.
     polls: Vec<(u32, u64)>,
-    /// Whether ends are times. Otherwise they are event numbers; an `info` completion has no rank.
+    /// Whether ends are timestamps. Otherwise they are event numbers, because an `info` completion
+    /// has no rank.
     is_timed: bool,
 }
 
@@ -30,13 +32,14 @@ impl IndeterminatePolls {
         IndeterminatePolls { polls, is_timed }
     }
 
-    /// Whether a poll began before the rank `before` and had not ended when `send` was invoked.
+    /// Returns whether some poll was invoked before rank `before` and had not ended when `send` was
+    /// invoked.
     pub(super) fn may_have_read(&self, send: Operation<'_>, before: u32) -> bool {
         let sent = match self.is_timed {
             true => send.call_time().unwrap_or(0),
             false => u64::from(send.call_place().event),
         };
-        let begun = self.polls.partition_point(|(call, _)| *call < before);
-        self.polls[..begun].last().is_some_and(|(_, end)| *end >= sent)
+        let invoked = self.polls.partition_point(|(call, _)| *call < before);
+        self.polls[..invoked].last().is_some_and(|(_, end)| *end >= sent)
     }
 }

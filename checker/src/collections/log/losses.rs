@@ -2,12 +2,12 @@
 
 use rustc_hash::FxHashSet;
 
-use super::super::happened;
-use super::filing::{Read, Sent, Start};
-use super::{Case, Proof, both};
+use super::super::succeeded;
+use super::grouping::{Read, Sent, Start};
+use super::{LogIndex, Proof, both};
 use crate::history::{Operation, Value};
 
-/// What became of a send.
+/// The delivery status of a sent message.
 pub(super) enum Delivery {
     /// The message was read, and no later read of the whole log lacks it.
     Delivered,
@@ -18,41 +18,42 @@ pub(super) enum Delivery {
     Excused,
 }
 
-/// The reads of one log, indexed to find those that passed a message.
+/// The reads of one log, indexed to find those that went past a given message.
 pub(super) struct Losses<'a, 'h> {
-    case: &'a Case<'a, 'h>,
+    indexed: &'a LogIndex<'a, 'h>,
     /// Each read of the whole log, with its messages.
-    wholes: Vec<(Operation<'h>, FxHashSet<&'a Value>)>,
+    full_reads: Vec<(Operation<'h>, FxHashSet<&'a Value>)>,
     by_offset: Frontier<'a, 'h>,
-    /// By the rank at which the message's send was invoked.
+    /// The reads, indexed by the invocation rank of their message's send.
     by_send: Frontier<'a, 'h>,
 }
 
 impl<'a, 'h> Losses<'a, 'h> {
-    pub(super) fn new(case: &'a Case<'a, 'h>) -> Self {
-        let wholes = case.log.runs.iter().filter_map(|run| match run.start {
+    pub(super) fn new(indexed: &'a LogIndex<'a, 'h>) -> Self {
+        let full_reads = indexed.log.runs.iter().filter_map(|run| match run.start {
             Start::Whole(by) => Some((by, run.read.iter().map(|read| &read.message).collect())),
             Start::Anywhere | Start::At(..) => None,
         });
-        let invoked =
-            |read: &'a Read<'h>| Some((i64::from(case.first_send(&read.message)?.by.call()), read));
+        let invoked = |read: &'a Read<'h>| {
+            Some((i64::from(indexed.first_send(&read.message)?.by.call()), read))
+        };
         Losses {
-            case,
-            wholes: wholes.collect(),
-            by_offset: Frontier::new(case.log.reads().map(|read| (read.offset, read)).collect()),
-            by_send: Frontier::new(case.log.reads().filter_map(invoked).collect()),
+            indexed,
+            full_reads: full_reads.collect(),
+            by_offset: Frontier::new(indexed.log.reads().map(|read| (read.offset, read)).collect()),
+            by_send: Frontier::new(indexed.log.reads().filter_map(invoked).collect()),
         }
     }
 
     pub(super) fn delivery(&self, sent: &Sent<'_>) -> Delivery {
-        let first = self.case.first.get(&sent.message).copied();
-        if let Some(proof) = self.missing_from_whole(sent, first) {
+        let first = self.indexed.first.get(&sent.message).copied();
+        if let Some(proof) = self.missing_from_full_read(sent, first) {
             return Delivery::Lost(proof);
         }
         if first.is_some() {
             return Delivery::Delivered;
         }
-        if !happened(&sent.by) {
+        if !succeeded(&sent.by) {
             return Delivery::Excused;
         }
         let later = match sent.offset {
@@ -62,34 +63,34 @@ impl<'a, 'h> Losses<'a, 'h> {
         };
         match later {
             None => Delivery::Unread,
-            Some(later) if self.case.may_have_been_polled(&sent.message, later.by.ret()) => {
+            Some(later) if self.indexed.may_have_been_polled(&sent.message, later.by.ret()) => {
                 Delivery::Excused
             }
             Some(later) => Delivery::Lost(both(
                 (sent.by, sent.described()),
-                ", and nobody ever read it, though ",
-                (later.by, format!("read on to offset {}", later.offset)),
+                ", but it was never read, although ",
+                (later.by, format!("read the later offset {}", later.offset)),
             )),
         }
     }
 
     /// Finds a read of the whole log that lacks the message, though it began after the message was
     /// acknowledged or read.
-    fn missing_from_whole(&self, sent: &Sent<'_>, first: Option<&Read<'_>>) -> Option<Proof> {
+    fn missing_from_full_read(&self, sent: &Sent<'_>, first: Option<&Read<'_>>) -> Option<Proof> {
         let earlier_read = first.filter(|read| read.by.ret() < sent.by.ret());
         let known = earlier_read.map_or(sent.by, |read| read.by);
-        let mut wholes = self.wholes.iter();
-        let (whole, _) =
-            wholes.find(|(by, read)| by.call() > known.ret() && !read.contains(&sent.message))?;
-        let did = match earlier_read {
+        let mut full_reads = self.full_reads.iter();
+        let (whole, _) = full_reads
+            .find(|(by, read)| by.call() > known.ret() && !read.contains(&sent.message))?;
+        let action = match earlier_read {
             Some(read) => format!("read {}", read.message),
             None => sent.described(),
         };
-        let between = match first {
-            Some(_) => ", and it was missing when ",
-            None => ", and nobody ever read it, though ",
+        let separator = match first {
+            Some(_) => ", but it was missing when ",
+            None => ", but it was never read, although ",
         };
-        Some(both((known, did), between, (*whole, "read the whole log".to_owned())))
+        Some(both((known, action), separator, (*whole, "read the whole log".to_owned())))
     }
 }
 

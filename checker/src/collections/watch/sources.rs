@@ -3,31 +3,31 @@
 use std::collections::BTreeMap;
 
 use super::{Change, Watch};
-use crate::collections::{Tally, told};
+use crate::collections::{Tally, describe};
 use crate::history::{Operation, Outcome, Value};
 
 /// The puts of one value to one key.
 #[derive(Default)]
 struct Puts<'h> {
     /// The puts whose revision is known, from their result or from an event.
-    placed: BTreeMap<i64, Operation<'h>>,
-    /// The indeterminate puts that explain no event yet, the one that began first at the end.
+    by_revision: BTreeMap<i64, Operation<'h>>,
+    /// The indeterminate puts not yet matched to an event, in reverse invocation order.
     unused: Vec<Operation<'h>>,
     /// A put that explains some event, and the revision of that event.
     used: Option<(i64, Operation<'h>)>,
 }
 
-/// Checks that every change other than a deletion has a put of its own, which began before the watch ended.
-/// `made` has the changes of the acknowledged `puts`.
+/// Checks that every change other than a deletion matches a distinct put that was invoked before
+/// the watch ended. `put_events` holds the changes of the acknowledged `puts`.
 pub(super) fn check<'h>(
     puts: &[Operation<'h>],
-    made: &[((Change, Value), Operation<'h>)],
+    put_events: &[((Change, Value), Operation<'h>)],
     watches: &[Watch<'h>],
 ) -> Tally {
     let mut sources: BTreeMap<(String, Value), Puts<'h>> = BTreeMap::new();
-    for (((revision, key), value), put) in made {
+    for (((revision, key), value), put) in put_events {
         let source = sources.entry((key.clone(), value.clone())).or_default();
-        let first = source.placed.entry(*revision).or_insert(*put);
+        let first = source.by_revision.entry(*revision).or_insert(*put);
         if put.call() < first.call() {
             *first = *put;
         }
@@ -54,24 +54,24 @@ pub(super) fn check<'h>(
             if source.explains(*revision, reader) {
                 continue;
             }
-            tally.broken(None, || {
+            tally.record_violation(None, || {
                 let saw = format!("saw {value} in {key} at revision {revision}");
-                let late = source.placed.get(revision).or(source.unused.last());
+                let late = source.by_revision.get(revision).or(source.unused.last());
                 match (late, source.used) {
                     (Some(put), _) => {
                         let (saw, client, place) =
-                            (told(reader, &saw), put.client(), put.call_place());
+                            (describe(reader, &saw), put.client(), put.call_place());
                         let sentence = format!("{saw} before {client} began to put it ({place})");
                         (sentence, vec![reader.id(), put.id()])
                     }
                     (None, Some((other, put))) => {
-                        let put_it = told(put, "put it");
+                        let put_it = describe(put, "put it");
                         let sentence =
-                            format!("{}, but {put_it} at revision {other}", told(reader, &saw));
+                            format!("{}, but {put_it} at revision {other}", describe(reader, &saw));
                         (sentence, vec![put.id(), reader.id()])
                     }
                     (None, None) => {
-                        (told(reader, &format!("{saw}, which nobody put there")), vec![reader.id()])
+                        (describe(reader, &format!("{saw}, which no put wrote")), vec![reader.id()])
                     }
                 }
             });
@@ -81,14 +81,14 @@ pub(super) fn check<'h>(
 }
 
 impl<'h> Puts<'h> {
-    /// Returns whether a put explains the event at `revision` that `reader` got. If no put has that revision yet,
-    /// assigns it to an indeterminate one.
+    /// Returns whether a put explains the event at `revision` that `reader` received. If no put has
+    /// that revision yet, assigns the revision to an indeterminate put.
     fn explains(&mut self, revision: i64, reader: Operation<'h>) -> bool {
-        if let Some(put) = self.placed.get(&revision) {
+        if let Some(put) = self.by_revision.get(&revision) {
             return put.call() < reader.ret();
         }
         let Some(put) = self.unused.pop_if(|put| put.call() < reader.ret()) else { return false };
-        self.placed.insert(revision, put);
+        self.by_revision.insert(revision, put);
         self.used.get_or_insert((revision, put));
         true
     }
