@@ -1,8 +1,7 @@
-//! Actions: what a fault comes to when it happens, on concrete links and nodes.
+//! Actions: faults that have been resolved to concrete links and nodes.
 //!
-//! Real processes and the simulator carry out the same actions. The text of an action is that of a
-//! fault that asks for exactly this action. So a record of what was done can be run again as a
-//! schedule.
+//! Real processes and the simulator execute the same actions. An action is printed as the fault
+//! that resolves to exactly that action, so a log of actions can be replayed as a schedule.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,48 +17,49 @@ use crate::nodes::{Node, NodeSet, Pick};
 use crate::shutdown::Shutdown;
 use crate::text::{Cursor, ParseError, text_form};
 
-/// What is done, on concrete links and nodes.
+/// A fault that has been resolved to concrete links and nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// These links get this fault until they are healed.
+    /// Injects a fault on these links until they are healed.
     Link(LinkFault, Grudge),
-    /// All faults of links end.
+    /// Heals all link faults.
     Heal,
-    /// These processes are stopped in this way.
+    /// Shuts down the processes of these nodes.
     Shutdown(Shutdown, BTreeSet<Node>),
-    /// These processes are started again.
+    /// Restarts the processes of these nodes.
     Restart(BTreeSet<Node>),
-    /// These nodes are added to the cluster.
+    /// Adds these nodes to the cluster.
     Add(BTreeSet<Node>),
-    /// These nodes are removed from the cluster. Their processes go on.
+    /// Removes these nodes from the cluster and leaves their processes running.
     Remove(BTreeSet<Node>),
-    /// These nodes are removed from the cluster, and then their processes are stopped for good.
+    /// Removes these nodes from the cluster, then stops their processes permanently.
     Retire(BTreeSet<Node>),
-    /// This node is asked to lead. The set has one node at most.
+    /// Transfers leadership to a node. The set has at most one element.
     Transfer(BTreeSet<Node>),
-    /// These nodes get this fault.
+    /// Injects a process, clock or disk fault on these nodes.
     Node(NodeFault, BTreeSet<Node>),
-    /// All faults of this part end, on every node.
+    /// Heals all process, clock or disk faults on every node.
     Cure(Part),
-    /// The files of these nodes are changed in this way.
+    /// Corrupts, saves or rolls back the data files of these nodes.
     File(FileFault, BTreeSet<Node>),
 }
 
-/// A fault of a schedule, and what it came to.
+/// A scheduled fault together with the action that it resolved to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resolved {
-    /// The fault of the schedule.
+    /// The fault as written in the schedule.
     pub asked: Fault,
-    /// The action it came to.
+    /// The resolved action.
     pub action: Action,
-    /// The leader at that time, if it was known.
+    /// The leader when the fault was resolved, if known.
     pub leader: Option<Node>,
-    /// The node that stood in for the leader, if the fault asked for one and none was known.
+    /// The node chosen at random in place of the leader, if the fault targets the leader and none
+    /// was known.
     pub stand_in: Option<Node>,
 }
 
 impl Action {
-    /// Whether it affects nothing, such as a cut of no link.
+    /// Returns `true` if the action targets no link and no node.
     pub fn is_empty(&self) -> bool {
         match self {
             Action::Link(_, grudge) => grudge.is_empty(),
@@ -75,7 +75,8 @@ impl Action {
         }
     }
 
-    /// The fault that asks for exactly this action, whichever node leads.
+    /// Returns the fault that always resolves to this action, regardless of which node is the
+    /// leader.
     pub fn fault(&self) -> Fault {
         let nodes = |set: &BTreeSet<Node>| NodeSet::nodes(set.iter().copied());
         let splits = |grudge: &Grudge| {
@@ -102,11 +103,12 @@ impl Action {
     }
 
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        let error = cursor.error("an action, a fault that names its nodes as in `kill n1`");
+        let error = cursor.error("an action (a fault with explicit nodes, such as `kill n1`)");
         Action::from_fault(Fault::parse(cursor)?).ok_or(error)
     }
 
-    /// The action that a fault asks for, if the fault leaves nothing open.
+    /// Converts a fault to an action. Returns `None` unless the fault names all its nodes
+    /// explicitly.
     fn from_fault(fault: Fault) -> Option<Self> {
         Some(match fault {
             Fault::Link(link_fault, partition) => {
@@ -135,7 +137,7 @@ fn concrete_links(partition: &Partition) -> Option<Grudge> {
     Some(grudge)
 }
 
-/// The nodes of a set, if it names all of them by their numbers.
+/// Returns the nodes of `set`, or `None` if it contains a role such as `leader`.
 pub(crate) fn concrete(set: &NodeSet) -> Option<BTreeSet<Node>> {
     set.0
         .iter()
@@ -155,13 +157,13 @@ impl fmt::Display for Action {
 text_form!(Action);
 
 impl Resolved {
-    /// What was done, for people: `no messages between n3 (leader) and n1, n2, n4, n5`.
+    /// Describes the action, for example `no messages between n3 (leader) and n1, n2, n4, n5`.
     pub fn sentence(&self) -> String {
         let mut sentence = match &self.action {
-            Action::Link(link_fault, grudge) => self.links(*link_fault, grudge),
+            Action::Link(link_fault, grudge) => self.describe_links(*link_fault, grudge),
             Action::Heal => "all links open again".to_owned(),
             Action::Shutdown(shutdown, nodes) => {
-                format!("{} {}", self.names(nodes), shutdown.past())
+                format!("{} {}", self.names(nodes), shutdown.past_tense())
             }
             Action::Restart(nodes) => format!("{} restarted", self.names(nodes)),
             Action::Add(nodes) => format!("{} to be added", self.names(nodes)),
@@ -173,7 +175,7 @@ impl Resolved {
             }
             Action::Transfer(nodes) => format!("{} to lead", self.names(nodes)),
             Action::Node(node_fault, nodes) => node_fault.sentence(&self.names(nodes)),
-            Action::Cure(part) => part.cured().to_owned(),
+            Action::Cure(part) => part.healed_sentence().to_owned(),
             Action::File(file_fault, nodes) => file_fault.sentence(&self.names(nodes)),
         };
         if let Some(node) = self.stand_in {
@@ -182,7 +184,7 @@ impl Resolved {
         sentence
     }
 
-    fn links(&self, link_fault: LinkFault, grudge: &Grudge) -> String {
+    fn describe_links(&self, link_fault: LinkFault, grudge: &Grudge) -> String {
         if grudge.is_empty() {
             return format!("{} no link", link_fault.name());
         }
@@ -205,8 +207,8 @@ impl Resolved {
             return "nobody".to_owned();
         }
         let name = |node: &Node| {
-            let leads = if self.leader == Some(*node) { " (leader)" } else { "" };
-            format!("{node}{leads}")
+            let suffix = if self.leader == Some(*node) { " (leader)" } else { "" };
+            format!("{node}{suffix}")
         };
         nodes.iter().map(name).collect::<Vec<_>>().join(", ")
     }

@@ -1,4 +1,4 @@
-//! Starts a child process, confined or supervised if asked, and waits for it.
+//! Spawns and waits for child processes, optionally confined or supervised.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt;
@@ -14,7 +14,7 @@ use crate::process::Launch;
 #[cfg(target_os = "linux")]
 use crate::supervisor::Supervisor;
 
-/// How a node's processes are started.
+/// The confinement and supervisor, if any, under which a node's processes start.
 #[derive(Debug, Default)]
 pub(crate) struct Environment {
     #[cfg(target_os = "linux")]
@@ -49,12 +49,13 @@ impl Environment {
         }
         let mut command = tokio::process::Command::from(command);
         let mut child = self.on_host(|| command.kill_on_drop(true).spawn())?;
-        // Taken, because waiting for a child closes the standard input that it still has.
+        // Take the standard input now, because `wait` would close it.
         let input = child.stdin.take();
         Ok((Child::Plain(child), input))
     }
 
-    /// Calls `spawn` on a short-lived thread that has entered the host, whose namespaces the child inherits.
+    /// Calls `spawn` on a short-lived thread that has entered the host, whose namespaces the child
+    /// inherits.
     fn on_host<T: Send>(&self, spawn: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
         #[cfg(target_os = "linux")]
         if let Some(host) = &self.host {
@@ -75,7 +76,7 @@ impl Environment {
 #[derive(Debug)]
 pub(crate) enum Child {
     Plain(tokio::process::Child),
-    /// A process for which its tracer waits, with its exit status.
+    /// A traced process: its id, and a channel on which the tracer publishes its exit status.
     Traced(u32, watch::Receiver<Option<ExitStatus>>),
 }
 
@@ -104,7 +105,7 @@ impl Child {
             Child::Plain(child) => child.wait().await,
             Child::Traced(_, exit) => {
                 let status = exit.wait_for(Option::is_some).await.ok().and_then(|status| *status);
-                status.ok_or_else(|| io::Error::other("its supervisor has failed"))
+                status.ok_or_else(|| io::Error::other("the supervisor of the process has failed"))
             }
         }
     }
@@ -130,8 +131,8 @@ impl Child {
         Some(ExitStatus::from_raw(raw))
     }
 
-    /// Whether every thread has stopped after SIGSTOP. For a traced process only its tracer learns that, so this
-    /// returns `true`.
+    /// Returns `true` if every thread has stopped after SIGSTOP. Always `true` for a traced
+    /// process, because only its tracer can observe the stop.
     pub(crate) fn has_stopped(&self) -> bool {
         let (Child::Plain(_), Some(pid)) = (self, self.pid()) else { return true };
         let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;

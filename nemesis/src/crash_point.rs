@@ -1,4 +1,4 @@
-//! Crash points: places in a program at which a thread can be held, named without addresses.
+//! Crash points: named locations in a program at which a thread can be held.
 
 use std::fmt;
 
@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 use crate::nodes::Node;
 use crate::text::{Cursor, ParseError, from_quotes, in_quotes};
 
-/// A place in a program. In file patterns, `*` matches any text.
+/// A location in a program at which a thread can be held. In file patterns, `*` matches any text.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum CrashPoint {
-    /// The start of a disk call: `calls fdatasync on wal/* in wal.Save`.
+    /// The start of a file system call: `calls fdatasync on wal/* in wal.Save`.
     Call {
         /// One of [`CrashPoint::CALLS`], or [`CrashPoint::FIRST_WRITE`].
         call: String,
-        /// The pattern of the file's path, relative to the node's data directory.
+        /// A pattern for the file's path, relative to the node's data directory.
         files: String,
         /// A function that must be on the stack.
         within: Option<String>,
@@ -28,7 +28,8 @@ pub enum CrashPoint {
 }
 
 impl CrashPoint {
-    /// The disk calls. Each name includes its variants: `write` is also `pwrite64` and `writev`.
+    /// The supported file system calls. Each name includes its variants: `write` also matches
+    /// `pwrite64` and `writev`.
     pub const CALLS: [&'static str; 10] = [
         "create",
         "fallocate",
@@ -42,7 +43,8 @@ impl CrashPoint {
         "write",
     ];
 
-    /// The first write to a file that the node has just created or emptied. A crash there leaves a file without contents.
+    /// The first write to a file that the node has just created or truncated. A crash there leaves
+    /// an empty file.
     pub const FIRST_WRITE: &'static str = "first-write";
 
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
@@ -54,7 +56,7 @@ impl CrashPoint {
             return name(cursor, "a function name").map(CrashPoint::Function);
         }
         if cursor.take("logs") {
-            let expected = r#"some text in double quotes, with `\"` for `"` and `\\` for `\`"#;
+            let expected = r#"text in double quotes, with `\"` for `"` and `\\` for `\`"#;
             let text = cursor.word(expected, |word| from_quotes(word).filter(|it| !it.is_empty()));
             return text.map(CrashPoint::Log);
         }
@@ -73,10 +75,10 @@ impl CrashPoint {
     }
 }
 
-/// The characters of names and patterns, besides letters and digits.
+/// Characters allowed in names and patterns, in addition to letters and digits.
 const PUNCTUATION: &str = "_.*/$@:+-";
 
-/// Whether `text` can be a file pattern, or the name of a function or an action.
+/// Returns `true` if `text` is a valid file pattern, function name or action name.
 pub(crate) fn is_word(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || PUNCTUATION.contains(c))
 }
@@ -87,7 +89,7 @@ impl std::str::FromStr for CrashPoint {
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let mut cursor = Cursor::new(text);
         let point = Self::parse(&mut cursor)?;
-        cursor.end("nothing more").map(|()| point)
+        cursor.end("end of input").map(|()| point)
     }
 }
 
@@ -151,7 +153,7 @@ impl Hit {
         Hit { node, stack, release: Some(Box::new(release)) }
     }
 
-    /// Releases the thread. Its disk call is not made, and returns `error`.
+    /// Releases the thread, skipping its system call and making that call return `error`.
     pub fn fail(mut self, error: CallError) {
         self.release.take().into_iter().for_each(|release| release(Some(error)));
     }
@@ -173,18 +175,18 @@ impl fmt::Debug for Hit {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SeenPoint {
-    /// The point.
+    /// The crash point.
     pub point: CrashPoint,
-    /// Before the cluster first served.
+    /// Number of hits before the cluster first became available.
     pub first_start: u64,
-    /// In the first two seconds after a node's restart.
+    /// Number of hits in the first two seconds after a node's restart.
     pub recovery: u64,
-    /// At any other time. A function is counted only about once for each start of a node.
+    /// Number of hits at any other time. A function is counted only about once per node start.
     pub work: u64,
 }
 
 impl SeenPoint {
-    /// Creates the entry of a point that has not been counted yet.
+    /// Creates an entry for `point` with all counts at zero.
     pub fn new(point: CrashPoint) -> Self {
         SeenPoint { point, first_start: 0, recovery: 0, work: 0 }
     }

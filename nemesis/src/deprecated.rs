@@ -7,7 +7,8 @@ use crate::{
     JournalError, Links, Mixture, Node, NodeFault, NodeSet, Shutdown,
 };
 
-// Type aliases could warn, but would break `use Trouble::*`, `Packages(set)` and `impl Wires`.
+// These are re-exports, which cannot warn. Deprecated type aliases would break `use Trouble::*`,
+// `Packages(set)` and `impl Wires`.
 #[cfg(target_os = "linux")]
 pub use crate::FsyncFault as Mishap;
 pub use crate::{

@@ -1,4 +1,5 @@
-//! The parts of a schedule step that a [`Step`](crate::Step) cannot hold: crash points, administrative actions and custom faults.
+//! Schedule steps that a plain [`Step`](crate::Step) cannot express: crash points, administrative
+//! actions and custom faults.
 //!
 //! ```text
 //! at 2s when n2 calls fdatasync on wal/* hold 30ms then power-loss n2 for 200ms
@@ -19,9 +20,10 @@ use crate::nodes::{Node, NodeSet, Pick};
 use crate::shutdown::Shutdown;
 use crate::text::{Cursor, ParseError, display_short_time, display_time};
 
-/// What a step does that only real processes can do. Returned by [`Schedule::directive`](crate::Schedule::directive).
+/// The part of a step that works only on real processes. Returned by
+/// [`Schedule::directive`](crate::Schedule::directive).
 ///
-/// If the step injects no [`Fault`], its `fault` is `restart nobody`, which does nothing.
+/// If the step injects no [`Fault`], its `fault` is the no-op `restart nobody`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Directive {
@@ -31,7 +33,7 @@ pub enum Directive {
     Admin {
         /// The name of the action.
         action: String,
-        /// The nodes that perform it.
+        /// The nodes that perform the action.
         nodes: NodeSet,
     },
     /// Injects a fault that the store defines: `inject slow-disk on leader for 2s`.
@@ -39,34 +41,36 @@ pub enum Directive {
     Inject {
         /// The name of the fault.
         fault: String,
-        /// The nodes that get it.
+        /// The target nodes.
         nodes: NodeSet,
-        /// How long after its injection it is healed; `None` for the end of the work.
+        /// Time from injection to healing. `None` means until the workload ends.
         lasts: Option<Duration>,
     },
 }
 
-/// The crash point that a step waits for, and what happens there.
+/// The crash point that a step waits for, and the response when it is reached.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct When {
-    /// The nodes to arm. The first to reach the point fires the step.
+    /// The nodes on which the point is armed. The first to reach it triggers the step.
     pub nodes: NodeSet,
-    /// The point.
+    /// The crash point.
     pub point: CrashPoint,
-    /// How long after the step's time the point is disarmed; `None` for the end of the work.
+    /// Time for which the point stays armed, from the step's time. `None` means until the workload
+    /// ends.
     pub window: Option<Duration>,
-    /// How long the thread is held before `then`.
+    /// Time for which the thread is held before `then`.
     pub hold: Duration,
-    /// What follows the hold.
+    /// The action to take after the hold.
     pub then: Then,
-    /// How long after its injection the fault is undone.
+    /// Time from injecting the fault to healing it.
     pub lasts: Option<Duration>,
-    /// Whether the step begins with `at start`: it waits while the cluster first starts, and restarts the node at once.
+    /// Whether this is an `at start` step, which is armed during the cluster's first start and
+    /// restarts the node immediately.
     pub is_first_start: bool,
 }
 
-/// What happens when a thread has been held at a crash point.
+/// The action to take after a thread has been held at a crash point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Then {
@@ -79,7 +83,7 @@ pub enum Then {
 }
 
 impl Directive {
-    /// Returns the nodes to arm, or those that perform the action.
+    /// Returns the nodes that the directive targets.
     pub fn nodes(&self) -> &NodeSet {
         match self {
             Directive::When(When { nodes, .. })
@@ -88,7 +92,8 @@ impl Directive {
         }
     }
 
-    /// Reads a directive and the fault of its step, if one begins at the cursor. The `for` of a crash point is left to the caller.
+    /// Parses a directive and the fault of its step, or returns `None` if the cursor is not at a
+    /// directive. The caller parses the `for` clause of a crash point.
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Option<(Self, Fault)>, ParseError> {
         let named = |cursor: &mut Cursor<'_>, expected: &str| {
             let name = cursor.word(expected, |word| is_word(word).then(|| word.to_owned()))?;
@@ -114,7 +119,7 @@ impl Directive {
                 .error("`leader changes`, or nodes and a crash point, as in `n1 calls fsync on *`")
         })?;
         let point = CrashPoint::parse(cursor)?;
-        // `hold` is also a fault of links, but nodes never begin with a digit.
+        // `hold` is also a link fault. A duration starts with a digit, and a node set never does.
         let has_time = cursor.peek_at(1).starts_with(|it: char| it.is_ascii_digit());
         let hold = if has_time && cursor.take("hold") { cursor.time()? } else { Duration::ZERO };
         cursor.take("then");
@@ -131,9 +136,8 @@ impl Directive {
                 (Then::Fail(CallError::parse(cursor)?), no_fault())
             }
             "fail" => {
-                return Err(cursor.error(
-                    "a fault or `continue` (only a point with `calls` has a call to fail)",
-                ));
+                return Err(cursor
+                    .error("a fault or `continue` (only a point with `calls` supports `fail`)"));
             }
             _ => (Then::Fault, Fault::parse(cursor)?),
         };
@@ -142,7 +146,7 @@ impl Directive {
         Ok(Some((Directive::When(when), fault)))
     }
 
-    /// Writes the step with this directive, the time `at` and `fault`.
+    /// Formats a step that has this directive, the time `at` and `fault`.
     pub(crate) fn write(
         &self,
         at: Duration,
@@ -181,12 +185,14 @@ impl Directive {
 }
 
 impl When {
-    /// Whether the cursor is at the `when` of a crash point, and not at `when leader changes`.
+    /// Returns `true` if the cursor is at the `when` of a crash point rather than at `when leader
+    /// changes`.
     pub(crate) fn begins(cursor: &Cursor<'_>) -> bool {
         cursor.peek() == "when" && cursor.peek_at(2) != "changes"
     }
 
-    /// Returns `fault` with `node`, which reached the point, in place of each role that was armed.
+    /// Returns a copy of `fault` in which each armed role, such as `leader`, is replaced by `node`,
+    /// the node that reached the crash point.
     pub fn aim(&self, fault: &Fault, node: Node) -> Fault {
         let mut fault = fault.clone();
         for pick in fault.sets_mut().into_iter().flat_map(|set| &mut set.0) {
@@ -214,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_are_printed_as_they_are_read() {
+    fn directives_round_trip_through_text() {
         let lines = [
             "list crash-points",
             "space crash-points by 300ms",
@@ -232,16 +238,16 @@ mod tests {
             "at 3s admin compact on leader",
             "at 4s when leader changes kill leader",
         ];
-        let read = schedule(&lines.join(" # \"comment\n"));
-        assert_eq!(read.lines(), lines);
-        assert_eq!(schedule(&lines.join(";")), read);
-        assert_eq!(schedule(&read.to_string()), read);
-        let plan = FaultPlan::Given(read);
+        let parsed = schedule(&lines.join(" # \"comment\n"));
+        assert_eq!(parsed.lines(), lines);
+        assert_eq!(schedule(&lines.join(";")), parsed);
+        assert_eq!(schedule(&parsed.to_string()), parsed);
+        let plan = FaultPlan::Given(parsed);
         assert_eq!(toml::from_str(&toml::to_string(&plan).unwrap()), Ok(plan));
     }
 
     #[test]
-    fn short_forms_mean_the_same() {
+    fn short_forms_equal_long_forms() {
         for (short, long) in [
             ("when n1 enters f unplug n1", "at 0s when n1 enters f then power-loss n1"),
             ("when n1 enters f hold n1 | n2", "at 0s when n1 enters f hold 0s then hold n1 | n2"),
@@ -258,9 +264,12 @@ mod tests {
     }
 
     #[test]
-    fn errors_say_what_is_allowed() {
+    fn errors_name_the_expected_syntax() {
         for (text, expected) in [
-            ("when n1 calls fsinc on * kill n1", "no disk call \"fsinc\"; did you mean fsync?"),
+            (
+                "when n1 calls fsinc on * kill n1",
+                "unknown disk call \"fsinc\"; did you mean fsync?",
+            ),
             ("when n1 calls fsync kill n1", "expected `on` and a file pattern"),
             ("when n1 calls fsync on a?b kill n1", "found `a?b`"),
             ("when n1 enters f then fail EIO", "only a point with `calls`"),
@@ -291,16 +300,16 @@ mod tests {
 
     #[test]
     fn edits_keep_directives() {
-        let read =
+        let parsed =
             schedule("list crash-points; at 0s heal; at 1s until 2s when n1 enters f continue");
         let delay =
             |step: &Step| (!step.at.is_zero()).then(|| Step { at: step.at * 5, ..step.clone() });
         let expected = "list crash-points; at 5s until 6s when n1 enters f continue";
-        assert_eq!(read.filter_map(delay).sound(3), schedule(expected));
+        assert_eq!(parsed.filter_map(delay).sound(3), schedule(expected));
     }
 
     #[test]
-    fn plans_see_triggered_faults() {
+    fn plans_account_for_crash_point_faults() {
         let needs = |text| {
             let plan = FaultPlan::Given(schedule(text));
             (plan.needs_supervisor(), plan.needs_disks(), plan.kinds().to_string())
@@ -317,10 +326,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_log_text_survives_printing(text in "[ -~\\n\\r\\té]+") {
+        fn any_log_text_round_trips(text in "[ -~\\n\\r\\té]+") {
             let point = CrashPoint::Log(text);
-            let read = schedule(&format!("when n1 {point} continue"));
-            let Some(Directive::When(when)) = read.directive(0) else { panic!("{read}") };
+            let parsed = schedule(&format!("when n1 {point} continue"));
+            let Some(Directive::When(when)) = parsed.directive(0) else { panic!("{parsed}") };
             prop_assert_eq!(&when.point, &point);
         }
     }

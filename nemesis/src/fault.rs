@@ -1,9 +1,10 @@
-//! Faults as they are written in a schedule, and what they come to when they happen.
+//! Faults as written in a schedule, and their resolution to actions.
 //!
-//! A [`Fault`] names roles in place of nodes. Resolving it against the cluster gives an [`Action`]
-//! on concrete links and nodes, which real processes and the simulator carry out alike. The kinds
-//! are Jepsen's (partitioner, `db` kill and start, membership; `ailment` has those of running
-//! nodes). The text form is our own.
+//! A [`Fault`] can target roles such as `leader` instead of specific nodes. Resolving it against
+//! the current cluster yields an [`Action`] on concrete links and nodes, which either real
+//! processes or the simulator execute. The kinds of fault follow Jepsen (partitioner, `db` kill and
+//! start, membership); `node_fault` has the faults of running nodes. The text syntax is specific to
+//! this crate.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,73 +21,73 @@ use crate::nodes::{Cluster, Node, NodeSet, Resolver};
 use crate::shutdown::Shutdown;
 use crate::text::{Cursor, ParseError, text_form};
 
-/// Two symbolic sets of nodes with a fault on the links between them.
+/// Two symbolic node sets that select the links between them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Split {
     /// The senders.
     pub from: NodeSet,
     /// The receivers.
     pub to: NodeSet,
-    /// Whether the links back have the fault, too.
+    /// Whether the reverse links are affected too.
     pub ways: Ways,
 }
 
-/// The links that a fault is about.
+/// The links that a fault targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Partition {
-    /// The links of every split: `leader | rest`, `n1 -> n2 and n3 | n4, n5`.
+    /// The union of these splits: `leader | rest`, `n1 -> n2 and n3 | n4, n5`.
     Splits(Vec<Split>),
-    /// Every node reaches a majority, and no two the same one (see [`Grudge::ring`]).
+    /// Every node can reach a different majority (see [`Grudge::ring`]).
     Ring,
-    /// Two halves that only one node can reach both of.
+    /// Two halves that cannot reach each other, and one node that can reach both.
     Bridge,
 }
 
-/// A fault, or the end of one.
+/// A schedule operation that injects a fault, heals faults or reconfigures the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Fault {
-    /// These links get this fault until the network is healed.
+    /// Injects a fault on these links until the network is healed.
     Link(LinkFault, Partition),
-    /// All faults of links end.
+    /// Heals all link faults.
     Heal,
-    /// The processes of these nodes are stopped in this way.
+    /// Shuts down the processes of these nodes.
     Shutdown(Shutdown, NodeSet),
-    /// Stopped nodes start again with the data on their disks: these nodes, or all.
+    /// Restarts stopped nodes with their existing data. `None` restarts all of them.
     Restart(Option<NodeSet>),
-    /// These new nodes are added to the cluster, or one with the next free number.
+    /// Adds new nodes to the cluster. `None` adds one node with the next unused number.
     Add(Option<BTreeSet<Node>>),
-    /// These nodes are removed from the cluster. Their processes go on.
+    /// Removes these nodes from the cluster and leaves their processes running.
     Remove(NodeSet),
-    /// These nodes are removed from the cluster. Once that is certain, their processes are stopped
-    /// for good.
+    /// Removes these nodes from the cluster, and stops their processes permanently once the removal
+    /// is confirmed.
     Retire(NodeSet),
-    /// Another node is asked to lead, without any fault.
+    /// Transfers leadership gracefully to another node.
     Transfer(NodeSet),
-    /// These nodes get this fault while they run.
+    /// Injects a process, clock or disk fault on running nodes.
     Node(NodeFault, NodeSet),
-    /// All faults of this part end, on every node.
+    /// Heals all process, clock or disk faults on every node.
     Cure(Part),
-    /// The files of these nodes are changed in this way, where the nodes are down.
+    /// Corrupts, saves or rolls back the data files of these nodes, if they are down.
     File(FileFault, NodeSet),
 }
 
-/// A fault names a node that the cluster does not have.
+/// Error returned when a fault names a node that is not in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no node {node}: the cluster has {size}, n1 to n{size}")]
+#[error("unknown node {node}: the cluster has n1 to n{size}")]
 pub struct UnknownNode {
-    /// The node named.
+    /// The unknown node.
     pub node: Node,
-    /// How many nodes there are.
+    /// Number of nodes in the cluster.
     pub size: usize,
 }
 
 impl Partition {
-    /// `from | to`: both ways.
+    /// Returns the partition `from | to`, which affects both directions.
     pub fn both(from: impl Into<NodeSet>, to: impl Into<NodeSet>) -> Self {
         Self::split(from.into(), to.into(), Ways::Both)
     }
 
-    /// `from -> to`: one way.
+    /// Returns the partition `from -> to`, which affects one direction.
     pub fn one_way(from: impl Into<NodeSet>, to: impl Into<NodeSet>) -> Self {
         Self::split(from.into(), to.into(), Ways::One)
     }
@@ -153,23 +154,24 @@ impl Split {
 }
 
 impl Fault {
-    /// These links lose all messages.
+    /// Returns a fault that drops all messages on `links`.
     pub fn cut(links: Partition) -> Self {
         Fault::Link(LinkFault::Cut, links)
     }
 
-    /// These links delay all messages until they are healed.
+    /// Returns a fault that holds back all messages on `links` until they are healed.
     pub fn hold(links: Partition) -> Self {
         Fault::Link(LinkFault::Hold, links)
     }
 
-    /// These nodes are killed.
+    /// Returns a fault that kills `nodes`.
     pub fn kill(nodes: impl Into<NodeSet>) -> Self {
         Fault::Shutdown(Shutdown::Kill, nodes.into())
     }
 
-    /// The kind of fault in one word: `heal`, `restart`, `add`, `remove`, `retire`, `transfer`, or
-    /// the verb of a [`LinkFault`], [`Shutdown`], [`NodeFault`], [`Part`] or [`FileFault`].
+    /// Returns the fault's verb in a schedule: `heal`, `restart`, `add`, `remove`, `retire`,
+    /// `transfer`, or the verb of a [`LinkFault`], [`Shutdown`], [`NodeFault`], [`Part`] or
+    /// [`FileFault`].
     pub fn name(&self) -> &'static str {
         match self {
             Fault::Link(link_fault, _) => link_fault.name(),
@@ -186,12 +188,13 @@ impl Fault {
         }
     }
 
-    /// Whether it begins a fault or changes the cluster, rather than ending a fault.
+    /// Returns `true` if this injects a fault or reconfigures the cluster, and `false` if it heals
+    /// a fault.
     pub fn is_strike(&self) -> bool {
         !matches!(self, Fault::Heal | Fault::Restart(_) | Fault::Cure(_))
     }
 
-    /// The fault that ends it, if there is one.
+    /// Returns the step that heals this fault, if there is one.
     pub fn mend(&self) -> Option<Fault> {
         match self {
             Fault::Link(..) => Some(Fault::Heal),
@@ -201,33 +204,34 @@ impl Fault {
         }
     }
 
-    /// Whether it is a command to the cluster, about members or the leader.
+    /// Returns `true` if this is a membership change or a leadership transfer.
     pub fn is_order(&self) -> bool {
         matches!(self, Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_) | Fault::Transfer(_))
     }
 
-    /// The action that it comes to in this cluster. The same state of the generator gives the same
-    /// action.
+    /// Resolves the fault to an action on `cluster`. The result is deterministic for a given state
+    /// of `rng`.
     ///
     /// # Errors
-    /// When it names a node that the cluster does not have.
+    /// Fails if the fault names a node that is not in the cluster.
     pub fn resolve(
         &self,
         cluster: &Cluster,
         rng: &mut ChaCha8Rng,
     ) -> Result<Resolved, UnknownNode> {
         self.check(&cluster.nodes.union(&cluster.gone).copied().collect())?;
-        // Only running processes can be stopped and only stopped ones started. Links stay when
-        // their nodes are down.
+        // Only running nodes can be stopped, and only stopped nodes can be restarted. Link faults
+        // also apply to nodes that are down.
         let pool = match self {
             Fault::Shutdown(..) | Fault::Node(..) => cluster.up(),
             Fault::Restart(_) | Fault::File(..) => cluster.down.clone(),
-            // Named nodes are asked even if they cannot lead.
+            // Explicitly named nodes are candidates even if they cannot become leader.
             Fault::Transfer(set) => {
-                let free = cluster.up().into_iter().filter(|node| Some(*node) != cluster.leader);
-                free.chain(set.named().filter(|node| cluster.nodes.contains(node))).collect()
+                let candidates =
+                    cluster.up().into_iter().filter(|node| Some(*node) != cluster.leader);
+                candidates.chain(set.named().filter(|node| cluster.nodes.contains(node))).collect()
             }
-            // A leader that was removed may still lead, for a while or by mistake.
+            // A removed node may still act as leader, briefly or because of a bug.
             Fault::Link(..) => cluster.nodes.iter().copied().chain(cluster.leader).collect(),
             _ => cluster.nodes.clone(),
         };
@@ -238,32 +242,32 @@ impl Fault {
             }
             Fault::Heal => Action::Heal,
             Fault::Shutdown(shutdown, set) => {
-                Action::Shutdown(*shutdown, only(resolver.resolve([set])))
+                Action::Shutdown(*shutdown, single(resolver.resolve([set])))
             }
-            Fault::Restart(Some(set)) => Action::Restart(only(resolver.resolve([set]))),
+            Fault::Restart(Some(set)) => Action::Restart(single(resolver.resolve([set]))),
             Fault::Restart(None) => Action::Restart(cluster.down.clone()),
-            Fault::Add(named) => Action::Add(newcomers(named.as_ref(), cluster)),
-            Fault::Remove(set) => Action::Remove(leavers(resolver.resolve([set]), cluster)),
-            Fault::Retire(set) => Action::Retire(leavers(resolver.resolve([set]), cluster)),
+            Fault::Add(named) => Action::Add(nodes_to_add(named.as_ref(), cluster)),
+            Fault::Remove(set) => Action::Remove(nodes_to_remove(resolver.resolve([set]), cluster)),
+            Fault::Retire(set) => Action::Retire(nodes_to_remove(resolver.resolve([set]), cluster)),
             Fault::Transfer(set) => {
-                Action::Transfer(only(resolver.resolve([set])).into_iter().take(1).collect())
+                Action::Transfer(single(resolver.resolve([set])).into_iter().take(1).collect())
             }
             Fault::Node(node_fault, set) => {
-                Action::Node(*node_fault, only(resolver.resolve([set])))
+                Action::Node(*node_fault, single(resolver.resolve([set])))
             }
             Fault::Cure(part) => Action::Cure(*part),
             Fault::File(file_fault, set) => {
-                Action::File(*file_fault, only(resolver.resolve([set])))
+                Action::File(*file_fault, single(resolver.resolve([set])))
             }
         };
         let stand_in = resolver.stand_in;
         Ok(Resolved { asked: self.clone(), action, leader: cluster.leader, stand_in })
     }
 
-    /// Checks that every node it names exists, unless it adds the node.
+    /// Checks that every node that the fault names is in `nodes`. Nodes that it adds are exempt.
     ///
     /// # Errors
-    /// The first node that does not exist.
+    /// Returns the first unknown node.
     pub fn check(&self, nodes: &BTreeSet<Node>) -> Result<(), UnknownNode> {
         let sets = match self {
             Fault::Link(_, partition) => partition.sets(),
@@ -308,11 +312,11 @@ impl Fault {
         if let Some(link_fault) = LinkFault::named(word) {
             cursor.advance();
             let links = Partition::parse(cursor)?;
-            return Ok(Fault::Link(link_fault.with_amount(cursor)?, links));
+            return Ok(Fault::Link(link_fault.parse_argument(cursor)?, links));
         }
         if let Some(node_fault) = NodeFault::named(word) {
             cursor.advance();
-            let (node_fault, set) = node_fault.with_nodes(cursor)?;
+            let (node_fault, set) = node_fault.parse_arguments(cursor)?;
             return Ok(Fault::Node(node_fault, set));
         }
         if cursor.take(Shutdown::POWER_LOSS) {
@@ -334,13 +338,13 @@ impl Fault {
         }
         let unknown = cursor.unknown("fault", &names());
         cursor.advance();
-        let ends = matches!(cursor.peek(), "" | "\n" | ";");
+        let is_end_of_step = matches!(cursor.peek(), "" | "\n" | ";");
         Ok(match word {
             "heal" => Fault::Heal,
-            "restart" if ends => Fault::Restart(None),
+            "restart" if is_end_of_step => Fault::Restart(None),
             "restart" => Fault::Restart(Some(NodeSet::parse(cursor)?)),
-            "add" if ends => Fault::Add(None),
-            "add" => Fault::Add(Some(parse_newcomers(cursor)?)),
+            "add" if is_end_of_step => Fault::Add(None),
+            "add" => Fault::Add(Some(parse_new_nodes(cursor)?)),
             "remove" => Fault::Remove(NodeSet::parse(cursor)?),
             "retire" => Fault::Retire(NodeSet::parse(cursor)?),
             "transfer" => {
@@ -352,7 +356,7 @@ impl Fault {
     }
 }
 
-/// The verbs of all faults.
+/// Returns the verbs of all faults.
 fn names() -> Vec<&'static str> {
     let links = LinkFault::names().into_iter().chain(["heal"]);
     let shutdowns = Shutdown::ALL.map(Shutdown::name).into_iter().chain(["restart"]);
@@ -366,28 +370,29 @@ fn names() -> Vec<&'static str> {
         .collect()
 }
 
-fn only<T>([one]: [T; 1]) -> T {
+fn single<T>([one]: [T; 1]) -> T {
     one
 }
 
-fn parse_newcomers(cursor: &mut Cursor<'_>) -> Result<BTreeSet<Node>, ParseError> {
-    let error = cursor.error("new nodes such as `n6`, or nothing for the next that is free");
+fn parse_new_nodes(cursor: &mut Cursor<'_>) -> Result<BTreeSet<Node>, ParseError> {
+    let error = cursor.error("new nodes such as `n6`, or nothing to add the next unused node");
     concrete(&NodeSet::parse(cursor)?).ok_or(error)
 }
 
-/// The named nodes, or the next free one: those that never existed and for which there is room.
-fn newcomers(named: Option<&BTreeSet<Node>>, cluster: &Cluster) -> BTreeSet<Node> {
-    let room = Cluster::CEILING.saturating_sub(cluster.nodes.len());
+/// Returns the nodes to add: `named`, or else the next unused node. Skips nodes that exist or were
+/// removed, and stops at [`Cluster::CEILING`] members.
+fn nodes_to_add(named: Option<&BTreeSet<Node>>, cluster: &Cluster) -> BTreeSet<Node> {
+    let capacity = Cluster::CEILING.saturating_sub(cluster.nodes.len());
     let next = BTreeSet::from([cluster.next()]);
     let known = |node: &Node| cluster.nodes.contains(node) || cluster.gone.contains(node);
     let new = named.unwrap_or(&next).iter().copied().filter(|node| !known(node));
-    new.take(room).collect()
+    new.take(capacity).collect()
 }
 
-/// The nodes that can be removed without making the cluster too small.
-fn leavers([nodes]: [BTreeSet<Node>; 1], cluster: &Cluster) -> BTreeSet<Node> {
-    let dispensable = cluster.nodes.len().saturating_sub(Cluster::FLOOR);
-    nodes.into_iter().take(dispensable).collect()
+/// Returns as many of `nodes` as can be removed while keeping [`Cluster::FLOOR`] members.
+fn nodes_to_remove([nodes]: [BTreeSet<Node>; 1], cluster: &Cluster) -> BTreeSet<Node> {
+    let removable = cluster.nodes.len().saturating_sub(Cluster::FLOOR);
+    nodes.into_iter().take(removable).collect()
 }
 
 impl fmt::Display for Partition {

@@ -1,7 +1,7 @@
-//! Faults of the files of a node that is down.
+//! Faults that modify the data files of a stopped node.
 //!
-//! The kinds are Jepsen's (`bitflip`, `truncate-file`, `snapshot-file-chunks`), applied to all data
-//! of a node. Damaged files stay damaged until a saved copy is restored.
+//! They follow Jepsen's `bitflip`, `truncate-file` and `snapshot-file-chunks`, applied to a node's
+//! whole data directory. Corruption persists until a saved copy is restored.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -14,35 +14,36 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::text::counted;
 
-/// A fault of the files of a node that is down.
+/// A fault that modifies the data files of a stopped node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum FileFault {
-    /// One bit of a file is flipped.
+    /// Flips one bit in a file.
     Flip,
-    /// A file loses its end.
+    /// Truncates a file.
     Truncate,
-    /// All files are copied. The node does not notice.
+    /// Saves a copy of all files for a later rollback. The node is unaffected.
     Save,
-    /// All files are replaced by the last copy. Newer data is lost.
+    /// Replaces all files with the last saved copy, losing newer data.
     Rollback,
 }
 
-/// How `flip` and `truncate` choose their file.
+/// Strategy by which `flip` and `truncate` choose a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FileChoice {
     Largest,
-    /// A random kind of file, then a random file of that kind. Half of the time, kinds are weighted by their size.
+    /// Picks a random [`kind`] of file, then a random file of that kind. Half of the time, kinds
+    /// are weighted by their total size.
     ByKind,
 }
 
-/// Damages a file, given its path and its name for people. Returns `None` if it is too small or
-/// holds only zeros.
-type Damage = fn(&Path, &str, &mut ChaCha8Rng) -> io::Result<Option<String>>;
+/// Corrupts a file, given its path and display name, and describes the damage. Returns `None` if
+/// the file is too small or contains only zeros.
+type CorruptFn = fn(&Path, &str, &mut ChaCha8Rng) -> io::Result<Option<String>>;
 
 impl FileChoice {
     fn apply(
         self,
-        damage: Damage,
+        damage: CorruptFn,
         directory: &Path,
         rng: &mut ChaCha8Rng,
     ) -> io::Result<Option<String>> {
@@ -62,8 +63,9 @@ impl FileChoice {
         {
             let index = rng.random_range(0..kinds[kind].len());
             let file = kinds[kind].swap_remove(index);
-            if let Some(done) = damage(&directory.join(&file), &file.to_string_lossy(), rng)? {
-                return Ok(Some(done));
+            if let Some(description) = damage(&directory.join(&file), &file.to_string_lossy(), rng)?
+            {
+                return Ok(Some(description));
             }
             kinds.retain(|files| !files.is_empty());
         }
@@ -72,11 +74,11 @@ impl FileChoice {
 }
 
 impl FileFault {
-    /// All of them.
+    /// All file faults.
     pub const ALL: [FileFault; 4] =
         [FileFault::Flip, FileFault::Truncate, FileFault::Save, FileFault::Rollback];
 
-    /// The verb of this fault.
+    /// Returns the fault's verb in a schedule.
     pub fn name(self) -> &'static str {
         match self {
             FileFault::Flip => "flip",
@@ -86,12 +88,12 @@ impl FileFault {
         }
     }
 
-    /// Whether files are corrupt afterwards. A node may refuse to start with them.
+    /// Returns `true` if the fault corrupts files, after which a node may fail to start.
     pub fn spoils(self) -> bool {
         matches!(self, FileFault::Flip | FileFault::Truncate)
     }
 
-    /// What happened to the nodes, for people.
+    /// Describes the fault as applied to the nodes in `names`.
     pub(crate) fn sentence(self, names: &str) -> String {
         match self {
             FileFault::Flip => format!("a bit of {names} flipped"),
@@ -101,18 +103,18 @@ impl FileFault {
         }
     }
 
-    /// Applies the fault to the files of a directory. Returns what was done, or `None` if there was
-    /// no file to do it to.
+    /// Applies the fault to the files in `directory`. Returns a description of the change, or
+    /// `None` if there was no suitable file.
     ///
     /// # Errors
-    /// When a file cannot be read or written.
-    pub(crate) fn strike(
+    /// Fails if a file cannot be read or written.
+    pub(crate) fn apply(
         self,
         directory: &Path,
         choice: FileChoice,
         rng: &mut ChaCha8Rng,
     ) -> io::Result<Option<String>> {
-        let saved = saved(directory);
+        let saved = backup_directory(directory);
         match self {
             FileFault::Flip => choice.apply(flip, directory, rng),
             FileFault::Truncate => choice.apply(truncate, directory, rng),
@@ -129,12 +131,12 @@ impl FileFault {
     }
 }
 
-/// The directory for the copy of another directory, next to it.
-fn saved(directory: &Path) -> PathBuf {
+/// Returns the sibling directory that holds the saved copy of `directory`.
+fn backup_directory(directory: &Path) -> PathBuf {
     directory.with_extension("saved")
 }
 
-/// The files in a directory and its subdirectories, sorted by path. Links are not followed.
+/// Lists the files under `directory` recursively, sorted by path. Symbolic links are not followed.
 fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -165,7 +167,8 @@ fn files_by_kind(directory: &Path) -> io::Result<Vec<Vec<PathBuf>>> {
     Ok(kinds.into_values().collect())
 }
 
-/// Returns a path without its digits and hexadecimal numbers: `wal/00-1f.wal` gives `wal/-.wal`.
+/// Returns the kind of a file: its path without digits and hexadecimal numbers. For example,
+/// `wal/00-1f.wal` becomes `wal/-.wal`.
 fn kind(path: &Path) -> String {
     let is_separator = |c: char| !c.is_ascii_alphanumeric();
     let mut kind = String::new();
@@ -179,7 +182,8 @@ fn kind(path: &Path) -> String {
     kind
 }
 
-/// Returns the largest file. Files that begin with a page of zeros come last: databases allocate them in advance.
+/// Returns the largest file. Files that start with a page of zeros rank last, because they are
+/// probably preallocated.
 fn largest(directory: &Path) -> io::Result<Option<PathBuf>> {
     if !directory.is_dir() {
         return Ok(None);
@@ -196,7 +200,7 @@ fn largest(directory: &Path) -> io::Result<Option<PathBuf>> {
     Ok(largest.map(|(_, file)| file))
 }
 
-/// Flips a bit of a random byte that is not zero, if there is one: most zero bytes were never
+/// Flips one bit in a random non-zero byte. Zero bytes are skipped, because most were never
 /// written.
 fn flip(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<String>> {
     let mut file = OpenOptions::new().read(true).write(true).open(path)?;
@@ -213,7 +217,7 @@ fn flip(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<Stri
     Ok(Some(format!("bit {bit} of byte {offset} of {name}")))
 }
 
-/// Cuts a file to a random part of its length, neither all nor nothing.
+/// Truncates a file to a random length, keeping at least one byte and removing at least one.
 fn truncate(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<String>> {
     let file = OpenOptions::new().write(true).open(path)?;
     let before = file.metadata()?.len();
@@ -225,13 +229,13 @@ fn truncate(path: &Path, name: &str, rng: &mut ChaCha8Rng) -> io::Result<Option<
     Ok(Some(format!("{after} of {before} bytes of {name} left")))
 }
 
-/// Replaces the files of a directory by copies of those of another one. Returns their number.
+/// Replaces the directory `to` with a copy of `from`. Returns the number of files copied.
 fn copy(from: &Path, to: &Path) -> io::Result<u64> {
     if to.is_dir() {
         fs::remove_dir_all(to)?;
     }
     fs::create_dir_all(to)?;
-    // PostgreSQL refuses a data directory that others can read.
+    // PostgreSQL rejects a data directory that other users can read.
     fs::set_permissions(to, fs::metadata(from)?.permissions())?;
     let mut files = 0;
     for entry in fs::read_dir(from)? {
@@ -260,33 +264,34 @@ mod tests {
 
     use super::*;
 
-    /// A directory for data, with a large file and a small one.
+    /// Creates a data directory with one large and one small file.
     fn data() -> (tempfile::TempDir, PathBuf) {
-        let folder = tempfile::tempdir().expect("a folder");
-        let data = folder.path().join("data");
-        fs::create_dir(&data).expect("made");
-        fs::write(data.join("small"), "abc").expect("written");
+        let directory = tempfile::tempdir().expect("create a temporary directory");
+        let data = directory.path().join("data");
+        fs::create_dir(&data).expect("create the directory");
+        fs::write(data.join("small"), "abc").expect("write the file");
         let large: Vec<u8> = (0..1000_u32).map(|at| (at % 3) as u8).collect();
-        fs::write(data.join("large"), large).expect("written");
-        (folder, data)
+        fs::write(data.join("large"), large).expect("write the file");
+        (directory, data)
     }
 
     fn read(data: &Path) -> [Vec<u8>; 2] {
-        ["large", "small"].map(|name| fs::read(data.join(name)).expect("it is there"))
+        ["large", "small"].map(|name| fs::read(data.join(name)).expect("read the file"))
     }
 
     #[test]
-    fn faults_reach_subdirectories_and_pass_over_preallocated_files() {
-        let (_folder, data) = data();
+    fn faults_reach_subdirectories_and_skip_preallocated_files() {
+        let (_directory, data) = data();
         let (wal, log) = (data.join("member/wal"), vec![7; 5_000]);
-        fs::create_dir_all(&wal).expect("made");
-        fs::create_dir(data.join("empty")).expect("made");
-        fs::write(wal.join("0.tmp"), vec![0; 9_000]).expect("written");
-        fs::write(wal.join("1.wal"), &log).expect("written");
+        fs::create_dir_all(&wal).expect("create the directory");
+        fs::create_dir(data.join("empty")).expect("create the directory");
+        fs::write(wal.join("0.tmp"), vec![0; 9_000]).expect("write the file");
+        fs::write(wal.join("1.wal"), &log).expect("write the file");
         let inject = |fault: FileFault| {
-            let done = fault.strike(&data, FileChoice::Largest, &mut ChaCha8Rng::seed_from_u64(1));
-            assert!(done.expect("done").is_some());
-            fs::read(wal.join("1.wal")).expect("it is there")
+            let description =
+                fault.apply(&data, FileChoice::Largest, &mut ChaCha8Rng::seed_from_u64(1));
+            assert!(description.expect("apply the fault").is_some());
+            fs::read(wal.join("1.wal")).expect("read the file")
         };
         inject(FileFault::Save);
         for damage in [FileFault::Flip, FileFault::Truncate] {
@@ -298,23 +303,28 @@ mod tests {
 
     #[test]
     fn small_kinds_of_file_are_damaged_often_and_large_ones_more_often() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let data = folder.path();
-        fs::create_dir(data.join("wal")).expect("made");
-        fs::write(data.join("empty"), "").expect("written");
-        fs::write(data.join("zero"), [0]).expect("written");
+        let directory = tempfile::tempdir().expect("create a temporary directory");
+        let data = directory.path();
+        fs::create_dir(data.join("wal")).expect("create the directory");
+        fs::write(data.join("empty"), "").expect("write the file");
+        fs::write(data.join("zero"), [0]).expect("write the file");
         for segment in 0..40 {
-            fs::write(data.join(format!("wal/{segment:04x}.wal")), [7; 200]).expect("written");
+            fs::write(data.join(format!("wal/{segment:04x}.wal")), [7; 200])
+                .expect("write the file");
         }
         for fault in [FileFault::Flip, FileFault::Truncate] {
             let mut votes = 0;
             for seed in 0..60 {
-                fs::write(data.join("vote"), "n1").expect("written");
+                fs::write(data.join("vote"), "n1").expect("write the file");
                 let mut rng = ChaCha8Rng::seed_from_u64(seed);
-                let done = fault.strike(data, FileChoice::ByKind, &mut rng).expect("done");
-                let done = done.expect("a file can be damaged");
-                let is_vote = fs::read(data.join("vote")).expect("it is there") != b"n1";
-                assert!(done.contains(if is_vote { " of vote" } else { " of wal/00" }), "{done}");
+                let description =
+                    fault.apply(data, FileChoice::ByKind, &mut rng).expect("apply the fault");
+                let description = description.expect("a file can be damaged");
+                let is_vote = fs::read(data.join("vote")).expect("read the file") != b"n1";
+                assert!(
+                    description.contains(if is_vote { " of vote" } else { " of wal/00" }),
+                    "{description}"
+                );
                 votes += u32::from(is_vote);
             }
             assert!((7..=23).contains(&votes), "{votes} of 60");
@@ -322,16 +332,20 @@ mod tests {
     }
 
     #[test]
-    fn one_bit_flips_of_what_was_written() {
+    fn flip_changes_one_bit_of_a_non_zero_byte() {
         for seed in 0..50 {
-            let (_folder, data) = data();
+            let (_directory, data) = data();
             let [large, small] = read(&data);
-            let said = FileFault::Flip.strike(
+            let description = FileFault::Flip.apply(
                 &data,
                 FileChoice::Largest,
                 &mut ChaCha8Rng::seed_from_u64(seed),
             );
-            assert!(said.expect("done").is_some_and(|said| said.ends_with(" of large")));
+            assert!(
+                description
+                    .expect("apply the fault")
+                    .is_some_and(|description| description.ends_with(" of large"))
+            );
             let [flipped, same] = read(&data);
             let changed: Vec<usize> = (0..1000).filter(|at| flipped[*at] != large[*at]).collect();
             let [at] = changed[..] else { panic!("{} bytes changed", changed.len()) };
@@ -342,38 +356,38 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_short_keeps_its_beginning() {
+    fn truncate_keeps_a_prefix() {
         for seed in 0..20 {
-            let (_folder, data) = data();
+            let (_directory, data) = data();
             let [large, _] = read(&data);
-            let said = FileFault::Truncate.strike(
+            let description = FileFault::Truncate.apply(
                 &data,
                 FileChoice::Largest,
                 &mut ChaCha8Rng::seed_from_u64(seed),
             );
-            assert!(said.expect("done").is_some());
+            assert!(description.expect("apply the fault").is_some());
             let [short, _] = read(&data);
             assert!(!short.is_empty() && short.len() < large.len() && large.starts_with(&short));
         }
     }
 
     #[test]
-    fn what_was_saved_is_put_back_and_nothing_newer_is_left() {
-        let (_folder, data) = data();
+    fn rollback_restores_the_copy_and_removes_newer_files() {
+        let (_directory, data) = data();
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let mut strike = |file_fault: FileFault| {
-            file_fault.strike(&data, FileChoice::Largest, &mut rng).expect("done")
+        let mut inject = |file_fault: FileFault| {
+            file_fault.apply(&data, FileChoice::Largest, &mut rng).expect("apply the fault")
         };
-        assert_eq!(strike(FileFault::Rollback), None, "nothing was saved");
+        assert_eq!(inject(FileFault::Rollback), None, "nothing was saved");
         let before = read(&data);
-        assert!(strike(FileFault::Save).is_some());
-        fs::write(data.join("small"), "newer").expect("written");
-        fs::write(data.join("new"), "newer").expect("written");
-        assert!(strike(FileFault::Rollback).is_some());
+        assert!(inject(FileFault::Save).is_some());
+        fs::write(data.join("small"), "newer").expect("write the file");
+        fs::write(data.join("new"), "newer").expect("write the file");
+        assert!(inject(FileFault::Rollback).is_some());
         assert_eq!(read(&data), before);
         assert!(!data.join("new").exists());
-        fs::write(data.join("small"), "newer").expect("written");
-        assert!(strike(FileFault::Rollback).is_some(), "what was saved can be put back again");
+        fs::write(data.join("small"), "newer").expect("write the file");
+        assert!(inject(FileFault::Rollback).is_some(), "the same copy can be restored twice");
         assert_eq!(read(&data), before);
     }
 }

@@ -1,9 +1,9 @@
-//! Packages: kinds of fault that schedules are drawn from. Each has its faults and what undoes
-//! them.
+//! Fault kinds, from which random schedules are generated. Each kind has a set of faults and a step
+//! that heals them.
 //!
-//! Packages are Jepsen's (`jepsen.nemesis.combined`). Jepsen draws all faults with the same
-//! probability. Here at least every other fault of a package hits the leader, because the loss of a
-//! leader is what breaks most replicated stores.
+//! Kinds correspond to Jepsen's nemesis packages (`jepsen.nemesis.combined`). Jepsen picks all
+//! faults with equal probability. Here at least half the faults of each kind target the leader,
+//! because most bugs in replicated stores show up when a leader is lost.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -23,28 +23,28 @@ use crate::text::{Cursor, ParseError, text_form};
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum FaultKind {
-    /// Partitions of the network, each healed.
+    /// Network partitions.
     Partition,
-    /// Killed processes, each restarted.
+    /// Process kills, followed by restarts.
     Kill,
-    /// Processes that are paused for a while.
+    /// Process pauses.
     Pause,
-    /// Clocks that jump or run at a wrong rate, and are then corrected.
+    /// Clock jumps and clock drift.
     Clock,
-    /// Disks that are slow, full or failing for a while; and power failures.
+    /// Slow, full or failing disks, and power loss.
     Disk,
-    /// Links that are slow, narrow, lossy or broken for a while.
+    /// Link latency, bandwidth limits, message loss and broken connections.
     Link,
-    /// Nodes that are stopped in order and restarted: some, all in turn, or one again and again.
+    /// Graceful restarts, rolling restarts and crash loops.
     Restart,
-    /// Changes of members and of the leader; then a new node is added.
+    /// Membership changes and leadership transfers, each followed by adding a node.
     Membership,
-    /// Processes that get less processor time than they need.
+    /// CPU throttling.
     Cpu,
 }
 
 impl FaultKind {
-    /// Every package.
+    /// All fault kinds.
     pub const ALL: [FaultKind; 9] = [
         FaultKind::Partition,
         FaultKind::Kill,
@@ -57,7 +57,8 @@ impl FaultKind {
         FaultKind::Cpu,
     ];
 
-    /// The name: `partition`, `kill`, `pause`, `clock`, `disk`, `link`, `restart`, `membership`, `cpu`.
+    /// Returns the kind's name: `partition`, `kill`, `pause`, `clock`, `disk`, `link`, `restart`,
+    /// `membership` or `cpu`.
     pub fn name(self) -> &'static str {
         match self {
             FaultKind::Partition => "partition",
@@ -72,28 +73,30 @@ impl FaultKind {
         }
     }
 
-    /// What it does, in a line.
+    /// Returns a one-line description of the kind.
     pub fn summary(self) -> &'static str {
         match self {
-            FaultKind::Partition => "cuts the network between nodes, and heals it",
-            FaultKind::Kill => "kills processes and starts them again",
+            FaultKind::Partition => "partitions the network, then heals it",
+            FaultKind::Kill => "kills and restarts processes",
             FaultKind::Pause => "pauses processes",
-            FaultKind::Clock => "lets clocks jump, or run too fast or too slow",
+            FaultKind::Clock => "makes clocks jump, or run too fast or too slow",
             FaultKind::Disk => "makes disks slow, full or failing, and cuts the power of nodes",
-            FaultKind::Link => "makes links slow, narrow, lossy or broken",
-            FaultKind::Restart => "stops nodes in order: one, all in turn, or one again and again",
-            FaultKind::Membership => "adds and removes members, and hands leadership over",
-            FaultKind::Cpu => "gives processes less processor time than they need",
+            FaultKind::Link => "delays, throttles or drops messages, and breaks connections",
+            FaultKind::Restart => {
+                "restarts nodes: graceful stops, rolling restarts and crash loops"
+            }
+            FaultKind::Membership => "adds and removes members, and transfers leadership",
+            FaultKind::Cpu => "limits the CPU time of processes",
         }
     }
 
     pub(crate) fn from_name(name: &str) -> Option<Self> {
-        // The first release's simulator called faults of links `network`.
+        // `network` is the name that the first release's simulator used for link faults.
         let name = if name == "network" { FaultKind::Link.name() } else { name };
         FaultKind::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// The package of a fault, if it has one. Steps that only undo faults have none.
+    /// Returns the kind of `fault`, or `None` for file faults and for steps that only heal.
     pub fn of(fault: &Fault) -> Option<Self> {
         match fault {
             Fault::Link(link_fault, _) if link_fault.closes() => Some(FaultKind::Partition),
@@ -112,7 +115,7 @@ impl FaultKind {
         }
     }
 
-    /// The step that undoes every fault of this package.
+    /// Returns the step that heals all faults of this kind.
     pub fn mend(self) -> Fault {
         match self {
             FaultKind::Partition | FaultKind::Link => Fault::Heal,
@@ -124,42 +127,44 @@ impl FaultKind {
         }
     }
 
-    /// The fault that hits the leader.
+    /// Returns the fault of this kind that targets the leader.
     pub fn leader_strike(self) -> Fault {
         match self {
             FaultKind::Partition => Fault::cut(Partition::both(Pick::Leader, Pick::Rest)),
             FaultKind::Kill => Fault::kill(Pick::Leader),
             FaultKind::Pause => Fault::Node(NodeFault::Pause, Pick::Leader.into()),
             FaultKind::Clock => Fault::Node(drift(25), Pick::Leader.into()),
-            FaultKind::Disk => Fault::Node(STALL, Pick::Leader.into()),
-            FaultKind::Link => slow(Partition::both(Pick::Leader, Pick::Rest), SLOW),
+            FaultKind::Disk => Fault::Node(SLOW_DISK, Pick::Leader.into()),
+            FaultKind::Link => slow(Partition::both(Pick::Leader, Pick::Rest), LINK_DELAY),
             FaultKind::Restart => Fault::Shutdown(Shutdown::Stop, Pick::Leader.into()),
             FaultKind::Membership => Fault::Retire(Pick::Leader.into()),
             FaultKind::Cpu => Fault::Node(NodeFault::Throttle(Percent(10)), Pick::Leader.into()),
         }
     }
 
-    /// All other faults, for a cluster of this size.
-    fn other_strikes(self, nodes: u16, rng: &mut ChaCha8Rng) -> Vec<Strike> {
-        let mut strikes: Vec<Strike> = self.other_faults(nodes).into_iter().map(at_once).collect();
+    /// Returns all faults of this kind other than [`FaultKind::leader_strike`], for a cluster of
+    /// `nodes` nodes.
+    fn other_sequences(self, nodes: u16, rng: &mut ChaCha8Rng) -> Vec<FaultSequence> {
+        let mut sequences: Vec<FaultSequence> =
+            self.other_faults(nodes).into_iter().map(single_step).collect();
         if self == FaultKind::Disk {
             let picks = [Pick::Leader, Pick::Random(1), Pick::Minority, Pick::Everyone];
-            strikes.extend(picks.map(power_cut));
-            strikes.extend([Pick::Leader, Pick::Everyone].map(power_cut_in_a_stall));
+            sequences.extend(picks.map(power_loss));
+            sequences.extend([Pick::Leader, Pick::Everyone].map(power_loss_on_slow_disks));
         }
         if self == FaultKind::Membership {
-            strikes.extend(changes_that_meet());
+            sequences.extend(overlapping_changes());
         }
         if self == FaultKind::Restart {
-            strikes.push(rolling_restart(nodes));
-            strikes.push(crash_loop(Node(rng.random_range(1..=nodes.max(1)))));
+            sequences.push(rolling_restart(nodes));
+            sequences.push(crash_loop(Node(rng.random_range(1..=nodes.max(1)))));
         }
-        strikes
+        sequences
     }
 
-    /// Those of them that are a single step.
+    /// Returns the single-step faults among [`FaultKind::other_sequences`].
     fn other_faults(self, nodes: u16) -> Vec<Fault> {
-        // The largest number of followers that are still in a minority together with the leader.
+        // The largest number of followers that form a minority together with the leader.
         let followers = (nodes.saturating_sub(1) / 2).saturating_sub(1);
         match self {
             FaultKind::Partition => {
@@ -195,25 +200,31 @@ impl FaultKind {
             FaultKind::Clock => vec![
                 Fault::Node(drift(400), Pick::Random(1).into()),
                 Fault::Node(drift(50), Pick::Minority.into()),
-                Fault::Node(NodeFault::Strobe(STROBE), Pick::Leader.into()),
-                Fault::Node(NodeFault::Leap(LEAP), Pick::Random(1).into()),
-                Fault::Node(NodeFault::Leap(LEAP), Pick::Everyone.into()),
+                Fault::Node(NodeFault::Strobe(STROBE_PERIOD), Pick::Leader.into()),
+                Fault::Node(NodeFault::Leap(CLOCK_JUMP), Pick::Random(1).into()),
+                Fault::Node(NodeFault::Leap(CLOCK_JUMP), Pick::Everyone.into()),
             ],
             FaultKind::Disk => vec![
-                Fault::Node(STALL, Pick::Minority.into()),
-                Fault::Node(STALL, Pick::Everyone.into()),
+                Fault::Node(SLOW_DISK, Pick::Minority.into()),
+                Fault::Node(SLOW_DISK, Pick::Everyone.into()),
                 Fault::Node(NodeFault::Fill, Pick::Random(1).into()),
                 Fault::Node(NodeFault::Fill, Pick::Leader.into()),
                 Fault::Node(NodeFault::Balk, Pick::Leader.into()),
                 Fault::Node(NodeFault::Balk, Pick::Minority.into()),
             ],
             FaultKind::Link => vec![
-                slow(Partition::one_way(Pick::Rest, Pick::Leader), SLOW),
-                slow(Partition::both(Pick::Random(1), Pick::Rest), 2 * SLOW),
-                slow(Partition::both(Pick::Everyone, Pick::Everyone), SLOW / 2),
-                Fault::Link(LinkFault::Lose(LOSS), Partition::both(Pick::Leader, Pick::Rest)),
-                Fault::Link(LinkFault::Lose(LOSS), Partition::both(Pick::Everyone, Pick::Everyone)),
-                Fault::Link(LinkFault::Limit(NARROW), Partition::one_way(Pick::Leader, Pick::Rest)),
+                slow(Partition::one_way(Pick::Rest, Pick::Leader), LINK_DELAY),
+                slow(Partition::both(Pick::Random(1), Pick::Rest), 2 * LINK_DELAY),
+                slow(Partition::both(Pick::Everyone, Pick::Everyone), LINK_DELAY / 2),
+                Fault::Link(LinkFault::Lose(LOSS_RATE), Partition::both(Pick::Leader, Pick::Rest)),
+                Fault::Link(
+                    LinkFault::Lose(LOSS_RATE),
+                    Partition::both(Pick::Everyone, Pick::Everyone),
+                ),
+                Fault::Link(
+                    LinkFault::Limit(LOW_BANDWIDTH),
+                    Partition::one_way(Pick::Leader, Pick::Rest),
+                ),
                 Fault::Link(LinkFault::Reset, Partition::both(Pick::Everyone, Pick::Everyone)),
                 Fault::Link(LinkFault::Strand, Partition::both(Pick::Leader, Pick::Rest)),
             ],
@@ -230,60 +241,62 @@ impl FaultKind {
     }
 }
 
-/// The steps of one fault, each with its time as a part of the fault's length.
-pub(crate) type Strike = Vec<(f64, Fault)>;
+/// The steps of one fault, each with its start time as a fraction of the fault's duration.
+pub(crate) type FaultSequence = Vec<(f64, Fault)>;
 
-fn at_once(fault: Fault) -> Strike {
+fn single_step(fault: Fault) -> FaultSequence {
     vec![(0.0, fault)]
 }
 
-/// Every node is stopped and started again, one after the other, as when a new version is
-/// installed.
-fn rolling_restart(nodes: u16) -> Strike {
-    let turn = 1.0 / f64::from(nodes.max(1));
-    let turns = Node::first(nodes).zip((0_u16..).map(f64::from));
-    turns
+/// Stops and restarts each node in turn, as in a rolling upgrade.
+fn rolling_restart(nodes: u16) -> FaultSequence {
+    let slot = 1.0 / f64::from(nodes.max(1));
+    let slots = Node::first(nodes).zip((0_u16..).map(f64::from));
+    slots
         .flat_map(|(node, number)| {
             let set = NodeSet::from(Pick::Node(node));
             let stop = Fault::Shutdown(Shutdown::Stop, set.clone());
-            [(number * turn, stop), ((number + 0.5) * turn, Fault::Restart(Some(set)))]
+            [(number * slot, stop), ((number + 0.5) * slot, Fault::Restart(Some(set)))]
         })
         .collect()
 }
 
-/// Several changes of members at nearly the same time, or one that meets a new leader.
-fn changes_that_meet() -> [Strike; 3] {
+/// Returns membership changes that overlap with each other or with a leadership transfer.
+fn overlapping_changes() -> [FaultSequence; 3] {
     let remove = |pick: Pick| Fault::Remove(pick.into());
-    let lead = Fault::Transfer(Pick::Random(1).into());
+    let transfer = Fault::Transfer(Pick::Random(1).into());
     [
         vec![(0.0, Fault::Add(None)), (0.0, Fault::Retire(Pick::Leader.into()))],
-        vec![(0.0, lead), (0.0, remove(Pick::Random(1)))],
+        vec![(0.0, transfer), (0.0, remove(Pick::Random(1)))],
         vec![(0.0, remove(Pick::Random(2))), (0.01, Fault::Add(None))],
     ]
 }
 
-/// The power fails, and comes back in the middle of the fault.
-fn power_cut(nodes: Pick) -> Strike {
+/// Cuts the power, then restarts the nodes halfway through the fault.
+fn power_loss(nodes: Pick) -> FaultSequence {
     let cut = Fault::Shutdown(Shutdown::Unplug, nodes.into());
     vec![(0.0, cut), (0.5, Fault::Restart(None))]
 }
 
-/// The power fails while disks are slow, so that much is written and not synced.
-fn power_cut_in_a_stall(nodes: Pick) -> Strike {
-    let mut strike = vec![(0.0, Fault::Node(STALL, Pick::Everyone.into()))];
-    strike.extend(power_cut(nodes).into_iter().map(|(at, fault)| (0.3 + at, fault)));
-    strike
+/// Cuts the power while disks are slow, so that a lot of data is unsynced.
+fn power_loss_on_slow_disks(nodes: Pick) -> FaultSequence {
+    let mut sequence = vec![(0.0, Fault::Node(SLOW_DISK, Pick::Everyone.into()))];
+    sequence.extend(power_loss(nodes).into_iter().map(|(at, fault)| (0.3 + at, fault)));
+    sequence
 }
 
-/// A node crashes several times, each time soon after its start.
-fn crash_loop(node: Node) -> Strike {
+/// Kills a node repeatedly, each time shortly after it restarts.
+fn crash_loop(node: Node) -> FaultSequence {
     const CRASHES: u8 = 5;
     let set = NodeSet::from(Pick::Node(node));
     let crashes = (0..CRASHES).map(|crash| f64::from(crash) / f64::from(CRASHES));
-    let up = 0.3 / f64::from(CRASHES);
+    let restart_delay = 0.3 / f64::from(CRASHES);
     crashes
         .flat_map(|at| {
-            [(at, Fault::kill(set.clone())), (at + up, Fault::Restart(Some(set.clone())))]
+            [
+                (at, Fault::kill(set.clone())),
+                (at + restart_delay, Fault::Restart(Some(set.clone()))),
+            ]
         })
         .collect()
 }
@@ -294,23 +307,22 @@ impl fmt::Display for FaultKind {
     }
 }
 
-/// How long a strobing clock is fast, and then slow: about as long as leases and elections last.
-const STROBE: Duration = Duration::from_millis(200);
+/// Length of each fast or slow phase of a strobing clock: roughly one lease or election.
+const STROBE_PERIOD: Duration = Duration::from_millis(200);
 
-/// How far a clock jumps: longer than an election takes.
-const LEAP: Duration = Duration::from_secs(3);
-/// The delay of a write on a slow disk: a leader makes hardly any progress and still counts as
+/// Size of a clock jump: longer than an election.
+const CLOCK_JUMP: Duration = Duration::from_secs(3);
+/// The slow-disk fault. With this write delay a leader barely makes progress but still appears
 /// alive.
-const STALL: NodeFault = NodeFault::Stall(Duration::from_millis(120));
+const SLOW_DISK: NodeFault = NodeFault::Stall(Duration::from_millis(120));
 
-/// The share of messages that a lossy link loses: most get through, and elections begin all the
-/// same.
-const LOSS: Percent = Percent(30);
-/// The bandwidth of a narrow link per second: enough for heartbeats, too little for replication.
-const NARROW: Rate = Rate(20_000);
+/// Loss rate of a lossy link: most messages arrive, but enough are lost to trigger elections.
+const LOSS_RATE: Percent = Percent(30);
+/// Bandwidth of a limited link in bytes per second: enough for heartbeats but not for replication.
+const LOW_BANDWIDTH: Rate = Rate(20_000);
 
-/// The delay of a slow link: about as long as a node waits for a heartbeat.
-const SLOW: Duration = Duration::from_millis(100);
+/// Delay of a slow link: roughly the heartbeat timeout.
+const LINK_DELAY: Duration = Duration::from_millis(100);
 
 fn drift(percent: u16) -> NodeFault {
     NodeFault::Drift(Percent(percent))
@@ -320,7 +332,7 @@ fn slow(links: Partition, by: Duration) -> Fault {
     Fault::Link(LinkFault::Slow(by), links)
 }
 
-/// Some packages, written `partition,kill`, or `none`, or `all`.
+/// A set of fault kinds, written as `partition,kill`, `none` or `all`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FaultKinds(pub BTreeSet<FaultKind>);
 
@@ -362,41 +374,42 @@ impl fmt::Display for FaultKinds {
 
 text_form!(FaultKinds);
 
-/// How often a fault does not hit the leader, once enough others did.
-const OTHERS: f64 = 0.7;
+/// Probability of picking a fault other than the leader fault, as long as at least half still
+/// target the leader.
+const NON_LEADER_PROBABILITY: f64 = 0.7;
 
-/// Draws the faults of one package.
+/// Picks random faults of one kind.
 #[derive(Clone, Debug)]
-pub(crate) struct Deck {
+pub(crate) struct FaultPicker {
     kind: FaultKind,
-    /// How many more faults hit the leader than did not. Never negative.
-    lead: usize,
-    /// The last fault that did not hit the leader. It is not drawn twice in a row.
-    last: Option<Strike>,
+    /// Number of leader faults picked so far, minus the number of other faults.
+    leader_surplus: usize,
+    /// The last non-leader fault, which is excluded from the next pick.
+    last: Option<FaultSequence>,
 }
 
-impl Deck {
+impl FaultPicker {
     pub(crate) fn new(kind: FaultKind) -> Self {
-        Deck { kind, lead: 0, last: None }
+        FaultPicker { kind, leader_surplus: 0, last: None }
     }
 
     pub(crate) fn kind(&self) -> FaultKind {
         self.kind
     }
 
-    pub(crate) fn draw(&mut self, nodes: u16, rng: &mut ChaCha8Rng) -> Strike {
-        let mut others = self.kind.other_strikes(nodes, rng);
-        others.retain(|strike| Some(strike) != self.last.as_ref());
-        let other = others.choose(rng).filter(|_| rng.random_bool(OTHERS));
-        match other.filter(|_| self.lead > 0) {
-            Some(strike) => {
-                self.lead -= 1;
-                self.last = Some(strike.clone());
-                strike.clone()
+    pub(crate) fn pick_next(&mut self, nodes: u16, rng: &mut ChaCha8Rng) -> FaultSequence {
+        let mut others = self.kind.other_sequences(nodes, rng);
+        others.retain(|sequence| Some(sequence) != self.last.as_ref());
+        let other = others.choose(rng).filter(|_| rng.random_bool(NON_LEADER_PROBABILITY));
+        match other.filter(|_| self.leader_surplus > 0) {
+            Some(sequence) => {
+                self.leader_surplus -= 1;
+                self.last = Some(sequence.clone());
+                sequence.clone()
             }
             None => {
-                self.lead += 1;
-                at_once(self.kind.leader_strike())
+                self.leader_surplus += 1;
+                single_step(self.kind.leader_strike())
             }
         }
     }

@@ -1,7 +1,7 @@
-//! Grudges: which node refuses messages of which others, as a set of directed links.
+//! Network partitions represented as sets of directed links.
 //!
-//! The word and the idea are Jepsen's (`jepsen.nemesis/partitioner`): every partition, however
-//! complex, is the set of links that it cuts. So one implementation can carry out all of them.
+//! The term "grudge" and the idea come from Jepsen (`jepsen.nemesis/partitioner`): any partition is
+//! fully described by the links that it cuts, so one implementation handles all of them.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -9,17 +9,17 @@ use std::fmt;
 
 use crate::nodes::{Node, NodeSet};
 
-/// Whether a split cuts links in one direction or in both.
+/// The directions in which a split affects links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Ways {
-    /// No message passes in either direction; written `|`.
+    /// Both directions, written `|`.
     Both,
-    /// No message passes from the left to the right; written `->`.
+    /// Left to right only, written `->`.
     One,
 }
 
 impl Ways {
-    /// The sign in the text form.
+    /// Returns the operator used in schedules: `|` or `->`.
     pub fn sign(self) -> &'static str {
         match self {
             Ways::Both => "|",
@@ -28,23 +28,24 @@ impl Ways {
     }
 }
 
-/// A set of directed links, each (from, to), that deliver no messages.
+/// The set of directed `(from, to)` links that a fault affects. The name comes from Jepsen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Grudge(BTreeSet<(Node, Node)>);
 
-/// A part of a grudge: all links from some nodes to others.
+/// A subset of a [`Grudge`]: all links from one set of nodes to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
     /// The senders.
     pub from: BTreeSet<Node>,
     /// The receivers.
     pub to: BTreeSet<Node>,
-    /// Whether the links back are cut, too.
+    /// Whether the reverse links are included.
     pub ways: Ways,
 }
 
 impl Grudge {
-    /// Cuts every link from `from` to `to`, and back if both ways. No node is cut off from itself.
+    /// Returns all links from `from` to `to`, plus the reverse links for [`Ways::Both`]. Links from
+    /// a node to itself are excluded.
     pub fn between(from: &BTreeSet<Node>, to: &BTreeSet<Node>, ways: Ways) -> Self {
         let mut grudge = Grudge::default();
         for &a in from {
@@ -58,38 +59,38 @@ impl Grudge {
         grudge
     }
 
-    /// Cuts one node off from all others, both ways.
+    /// Returns the links that isolate `node` from all other `nodes`, in both directions.
     pub fn isolate(node: Node, nodes: &BTreeSet<Node>) -> Self {
         Grudge::between(&BTreeSet::from([node]), nodes, Ways::Both)
     }
 
-    /// Cuts the first half of the nodes off from the second, both ways. With an odd number of nodes
-    /// the first half is the minority.
+    /// Returns the links between the first and second half of `order`, in both directions. For an
+    /// odd number of nodes, the first half is the minority.
     pub fn halves(order: &[Node]) -> Self {
         let (first, second) = order.split_at(order.len() / 2);
         Grudge::between(&set(first), &set(second), Ways::Both)
     }
 
-    /// Two halves that are cut off from each other, but for the middle node, which reaches both.
+    /// Returns the links that separate the two halves of `order`, except for the middle node, which
+    /// stays connected to both.
     pub fn bridge(order: &[Node]) -> Self {
         let middle = order.len() / 2;
         let after = order.get(middle + 1..).unwrap_or_default();
         Grudge::between(&set(&order[..middle]), &set(after), Ways::Both)
     }
 
-    /// Every node receives from a majority, and no two from the same one: the nodes form a ring in
-    /// this order and reach only their nearest neighbours. With three nodes or fewer nothing is
-    /// cut.
+    /// Arranges the nodes in a ring and returns the links between all but near neighbours, so that
+    /// each node can reach a different majority. The result is empty for three nodes or fewer.
     pub fn ring(order: &[Node]) -> Self {
         let size = order.len();
         let majority = size / 2 + 1;
-        // A node, and as many neighbours on each side as make a majority.
+        // Number of neighbours on each side that a node needs to form a majority.
         let reach = majority / 2;
         let mut grudge = Grudge::default();
         for (i, &a) in order.iter().enumerate() {
             for (j, &b) in order.iter().enumerate() {
-                let apart = i.abs_diff(j).min(size - i.abs_diff(j));
-                if apart > reach {
+                let distance = i.abs_diff(j).min(size - i.abs_diff(j));
+                if distance > reach {
                     grudge.insert(a, b);
                 }
             }
@@ -103,33 +104,33 @@ impl Grudge {
         }
     }
 
-    /// Adds the links of another grudge.
+    /// Adds the links of `other`.
     pub fn extend(&mut self, other: &Grudge) {
         self.0.extend(&other.0);
     }
 
-    /// The cut links, (from, to), sorted.
+    /// Returns the `(from, to)` links in sorted order.
     pub fn links(&self) -> impl Iterator<Item = (Node, Node)> {
         self.0.iter().copied()
     }
 
-    /// Whether messages from one node to the other are not delivered.
+    /// Returns `true` if the set contains the link from `from` to `to`.
     pub fn silences(&self, from: Node, to: Node) -> bool {
         self.0.contains(&(from, to))
     }
 
-    /// The number of cut links.
+    /// Returns the number of links.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether no link is cut.
+    /// Returns `true` if there are no links.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The grudge in few blocks: senders with the same receivers are put together, and so are a
-    /// block and its reverse. Together the blocks are exactly the grudge.
+    /// Groups the links into a few blocks whose union is exactly this set. Senders with the same
+    /// receivers share a block, and a block is merged with its reverse.
     pub fn blocks(&self) -> Vec<Block> {
         let mut receivers: BTreeMap<Node, BTreeSet<Node>> = BTreeMap::new();
         for (from, to) in self.links() {
@@ -140,7 +141,7 @@ impl Grudge {
             senders.entry(to).or_default().insert(from);
         }
         let mut one_way: Vec<_> = senders.into_iter().map(|(to, from)| (from, to)).collect();
-        // The smaller set first: one node cut off from many is easier to read than the reverse.
+        // Put the smaller set first: `n1 | n2, n3` is easier to read than the reverse.
         one_way.sort_by(|a, b| (a.0.len(), a).cmp(&(b.0.len(), b)));
         let mut blocks: Vec<Block> = Vec::new();
         for (from, to) in one_way {
@@ -158,7 +159,7 @@ fn set(nodes: &[Node]) -> BTreeSet<Node> {
 }
 
 impl FromIterator<(Node, Node)> for Grudge {
-    /// Exactly these links, without those of a node to itself.
+    /// Collects links, ignoring those from a node to itself.
     fn from_iter<I: IntoIterator<Item = (Node, Node)>>(links: I) -> Self {
         let mut grudge = Grudge::default();
         for (from, to) in links {

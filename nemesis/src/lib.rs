@@ -1,14 +1,14 @@
-//! Fault injection: faults as data, schedules of them, and the code that carries them out.
+//! Fault injection: fault definitions, schedules, and the code that executes them.
 //!
-//! A [`Schedule`] says which [`Fault`] happens when. It names roles (`leader`, `minority`) rather
-//! than nodes. When a fault is due, it is resolved against the [`Cluster`] as it is then. The
-//! result, a [`Resolved`], holds an [`Action`] on concrete links and nodes. Real processes and the
-//! simulator carry out the same actions.
+//! A [`Schedule`] specifies which [`Fault`] happens when. It can target roles (`leader`,
+//! `minority`) rather than specific nodes. When a fault is due, it is resolved against the current
+//! [`Cluster`]. The result, a [`Resolved`], holds an [`Action`] on concrete links and nodes. Real
+//! processes and the simulator execute the same actions.
 //!
-//! For real processes, [`Links`] carries the messages between nodes over proxies that can lose or
-//! delay them. `hosts` (Linux) gives each node a network of its own, for programs whose peers
-//! cannot be pointed at proxies. [`NodeProcess`] starts and kills a process. [`Injector`] applies an
-//! action to all of these and undoes everything again.
+//! For real processes, [`Links`] routes messages between nodes through proxies that can drop or
+//! delay them. On Linux, `hosts` gives each node its own network namespace, for systems that cannot
+//! be configured to use proxies. [`NodeProcess`] starts and kills a process. [`Injector`] applies
+//! actions to all of these and heals the resulting faults.
 
 mod action;
 mod child;
@@ -21,9 +21,9 @@ mod directive;
 mod disk;
 #[cfg(target_os = "linux")]
 mod durable;
+mod external_clock;
 mod fault;
 mod file_fault;
-mod foreign;
 mod generate;
 mod grudge;
 #[cfg(target_os = "linux")]
@@ -33,6 +33,9 @@ mod journal;
 mod link;
 mod link_fault;
 mod memory;
+#[deprecated(
+    note = "unused by Rashomon; use `Schedule::generate` or `Mixture` for random schedules"
+)]
 mod mutate;
 mod namespace;
 mod network;
@@ -69,6 +72,7 @@ pub use journal::{
 pub use link::{Bite, Counters, LinkError, Links};
 pub use link_fault::{LinkFault, Rate};
 pub use memory::{memory_of, own_memory};
+#[allow(deprecated, reason = "the deprecated type must stay exported")]
 pub use mutate::Breeder;
 pub use network::Network;
 pub use node_fault::{KeptFaults, NodeFault, Part, Percent};

@@ -1,8 +1,7 @@
-//! Faults of links between nodes.
+//! Faults of the links between nodes.
 //!
-//! The kinds are those of Jepsen's partitioner and of Toxiproxy's toxics. Which links have a fault
-//! is said by a [`Partition`](crate::Partition) in a schedule, and by a [`Grudge`](crate::Grudge)
-//! once it is resolved.
+//! They follow Jepsen's partitioner and Toxiproxy's toxics. A schedule selects the affected links
+//! with a [`Partition`](crate::Partition), which resolves to a [`Grudge`](crate::Grudge).
 
 use std::fmt;
 use std::time::Duration;
@@ -10,48 +9,48 @@ use std::time::Duration;
 use crate::node_fault::Percent;
 use crate::text::{Cursor, ParseError, display_time};
 
-/// A fault of a link. It lasts until the link is healed.
+/// A network fault on a link, which stays active until the link is healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LinkFault {
-    /// Messages are lost. Other faults of the link stay.
+    /// Messages are dropped. Other faults of the link stay active.
     Cut,
     /// Messages are delayed until the link is healed, and then delivered.
     Hold,
-    /// Messages are delayed by about this much: between half and one and a half times as long.
+    /// Messages are delayed by 0.5 to 1.5 times this duration.
     Slow(Duration),
-    /// Messages are lost with this probability, up to 100 %. TCP sends them again after a while, so
-    /// they arrive late, or the connection breaks.
+    /// Messages are lost with this probability, up to 100%. TCP retransmits them, so they arrive
+    /// late or the connection breaks.
     Lose(Percent),
-    /// The bandwidth is limited to this rate. At a low rate messages arrive in small pieces.
+    /// Bandwidth is limited to this rate. At low rates, messages arrive in fragments.
     Limit(Rate),
-    /// The next message is cut off in the middle: its connection is reset.
+    /// The connection is reset in the middle of the next message.
     Reset,
-    /// Connections that are open now become half-open: data that is sent on them is lost, and the
-    /// sender gets no error. New connections work.
+    /// Currently open connections become half-open: data sent on them is lost, and the sender gets
+    /// no error. New connections work.
     Strand,
 }
 
-/// A rate in bytes per second, at least one.
+/// A non-zero rate in bytes per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Rate(pub(crate) u32);
 
 impl Rate {
-    /// This many bytes per second, unless it is zero.
+    /// Creates a rate, or returns `None` if `bytes_per_second` is zero.
     pub fn new(bytes_per_second: u32) -> Option<Self> {
         (bytes_per_second > 0).then_some(Rate(bytes_per_second))
     }
 
-    /// The number of bytes per second.
+    /// Returns the number of bytes per second.
     pub fn get(self) -> u32 {
         self.0
     }
 
-    /// The time that this many bytes take.
+    /// Returns the time needed to transfer `bytes` bytes.
     pub fn time_of(self, bytes: usize) -> Duration {
         Duration::from_secs_f64(bytes as f64 / f64::from(self.0))
     }
 
-    /// The number of bytes that pass in a time, at least one.
+    /// Returns the number of bytes transferred in `time`, but at least one.
     pub fn bytes_within(self, time: Duration) -> usize {
         ((f64::from(self.0) * time.as_secs_f64()) as usize).max(1)
     }
@@ -79,7 +78,7 @@ impl fmt::Display for Rate {
 }
 
 impl LinkFault {
-    /// One fault of every kind, with any amount.
+    /// One fault of each kind, with placeholder parameters.
     const KINDS: [LinkFault; 7] = [
         LinkFault::Cut,
         LinkFault::Hold,
@@ -90,17 +89,18 @@ impl LinkFault {
         LinkFault::Strand,
     ];
 
-    /// The verbs of all faults of links.
+    /// Returns the verbs of all link faults.
     pub(crate) fn names() -> [&'static str; 7] {
         LinkFault::KINDS.map(LinkFault::name)
     }
 
-    /// The kind of fault that a verb names. Its amount is read by [`with_amount`](Self::with_amount).
+    /// Returns the fault named by `verb`, with a placeholder parameter that
+    /// [`parse_argument`](Self::parse_argument) fills in.
     pub(crate) fn named(verb: &str) -> Option<Self> {
         LinkFault::KINDS.into_iter().find(|kind| kind.name() == verb)
     }
 
-    /// The verb of this fault.
+    /// Returns the fault's verb in a schedule.
     pub fn name(self) -> &'static str {
         match self {
             LinkFault::Cut => "cut",
@@ -113,12 +113,12 @@ impl LinkFault {
         }
     }
 
-    /// Whether no message passes a link with this fault.
+    /// Returns `true` if the fault blocks all messages.
     pub fn closes(self) -> bool {
         matches!(self, LinkFault::Cut | LinkFault::Hold)
     }
 
-    /// The fault, for people; the names of the links follow.
+    /// Describes the fault. The caller appends the affected links.
     pub(crate) fn sentence(self) -> String {
         match self {
             LinkFault::Cut => "no messages".to_owned(),
@@ -131,8 +131,8 @@ impl LinkFault {
         }
     }
 
-    /// Reads what follows the links: the amount of a fault of this kind.
-    pub(crate) fn with_amount(self, cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
+    /// Parses the fault's parameter, such as `by 3s`, which follows the links.
+    pub(crate) fn parse_argument(self, cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         Ok(match self {
             LinkFault::Cut | LinkFault::Hold | LinkFault::Reset | LinkFault::Strand => self,
             LinkFault::Slow(_) => LinkFault::Slow(cursor.by()?),
@@ -148,7 +148,7 @@ impl LinkFault {
         })
     }
 
-    /// Writes what follows the links: the amount.
+    /// Formats the fault's parameter, which follows the links.
     pub(crate) fn write(self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LinkFault::Slow(by) => write!(f, " by {}", display_time(by)),

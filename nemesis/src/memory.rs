@@ -1,53 +1,58 @@
-//! How much memory a program has, with every process that it has started: a database may have one for each
-//! client. Of memory that several share each has its part (`Pss` in proc_pid_smaps(5)), so that the sum is right. What
-//! is only mapped from files, such as the program itself, is not counted: it cannot leak.
+//! Measures the memory use of a process and its descendants, since a database may fork one process
+//! per client.
+//!
+//! Shared memory is split proportionally (`Pss` in proc_pid_smaps(5)), so that it is not counted
+//! twice. File-backed mappings, such as the binary itself, are excluded because they cannot leak.
 
-/// The memory in bytes of the program that begins with this process; `None` if it has ended, or if the system does
-/// not tell.
+/// Returns the memory in bytes used by a process and its descendants, or `None` if it has exited or
+/// the figure is unavailable.
 #[cfg(target_os = "linux")]
-pub fn memory_of(program: u32) -> Option<u64> {
-    let parts =
-        family(i32::try_from(program).ok()?).into_iter().filter_map(own).collect::<Vec<_>>();
+pub fn memory_of(pid: u32) -> Option<u64> {
+    let parts = process_tree(i32::try_from(pid).ok()?)
+        .into_iter()
+        .filter_map(process_memory)
+        .collect::<Vec<_>>();
     (!parts.is_empty()).then(|| parts.iter().sum())
 }
 
-/// The memory in bytes of this process alone: the nodes that it has started are programs of their own.
+/// Returns the memory in bytes used by the current process, excluding the nodes that it has
+/// started.
 #[cfg(target_os = "linux")]
 pub fn own_memory() -> Option<u64> {
-    own(i32::try_from(std::process::id()).ok()?)
+    process_memory(i32::try_from(std::process::id()).ok()?)
 }
 
-/// A process and all that descend from it.
+/// Returns `root` and all its descendants.
 #[cfg(target_os = "linux")]
-fn family(first: i32) -> Vec<i32> {
+fn process_tree(root: i32) -> Vec<i32> {
     let parent =
         |process: procfs::process::Process| Some((process.pid(), process.stat().ok()?.ppid));
     let all: Vec<(i32, i32)> = procfs::process::all_processes()
         .map(|all| all.filter_map(Result::ok).filter_map(parent).collect())
         .unwrap_or_default();
-    let mut family = vec![first];
-    let mut looked = 0;
-    while let Some(&parent) = family.get(looked) {
-        family.extend(all.iter().filter(|(_, of)| *of == parent).map(|(child, _)| *child));
-        looked += 1;
+    let mut tree = vec![root];
+    let mut next_index = 0;
+    while let Some(&parent) = tree.get(next_index) {
+        tree.extend(all.iter().filter(|(_, ppid)| *ppid == parent).map(|(child, _)| *child));
+        next_index += 1;
     }
-    family
+    tree
 }
 
 #[cfg(target_os = "linux")]
-fn own(pid: i32) -> Option<u64> {
+fn process_memory(pid: i32) -> Option<u64> {
     let rollup = procfs::process::Process::new(pid).ok()?.smaps_rollup().ok()?;
     let parts = &rollup.memory_map_rollup.0.first()?.extension.map;
     Some(parts.get("Pss_Anon")? + parts.get("Pss_Shmem")?)
 }
 
-/// Only Linux tells.
+/// Returns `None`: memory use is measured only on Linux.
 #[cfg(not(target_os = "linux"))]
-pub fn memory_of(_program: u32) -> Option<u64> {
+pub fn memory_of(_pid: u32) -> Option<u64> {
     None
 }
 
-/// Only Linux tells.
+/// Returns `None`: memory use is measured only on Linux.
 #[cfg(not(target_os = "linux"))]
 pub fn own_memory() -> Option<u64> {
     None
@@ -61,22 +66,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_has_the_memory_of_its_children_too() {
+    fn memory_includes_child_processes() {
         let mut shell = Command::new("sh")
             .args(["-c", "sleep 60 & echo begun; wait"])
             .stdout(Stdio::piped())
             .process_group(0)
             .spawn()
             .unwrap();
-        let mut said = std::io::BufReader::new(shell.stdout.take().unwrap());
-        std::io::BufRead::read_line(&mut said, &mut String::new()).unwrap();
+        let mut stdout = std::io::BufReader::new(shell.stdout.take().unwrap());
+        std::io::BufRead::read_line(&mut stdout, &mut String::new()).unwrap();
         let pid = i32::try_from(shell.id()).unwrap();
-        let (members, whole, own) = (family(pid).len(), memory_of(shell.id()), own(pid));
+        let (members, total, own) =
+            (process_tree(pid).len(), memory_of(shell.id()), process_memory(pid));
         let group = rustix::process::Pid::from_child(&shell);
         rustix::process::kill_process_group(group, rustix::process::Signal::KILL).unwrap();
         shell.wait().unwrap();
         assert_eq!(members, 2);
-        assert!(whole > own && own > Some(0), "{whole:?}, of which its own are {own:?}");
-        assert_eq!(memory_of(shell.id()), None, "it has ended");
+        assert!(total > own && own > Some(0), "total {total:?}, shell alone {own:?}");
+        assert_eq!(memory_of(shell.id()), None, "the process has exited");
     }
 }

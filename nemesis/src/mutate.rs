@@ -1,13 +1,12 @@
-//! Mutation: makes new schedules from others.
+//! Generates new schedules by mutating existing ones.
 //!
-//! The mutations are those of a fuzzer (Zalewski, AFL; for schedules of faults Meng et al.,
-//! "Greybox Fuzzing of Distributed Systems", CCS 2023). A step is moved, repeated, removed, aimed
-//! at other nodes or replaced; a new one is added; or the end of one schedule follows the beginning
-//! of another. The result is a valid schedule: it can be printed and read, and names only nodes
-//! that exist.
+//! The mutations are those of a fuzzer (Zalewski, AFL; for fault schedules, Meng et al., "Greybox
+//! Fuzzing of Distributed Systems", CCS 2023): move, duplicate, remove, retarget, replace or insert
+//! a step, or splice two schedules. The result is a valid schedule that round-trips through text
+//! and names only existing nodes.
 //!
-//! Changes are made soon after a given moment and never before it. So a simulated run is the same
-//! up to that moment.
+//! Mutations are made shortly after a given time and never before it, so a simulated run is
+//! identical up to that time.
 
 use std::time::Duration;
 
@@ -23,167 +22,170 @@ use crate::nodes::{NodeSet, Pick};
 use crate::schedule::{Schedule, Step, Trigger};
 use crate::shutdown::Shutdown;
 
-/// What a mutation may add, and when.
+/// Mutates schedules, within limits on the faults that may be added and on their times.
 #[derive(Clone, Debug)]
 pub struct Breeder {
-    /// The kinds of fault.
+    /// The fault kinds that may be added.
     pub kinds: Vec<FaultKind>,
-    /// Whether members may be added and removed.
+    /// Whether membership changes and leadership transfers may be added.
     pub orders: bool,
-    /// The number of nodes at first. Others are named only if they are added before.
+    /// Initial number of nodes. A step can name another node only after it has been added.
     pub nodes: u16,
-    /// Whether the store has a leader. If so, a step may wait for a change of leader.
+    /// Whether the store has a leader. If so, a step may wait for a leader change.
     pub leads: bool,
-    /// No step before this time is changed.
+    /// Steps before this time are left unchanged.
     pub from: Duration,
-    /// No step is later than this.
+    /// Steps after this time are removed.
     pub end: Duration,
 }
 
-/// The number of steps that a schedule can grow to.
+/// Maximum number of steps that a schedule can grow to.
 const STEPS_MAX: usize = 400;
 
 impl Breeder {
-    /// The schedule with one, two or four changes. Steps after the end are removed.
+    /// Returns `schedule` with one, two or four random mutations. Steps after `self.end` are
+    /// removed.
     pub fn mutate(&self, schedule: &Schedule, rng: &mut ChaCha8Rng) -> Schedule {
-        let (mut steps, mut late) = self.parted(schedule);
+        let (mut steps, mut mutable) = self.split_steps(schedule);
         for _ in 0..1 << rng.random_range(0..3) {
-            self.change(&mut late, rng);
+            self.mutate_once(&mut mutable, rng);
         }
-        late.retain(|step| step.at <= self.end);
-        late.truncate(STEPS_MAX.saturating_sub(steps.len()));
-        steps.extend(late);
+        mutable.retain(|step| step.at <= self.end);
+        mutable.truncate(STEPS_MAX.saturating_sub(steps.len()));
+        steps.extend(mutable);
         Schedule::new(schedule.seed(), steps).sound(self.nodes)
     }
 
-    /// The beginning of one schedule, followed by the steps of another one after a moment. Changes
-    /// of members are left out if they are not allowed.
+    /// Returns the steps of `schedule` before `self.from`, followed by the steps of `other` from
+    /// `moment` on, shifted to start at `self.from`. Membership changes are omitted unless
+    /// `self.orders` is set.
     pub fn splice(&self, schedule: &Schedule, other: &Schedule, moment: Duration) -> Schedule {
-        let (mut steps, _) = self.parted(schedule);
+        let (mut steps, _) = self.split_steps(schedule);
         let follows = other.steps().iter().filter(|step| step.at >= moment);
-        let moved = follows.map(|step| {
+        let shifted = follows.map(|step| {
             let at = self.from.saturating_add(step.at - moment);
             Step { at, ..step.clone() }
         });
         let fits = |step: &Step| step.at <= self.end && (self.orders || !step.fault.is_order());
-        let room = STEPS_MAX.saturating_sub(steps.len());
-        steps.extend(moved.filter(fits).take(room));
+        let capacity = STEPS_MAX.saturating_sub(steps.len());
+        steps.extend(shifted.filter(fits).take(capacity));
         Schedule::new(schedule.seed(), steps).sound(self.nodes)
     }
 
-    /// The schedule without steps after the end.
+    /// Returns `schedule` without the steps after `self.end`.
     pub fn cut(&self, schedule: &Schedule) -> Schedule {
         let in_time = schedule.steps().iter().filter(|step| step.at <= self.end);
         Schedule::new(schedule.seed(), in_time.cloned().collect())
     }
 
-    /// The steps that stay, and those that may change.
-    fn parted(&self, schedule: &Schedule) -> (Vec<Step>, Vec<Step>) {
+    /// Splits the steps into the fixed prefix and the rest, which may be mutated.
+    fn split_steps(&self, schedule: &Schedule) -> (Vec<Step>, Vec<Step>) {
         let in_time = schedule.steps().iter().filter(|step| step.at <= self.end);
         in_time.cloned().partition(|step| step.at < self.from)
     }
 
-    fn change(&self, steps: &mut Vec<Step>, rng: &mut ChaCha8Rng) {
-        let chosen = nearest(steps.len(), rng);
+    fn mutate_once(&self, steps: &mut Vec<Step>, rng: &mut ChaCha8Rng) {
+        let chosen = biased_index(steps.len(), rng);
         match (rng.random_range(0..8), chosen) {
-            (0, Some(place)) => steps[place].at = self.moved(steps[place].at, rng),
-            (1, Some(place)) => {
-                steps.remove(place);
+            (0, Some(index)) => steps[index].at = self.shifted(steps[index].at, rng),
+            (1, Some(index)) => {
+                steps.remove(index);
             }
-            (2, Some(place)) => {
-                let again = Step { at: self.moved(steps[place].at, rng), ..steps[place].clone() };
-                steps.push(again);
+            (2, Some(index)) => {
+                let duplicate =
+                    Step { at: self.shifted(steps[index].at, rng), ..steps[index].clone() };
+                steps.push(duplicate);
             }
-            (3, Some(place)) => self.alter(&mut steps[place], rng),
+            (3, Some(index)) => self.alter(&mut steps[index], rng),
             _ => self.insert(steps, rng),
         }
         steps.sort_by_key(|step| step.at);
     }
 
-    /// A time near another one, on any scale, within bounds.
-    fn moved(&self, at: Duration, rng: &mut ChaCha8Rng) -> Duration {
-        let by = span(rng);
+    /// Returns a random time near `at`, clamped to the mutable range.
+    fn shifted(&self, at: Duration, rng: &mut ChaCha8Rng) -> Duration {
+        let by = random_duration(rng);
         let to = if rng.random() { at.saturating_add(by) } else { at.saturating_sub(by) };
         to.clamp(self.from, self.end.max(self.from))
     }
 
-    /// Changes the delay of a step, or replaces its fault. The new fault is mostly of the same
-    /// package.
+    /// Changes a step's trigger or replaces its fault, usually with one of the same kind.
     fn alter(&self, step: &mut Step, rng: &mut ChaCha8Rng) {
         match (&mut step.trigger, rng.random_range(0..3)) {
-            (Some(Trigger::LeaderChange(delay)), 0) => *delay = span(rng),
+            (Some(Trigger::LeaderChange(delay)), 0) => *delay = random_duration(rng),
             (Some(Trigger::Operations(count)), 0) => {
                 *count = count.saturating_add(rng.random_range(1..20));
             }
             _ => {
-                let own = FaultKind::of(&step.fault).filter(|_| step.fault.is_strike());
-                let own = own.filter(|own| self.kinds.contains(own));
-                step.fault = match own.filter(|_| rng.random_bool(0.7)) {
-                    Some(kind) => strike(kind, rng),
-                    None => self.any(rng),
+                let same_kind = FaultKind::of(&step.fault).filter(|_| step.fault.is_strike());
+                let same_kind = same_kind.filter(|same_kind| self.kinds.contains(same_kind));
+                step.fault = match same_kind.filter(|_| rng.random_bool(0.7)) {
+                    Some(kind) => random_fault(kind, rng),
+                    None => self.random_step(rng),
                 };
             }
         }
     }
 
-    /// Adds one to three faults soon after the beginning and soon after each other. Most are undone
-    /// a while later.
+    /// Inserts one to three faults in quick succession shortly after `self.from`. Most are healed a
+    /// little later.
     fn insert(&self, steps: &mut Vec<Step>, rng: &mut ChaCha8Rng) {
         let mut at = self.from;
         for _ in 0..rng.random_range(1..=3) {
-            at = at.saturating_add(span(rng));
+            at = at.saturating_add(random_duration(rng));
             if at > self.end {
                 return;
             }
-            let fault = self.any(rng);
-            let mend = mend(&fault);
+            let fault = self.random_step(rng);
+            let healing = healing_step(&fault);
             let trigger = match self.leads && rng.random_range(0..5) == 0 {
-                true => Some(Trigger::LeaderChange(span(rng))),
+                true => Some(Trigger::LeaderChange(random_duration(rng))),
                 false => None,
             };
             steps.push(Step { at, trigger, fault });
-            let mended = at + span(rng);
-            if let Some(mend) = mend.filter(|_| mended <= self.end && rng.random_bool(0.7)) {
-                steps.push(Step::at(mended, mend));
+            let healed_at = at + random_duration(rng);
+            if let Some(healing) = healing.filter(|_| healed_at <= self.end && rng.random_bool(0.7))
+            {
+                steps.push(Step::at(healed_at, healing));
             }
         }
     }
 
-    /// Any fault, sometimes a step that undoes faults, or a change of members.
-    fn any(&self, rng: &mut ChaCha8Rng) -> Fault {
+    /// Returns a random fault, or occasionally a healing step or membership change.
+    fn random_step(&self, rng: &mut ChaCha8Rng) -> Fault {
         let Some(kind) = self.kinds.choose(rng) else {
-            return if self.orders { order(rng) } else { Fault::Heal };
+            return if self.orders { random_reconfiguration(rng) } else { Fault::Heal };
         };
         match rng.random_range(0..8) {
             0 => kind.mend(),
-            1 | 2 if self.orders => order(rng),
-            _ => strike(*kind, rng),
+            1 | 2 if self.orders => random_reconfiguration(rng),
+            _ => random_fault(*kind, rng),
         }
     }
 }
 
-/// The step that undoes a fault.
-fn mend(fault: &Fault) -> Option<Fault> {
+/// Returns the step that heals `fault`.
+fn healing_step(fault: &Fault) -> Option<Fault> {
     match fault {
         Fault::Shutdown(..) => Some(Fault::Restart(None)),
         _ => FaultKind::of(fault).filter(|_| fault.is_strike()).map(FaultKind::mend),
     }
 }
 
-/// A random index below `count`; low ones are more likely.
-fn nearest(count: usize, rng: &mut ChaCha8Rng) -> Option<usize> {
+/// Returns a random index below `count`, biased towards low values.
+fn biased_index(count: usize, rng: &mut ChaCha8Rng) -> Option<usize> {
     let last = count.checked_sub(1)?;
     let bound = rng.random_range(0..=last);
     Some(rng.random_range(0..=bound))
 }
 
-/// From about 60 microseconds to a second, with every scale equally likely.
-fn span(rng: &mut ChaCha8Rng) -> Duration {
+/// Returns a roughly log-uniform random duration between 64 µs and about one second.
+fn random_duration(rng: &mut ChaCha8Rng) -> Duration {
     let micros = 1 << rng.random_range(6..20);
     Duration::from_micros(rng.random_range(micros..2 * micros))
 }
 
-fn order(rng: &mut ChaCha8Rng) -> Fault {
+fn random_reconfiguration(rng: &mut ChaCha8Rng) -> Fault {
     let nodes: NodeSet = [Pick::Leader, Pick::Random(1)][rng.random_range(0..2)].into();
     match rng.random_range(0..5) {
         0 => Fault::Remove(nodes),
@@ -193,8 +195,8 @@ fn order(rng: &mut ChaCha8Rng) -> Fault {
     }
 }
 
-/// A fault of a package, with any nodes and any amount.
-fn strike(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
+/// Returns a fault of `kind` with random targets and parameters.
+fn random_fault(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
     let amount = |rng: &mut ChaCha8Rng| Duration::from_millis(1 << rng.random_range(2..12));
     match kind {
         FaultKind::Partition if rng.random_bool(0.3) => {
@@ -202,34 +204,38 @@ fn strike(kind: FaultKind, rng: &mut ChaCha8Rng) -> Fault {
         }
         FaultKind::Partition => Fault::cut(partition(rng)),
         FaultKind::Link => Fault::Link(link_fault(rng), partition(rng)),
-        FaultKind::Kill => Fault::kill(some(rng)),
-        FaultKind::Membership => order(rng),
-        FaultKind::Restart => Fault::Shutdown(Shutdown::Stop, some(rng)),
-        FaultKind::Pause if rng.random_range(0..4) == 0 => {
-            Fault::Node(NodeFault::Throttle(Percent(1 << rng.random_range(0..6))), some(rng))
-        }
-        FaultKind::Pause => Fault::Node(NodeFault::Pause, some(rng)),
-        FaultKind::Cpu => {
-            Fault::Node(NodeFault::Throttle(Percent(1 << rng.random_range(0..6))), some(rng))
-        }
+        FaultKind::Kill => Fault::kill(random_nodes(rng)),
+        FaultKind::Membership => random_reconfiguration(rng),
+        FaultKind::Restart => Fault::Shutdown(Shutdown::Stop, random_nodes(rng)),
+        FaultKind::Pause if rng.random_range(0..4) == 0 => Fault::Node(
+            NodeFault::Throttle(Percent(1 << rng.random_range(0..6))),
+            random_nodes(rng),
+        ),
+        FaultKind::Pause => Fault::Node(NodeFault::Pause, random_nodes(rng)),
+        FaultKind::Cpu => Fault::Node(
+            NodeFault::Throttle(Percent(1 << rng.random_range(0..6))),
+            random_nodes(rng),
+        ),
         FaultKind::Clock if rng.random_range(0..4) == 0 => {
-            Fault::Node(NodeFault::Strobe(amount(rng)), some(rng))
+            Fault::Node(NodeFault::Strobe(amount(rng)), random_nodes(rng))
         }
-        FaultKind::Clock if rng.random() => Fault::Node(NodeFault::Leap(amount(rng)), some(rng)),
+        FaultKind::Clock if rng.random() => {
+            Fault::Node(NodeFault::Leap(amount(rng)), random_nodes(rng))
+        }
         FaultKind::Clock => {
             let rate = [10, 50, 80, 120, 200, 1000][rng.random_range(0..6)];
-            Fault::Node(NodeFault::Drift(Percent(rate)), some(rng))
+            Fault::Node(NodeFault::Drift(Percent(rate)), random_nodes(rng))
         }
         FaultKind::Disk => match rng.random_range(0..6) {
-            0 => Fault::Node(NodeFault::Fill, some(rng)),
-            1 => Fault::Node(NodeFault::Balk, some(rng)),
-            2 => Fault::Shutdown(Shutdown::Unplug, some(rng)),
-            _ => Fault::Node(NodeFault::Stall(amount(rng)), some(rng)),
+            0 => Fault::Node(NodeFault::Fill, random_nodes(rng)),
+            1 => Fault::Node(NodeFault::Balk, random_nodes(rng)),
+            2 => Fault::Shutdown(Shutdown::Unplug, random_nodes(rng)),
+            _ => Fault::Node(NodeFault::Stall(amount(rng)), random_nodes(rng)),
         },
     }
 }
 
-/// A fault of links that lets messages pass, with any amount.
+/// Returns a random link fault that does not block all messages.
 fn link_fault(rng: &mut ChaCha8Rng) -> LinkFault {
     match rng.random_range(0..8) {
         0 => LinkFault::Reset,
@@ -240,8 +246,8 @@ fn link_fault(rng: &mut ChaCha8Rng) -> LinkFault {
     }
 }
 
-/// Some nodes, mostly one.
-fn some(rng: &mut ChaCha8Rng) -> NodeSet {
+/// Returns a random node set, usually a single node.
+fn random_nodes(rng: &mut ChaCha8Rng) -> NodeSet {
     use Pick::{Everyone, Leader, Majority, Minority, Random};
     let picks =
         [Leader, Leader, Leader, Random(1), Random(1), Random(1), Minority, Majority, Everyone];

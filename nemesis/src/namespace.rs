@@ -1,5 +1,5 @@
-//! The processes in the network namespace of a host. A database may have many, in sessions of their own, so
-//! neither the first process nor its process group stands for the node.
+//! Signals all processes in a host's network namespace. A database may run many processes in
+//! separate sessions, so neither its first process nor its process group covers the whole node.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// How often to look for processes that were forked while the others were being stopped.
+/// Maximum number of scans for processes that were forked while the others were being stopped.
 const SCANS_MAX: usize = 100;
 
 /// A network namespace.
@@ -31,7 +31,7 @@ impl Namespace {
         let file = File::open(path)?;
         let namespace = Namespace { id: id(&file.metadata()?), _file: Arc::new(file) };
         if namespace.contains("self") {
-            return Err(io::Error::other("it is the namespace of this process"));
+            return Err(io::Error::other("cannot manage the namespace of the current process"));
         }
         Ok(namespace)
     }
@@ -49,7 +49,8 @@ impl Namespace {
         fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(pid).collect()
     }
 
-    /// Stops every process by SIGSTOP, also those that are forked meanwhile. Does not wait.
+    /// Sends SIGSTOP to every process, including those forked in the meantime, and returns their
+    /// ids. Does not wait.
     pub(crate) fn stop(&self) -> BTreeSet<i32> {
         let mut stopped = BTreeSet::new();
         for _ in 0..SCANS_MAX {
@@ -63,20 +64,20 @@ impl Namespace {
         stopped
     }
 
-    /// Continues every process.
+    /// Sends SIGCONT to every process.
     pub(crate) fn resume(&self) {
         send(&self.processes(), Signal::CONT);
     }
 
-    /// Kills every process, and does not wait. All are stopped first, so that none reacts to the death of another.
-    /// Returns whether there were any.
+    /// Kills every process, and does not wait. All are stopped first, so that none reacts to the
+    /// death of another. Returns whether there were any.
     pub(crate) fn kill(&self) -> bool {
         let stopped = self.stop();
         send(&stopped, Signal::KILL);
         !stopped.is_empty()
     }
 
-    /// Whether some process is neither stopped nor blocked in the kernel.
+    /// Returns `true` if any process is neither stopped nor blocked in the kernel.
     pub(crate) fn is_running(&self) -> bool {
         self.processes().iter().any(|pid| {
             let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();

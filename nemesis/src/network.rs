@@ -1,5 +1,5 @@
-//! What connects the nodes of a cluster: the same [`Injector`](crate::Injector) work with proxies and
-//! with network namespaces.
+//! The [`Network`] trait, which lets an [`Injector`](crate::Injector) work with either proxies or
+//! network namespaces.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -14,76 +14,77 @@ use crate::node_fault::NodeFault;
 use crate::nodes::Node;
 use crate::shutdown::Shutdown;
 
-/// The network between the nodes: proxies, or a host for each node.
+/// The network between the nodes: TCP proxies, or a virtual host for each node.
 pub trait Network: Send {
-    /// Whether the processes are built-in nodes, which take commands on their standard input:
-    /// faults of their clock and disk, and the command to end. Other programs are ended by SIGTERM.
+    /// Whether the processes are built-in nodes, which accept clock, disk and shutdown commands on
+    /// their standard input. Other processes are stopped with SIGTERM.
     const HEARD: bool;
 
-    /// Begins a fault of these links. It lasts until [`Network::heal`].
+    /// Injects `link_fault` on the links in `grudge` until [`Network::heal`] is called.
     ///
     /// # Errors
-    /// When it fails. What was done of it is undone by [`Network::heal`].
+    /// Fails if the fault cannot be injected. [`Network::heal`] undoes any partial change.
     fn strike(
         &mut self,
         link_fault: LinkFault,
         grudge: &Grudge,
     ) -> impl Future<Output = Result<(), InjectError>> + Send;
 
-    /// Ends all faults of links. Returns what was lost or delayed on each.
+    /// Heals all link faults. Returns the traffic dropped or delayed on each link.
     ///
     /// # Errors
-    /// When a link cannot be healed, or its counters cannot be read.
+    /// Fails if a link cannot be healed or its counters cannot be read.
     fn heal(&mut self) -> impl Future<Output = Result<Vec<Bite>, InjectError>> + Send;
 
-    /// Returns the file of a network namespace that belongs to `node` alone. `kill`, `pause` and `throttle` then
-    /// affect every process in it, and not only the one that was started.
+    /// Returns the path of the node's own network namespace, if it has one. `kill`, `pause` and
+    /// `throttle` then affect every process in it, not just the one that was spawned.
     fn namespace(&self, _node: Node) -> Option<PathBuf> {
         None
     }
 
-    /// Cuts the power of a node that takes no commands: its processes end, and what its disk has not synced
-    /// is lost.
+    /// Simulates a power loss on an external node: kills its processes and discards its unsynced
+    /// data.
     ///
     /// # Errors
-    /// When its disk cannot lose anything.
+    /// Fails if the node's disk does not support power loss.
     fn cut_power(&mut self, _node: Node) -> Result<(), InjectError> {
         Err(InjectError::Unheard(Shutdown::Unplug))
     }
 
-    /// Gives a node its disk back, if the power was cut.
+    /// Makes the node's disk available again after a power loss.
     ///
     /// # Errors
-    /// When the disk cannot be used.
+    /// Fails if the disk cannot be remounted.
     fn restore_power(&mut self, _node: Node) -> Result<(), InjectError> {
         Ok(())
     }
 
-    /// Fills the disk of a node that takes no commands.
+    /// Fills the disk of an external node.
     ///
     /// # Errors
-    /// When it has no disk of its own, or the system refuses.
+    /// Fails if the node has no dedicated disk, or if the disk cannot be written.
     fn fill_disk(&mut self, _node: Node) -> Result<(), InjectError> {
         Err(InjectError::Deaf(NodeFault::Fill))
     }
 
-    /// Makes room on such disks again.
+    /// Frees the space taken by [`Network::fill_disk`] on all disks.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if the space cannot be freed.
     fn clear_disks(&mut self) -> Result<(), InjectError> {
         Ok(())
     }
 
-    /// Makes room on the disk of one node. By default, makes room on all disks.
+    /// Frees the space taken by [`Network::fill_disk`] on one node's disk. The default
+    /// implementation does so on all disks.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if the space cannot be freed.
     fn clear_disk(&mut self, _node: Node) -> Result<(), InjectError> {
         self.clear_disks()
     }
 
-    /// Removes the network. Returns when it is gone.
+    /// Tears down the network and waits until it is gone.
     fn shut(self) -> impl Future<Output = ()> + Send;
 }
 
@@ -146,7 +147,7 @@ impl Network for Hosts {
     }
 
     async fn shut(self) {
-        // This runs programs and waits for them. If it fails, `rashomon heal` removes the rest.
+        // Dropping blocks on external commands. If it fails, `rashomon heal` removes the rest.
         let _ = tokio::task::spawn_blocking(|| drop(self)).await;
     }
 }

@@ -1,10 +1,8 @@
-//! Faults of a node whose process keeps running: it is paused, its clock is wrong, its disk is slow
-//! or full.
+//! Process, clock and disk faults of a running node.
 //!
-//! The kinds are Jepsen's (`hammer-time`, `clock-nemesis`, `faketime`) and those of Ganesan et al.,
-//! "Redundancy Does Not Imply Fault Tolerance" (FAST 2017). Nothing else on the machine is
-//! affected: a process is paused by a signal, and only the node itself sees the wrong clock and the
-//! bad disk.
+//! They follow Jepsen (`hammer-time`, `clock-nemesis`, `faketime`) and Ganesan et al., "Redundancy
+//! Does Not Imply Fault Tolerance" (FAST 2017). Nothing else on the machine is affected: a process
+//! is paused with a signal, and only the node itself sees the skewed clock or faulty disk.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,27 +10,27 @@ use std::time::Duration;
 use crate::nodes::{Node, NodeSet};
 use crate::text::{Cursor, ParseError, display_time};
 
-/// A fault of a running node.
+/// A process, clock or disk fault of a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NodeFault {
     /// The process is paused.
     Pause,
-    /// The process gets this share of the processor's time: it is paused again and again.
+    /// Slow CPU: the process is paused repeatedly, so that it runs for only this share of the time.
     Throttle(Percent),
-    /// The process cannot allocate more memory. It ends when it tries to.
+    /// Out of memory: the process cannot allocate more, and exits when it tries to.
     Squeeze,
-    /// The clock jumps ahead by this much and then runs on as before. It never jumps back:
-    /// protocols use a monotonic clock.
+    /// Clock jump: the clock moves forward by this duration and keeps its rate. It never moves
+    /// backwards, because protocols use a monotonic clock.
     Leap(Duration),
-    /// The clock runs at this percentage of the right rate.
+    /// The clock runs at this percentage of its normal rate.
     Drift(Percent),
-    /// The clock runs at 190 % and at 10 % of the right rate in turns of this length.
+    /// The clock alternates between 190% and 10% of its normal rate, each for this duration.
     Strobe(Duration),
-    /// Every write takes this much longer to become durable.
+    /// Slow disk: every write takes this much longer to become durable.
     Stall(Duration),
-    /// The disk is full: the next write fails, and the node stops.
+    /// Full disk: the next write fails, and the node stops.
     Fill,
-    /// The next sync of the disk fails, and the node stops. Data that was not synced may be lost.
+    /// Fsync failure: the next sync fails, and the node stops. Unsynced data may be lost.
     Balk,
 }
 
@@ -41,10 +39,10 @@ pub enum NodeFault {
 pub struct Percent(pub(crate) u16);
 
 impl Percent {
-    /// The right rate.
+    /// 100%.
     pub const WHOLE: Percent = Percent(100);
 
-    /// This percentage, if it is in range.
+    /// Creates a percentage, or returns `None` if it is outside 1 to 1000.
     pub fn new(hundredths: u16) -> Option<Self> {
         (1..=1000).contains(&hundredths).then_some(Percent(hundredths))
     }
@@ -53,7 +51,7 @@ impl Percent {
         word.strip_suffix('%')?.parse().ok().and_then(Percent::new)
     }
 
-    /// The percentage as a number.
+    /// Returns the percentage as a number.
     pub fn get(self) -> u16 {
         self.0
     }
@@ -65,12 +63,12 @@ impl fmt::Display for Percent {
     }
 }
 
-/// The faults that stay active while the other faults of a [`Part`] are ended.
+/// The faults that stay active when the other faults of a [`Part`] are healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeptFaults(Vec<(Node, NodeFault)>);
 
 impl KeptFaults {
-    /// Whether every fault of the part ends.
+    /// Returns `true` if no fault is kept active.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -80,15 +78,16 @@ impl KeptFaults {
         self.0.iter().copied()
     }
 
-    /// Whether `node` keeps its fault of this kind, whatever the amount. `drift` and `strobe` are one kind,
-    /// because they replace each other. So are `fill` and `balk`, which both stop the node.
+    /// Returns `true` if `node` keeps a fault of the same kind as `fault`, ignoring parameters.
+    /// `drift` and `strobe` count as one kind because they replace each other, and `fill` and
+    /// `balk` because both stop the node.
     pub fn contains(&self, node: Node, fault: NodeFault) -> bool {
         let kind = |fault| match fault {
             NodeFault::Strobe(_) => NodeFault::Drift(Percent::WHOLE).name(),
             NodeFault::Balk => NodeFault::Fill.name(),
             fault => fault.name(),
         };
-        self.iter().any(|(of, kept)| of == node && kind(kept) == kind(fault))
+        self.iter().any(|(target, kept)| target == node && kind(kept) == kind(fault))
     }
 }
 
@@ -98,14 +97,15 @@ impl FromIterator<(Node, NodeFault)> for KeptFaults {
     }
 }
 
-/// A part of a node. One step ends all faults of a part, unless it has a [`Scope`](crate::Scope).
+/// The component of a node that a fault affects. One step heals all faults of a component, unless
+/// the step has a [`Scope`](crate::Scope).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Part {
-    /// The process: it runs, with all the time and memory that it needs.
+    /// The process. Healing resumes it and lifts CPU and memory limits.
     Process,
-    /// The clock: it runs at the right rate. It stays ahead if it has jumped.
+    /// The clock. Healing restores its normal rate but does not undo jumps.
     Clock,
-    /// The disk: it is as fast as before and has room.
+    /// The disk. Healing restores its speed and free space.
     Disk,
 }
 
@@ -113,7 +113,7 @@ impl Part {
     /// All parts.
     pub const ALL: [Part; 3] = [Part::Process, Part::Clock, Part::Disk];
 
-    /// The verb that ends faults of this part: `resume`, `steady`, `clear`.
+    /// Returns the verb that heals this part's faults: `resume`, `steady` or `clear`.
     pub fn cure(self) -> &'static str {
         match self {
             Part::Process => "resume",
@@ -122,8 +122,8 @@ impl Part {
         }
     }
 
-    /// The state after that, for people.
-    pub(crate) fn cured(self) -> &'static str {
+    /// Describes the state after this part's faults have been healed.
+    pub(crate) fn healed_sentence(self) -> &'static str {
         match self {
             Part::Process => "all go on",
             Part::Clock => "all clocks run true again",
@@ -133,7 +133,7 @@ impl Part {
 }
 
 impl NodeFault {
-    /// One fault of every kind, with any amount.
+    /// One fault of each kind, with placeholder parameters.
     const KINDS: [NodeFault; 9] = [
         NodeFault::Pause,
         NodeFault::Throttle(Percent::WHOLE),
@@ -146,18 +146,18 @@ impl NodeFault {
         NodeFault::Balk,
     ];
 
-    /// The verbs of all faults of nodes.
+    /// Returns the verbs of all node faults.
     pub(crate) fn names() -> [&'static str; 9] {
         NodeFault::KINDS.map(NodeFault::name)
     }
 
-    /// The kind of fault that a verb names. What follows the verb is read by
-    /// [`with_nodes`](Self::with_nodes).
+    /// Returns the fault named by `verb`, with a placeholder parameter that
+    /// [`parse_arguments`](Self::parse_arguments) fills in.
     pub(crate) fn named(verb: &str) -> Option<Self> {
         NodeFault::KINDS.into_iter().find(|kind| kind.name() == verb)
     }
 
-    /// The verb of this fault.
+    /// Returns the fault's verb in a schedule.
     pub fn name(self) -> &'static str {
         match self {
             NodeFault::Pause => "pause",
@@ -172,7 +172,7 @@ impl NodeFault {
         }
     }
 
-    /// The part of the node that has the fault.
+    /// Returns the part of the node that the fault affects.
     pub fn part(self) -> Part {
         match self {
             NodeFault::Pause | NodeFault::Throttle(_) | NodeFault::Squeeze => Part::Process,
@@ -181,15 +181,16 @@ impl NodeFault {
         }
     }
 
-    /// Whether the fault has no effect until the node needs the resource, and then ends the node.
+    /// Returns `true` if the fault has no effect until the node needs the resource, and then makes
+    /// the node exit.
     pub fn starves(self) -> bool {
         matches!(self, NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk)
     }
 
-    /// The fault of these nodes, for people.
+    /// Describes the fault as applied to the nodes in `names`.
     pub(crate) fn sentence(self, names: &str) -> String {
         // `clock of n2 runs`, but `clocks of n2, n3 run`.
-        let (many, one) = if names.contains(',') { ("s", "") } else { ("", "s") };
+        let (noun_suffix, verb_suffix) = if names.contains(',') { ("s", "") } else { ("", "s") };
         match self {
             NodeFault::Pause => format!("{names} paused"),
             NodeFault::Throttle(share) => {
@@ -197,43 +198,56 @@ impl NodeFault {
             }
             NodeFault::Squeeze => format!("{names} cannot allocate more memory"),
             NodeFault::Leap(by) => {
-                format!("clock{many} of {names} jump{one} ahead by {}", display_time(by))
+                format!(
+                    "clock{noun_suffix} of {names} jump{verb_suffix} ahead by {}",
+                    display_time(by)
+                )
             }
-            NodeFault::Drift(rate) => format!("clock{many} of {names} run{one} at {rate} speed"),
-            NodeFault::Strobe(turn) => {
-                let turn = display_time(turn);
-                format!("clock{many} of {names} run{one} too fast and too slow in turns of {turn}")
+            NodeFault::Drift(rate) => {
+                format!("clock{noun_suffix} of {names} run{verb_suffix} at {rate} speed")
+            }
+            NodeFault::Strobe(period) => {
+                let period = display_time(period);
+                format!(
+                    "clock{noun_suffix} of {names} run{verb_suffix} too fast and too slow in turns of {period}"
+                )
             }
             NodeFault::Stall(by) => {
-                format!("disk{many} of {names} take{one} {} longer to sync", display_time(by))
+                format!(
+                    "disk{noun_suffix} of {names} take{verb_suffix} {} longer to sync",
+                    display_time(by)
+                )
             }
-            NodeFault::Fill if many.is_empty() => format!("disk of {names} is full"),
+            NodeFault::Fill if noun_suffix.is_empty() => format!("disk of {names} is full"),
             NodeFault::Fill => format!("disks of {names} are full"),
-            NodeFault::Balk => format!("disk{many} of {names} fail{one} to sync"),
+            NodeFault::Balk => format!("disk{noun_suffix} of {names} fail{verb_suffix} to sync"),
         }
     }
 
-    /// Reads what follows the verb: the nodes, and the amount.
-    pub(crate) fn with_nodes(self, cursor: &mut Cursor<'_>) -> Result<(Self, NodeSet), ParseError> {
+    /// Parses the target nodes and the parameter that follow the verb.
+    pub(crate) fn parse_arguments(
+        self,
+        cursor: &mut Cursor<'_>,
+    ) -> Result<(Self, NodeSet), ParseError> {
         let set = NodeSet::parse(cursor)?;
         let node_fault = match self {
             NodeFault::Pause | NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk => self,
             NodeFault::Throttle(_) => NodeFault::Throttle(cursor.at_percent(99)?),
             NodeFault::Leap(_) => NodeFault::Leap(cursor.by()?),
             NodeFault::Drift(_) => NodeFault::Drift(cursor.at_percent(1000)?),
-            NodeFault::Strobe(_) => NodeFault::Strobe(cursor.turns()?),
+            NodeFault::Strobe(_) => NodeFault::Strobe(cursor.period()?),
             NodeFault::Stall(_) => NodeFault::Stall(cursor.by()?),
         };
         Ok((node_fault, set))
     }
 
-    /// Writes what follows the verb: the nodes, and the amount.
+    /// Formats the target nodes and the parameter that follow the verb.
     pub(crate) fn write(self, set: &NodeSet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " {set}")?;
         match self {
             NodeFault::Leap(by) | NodeFault::Stall(by) => write!(f, " by {}", display_time(by)),
             NodeFault::Drift(rate) | NodeFault::Throttle(rate) => write!(f, " at {rate}"),
-            NodeFault::Strobe(turn) => write!(f, " every {}", display_time(turn)),
+            NodeFault::Strobe(period) => write!(f, " every {}", display_time(period)),
             NodeFault::Pause | NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk => Ok(()),
         }
     }

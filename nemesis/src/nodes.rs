@@ -1,8 +1,8 @@
-//! Nodes, the state of the cluster when a fault happens, and symbolic sets of nodes.
+//! Node ids, the cluster state against which faults are resolved, and symbolic node sets.
 //!
-//! A schedule is written before anybody knows which node will lead. So it names roles (`leader`,
-//! `minority`, `random 2`), which are resolved when the fault happens. Jepsen's combined nemesis
-//! specifies partitions and database faults the same way.
+//! A schedule is written before the leader is known, so it names roles (`leader`, `minority`,
+//! `random 2`) that are resolved when the fault is injected. Jepsen's combined nemesis specifies
+//! partitions and database faults the same way.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,12 +12,12 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::text::{Cursor, ParseError, text_form};
 
-/// A node of the cluster. Nodes are counted from 1 and printed as `n1`.
+/// A node of the cluster. Nodes are numbered from 1 and printed as `n1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Node(pub u16);
 
 impl Node {
-    /// The first `count` nodes: `n1`, `n2`, …
+    /// Returns the first `count` nodes: `n1`, `n2`, …
     pub fn first(count: u16) -> impl Iterator<Item = Node> {
         (1..=count).map(Node)
     }
@@ -41,62 +41,62 @@ impl fmt::Display for Node {
 
 text_form!(Node);
 
-/// What is known of the cluster when a fault happens.
+/// The known state of the cluster when a fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster {
-    /// Every node, up or down.
+    /// All members, whether up or down.
     pub nodes: BTreeSet<Node>,
     /// The leader, if it is known.
     pub leader: Option<Node>,
-    /// Nodes that a fault stopped and that were not restarted yet.
+    /// Nodes that a fault has stopped and that have not been restarted.
     pub down: BTreeSet<Node>,
-    /// Nodes that were removed from the cluster. Their numbers are not used again.
+    /// Nodes that were removed from the cluster. Their numbers are not reused.
     pub gone: BTreeSet<Node>,
 }
 
 impl Cluster {
-    /// Faults remove no member when the cluster has this many or fewer.
+    /// Faults never shrink the cluster below this number of members.
     pub const FLOOR: usize = 3;
-    /// Faults add no member when the cluster has this many.
+    /// Faults never grow the cluster beyond this number of members.
     pub const CEILING: usize = 7;
 
-    /// `size` nodes, all up, no leader known.
+    /// Creates a cluster of `size` running nodes with no known leader.
     pub fn new(size: u16) -> Self {
         let nodes = Node::first(size).collect();
         Cluster { nodes, leader: None, down: BTreeSet::new(), gone: BTreeSet::new() }
     }
 
-    /// The first number that no node has had.
+    /// Returns the node after the highest one that has ever been a member.
     pub fn next(&self) -> Node {
         let last = self.nodes.iter().chain(&self.gone).max();
         Node(last.map_or(1, |node| node.0.saturating_add(1)))
     }
 
-    /// The nodes that are not down.
+    /// Returns the members that are not down.
     pub fn up(&self) -> BTreeSet<Node> {
         self.nodes.difference(&self.down).copied().collect()
     }
 
-    /// The smallest number of nodes that is more than half of the cluster.
+    /// Returns the size of the smallest majority.
     pub fn majority(&self) -> usize {
         self.nodes.len() / 2 + 1
     }
 
-    /// The largest number of nodes that is less than half of the cluster.
+    /// Returns the size of the largest minority, which is strictly less than half of the cluster.
     pub fn minority(&self) -> usize {
         self.nodes.len().saturating_sub(1) / 2
     }
 }
 
-/// One member of a [`NodeSet`]: a node, a role, or a number of random nodes.
+/// One element of a [`NodeSet`]: a node, a role, or a number of random nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Pick {
-    /// This node.
+    /// A specific node.
     Node(Node),
     /// The leader, or a random node if the leader is not known.
     Leader,
-    /// This many random nodes, of those that the fault does not name. All of them if there are
-    /// fewer.
+    /// This number of random nodes, chosen among those that the fault does not otherwise select, or
+    /// all of them if there are fewer.
     Random(u16),
     /// A random minority: the largest number of nodes that is less than half of the cluster.
     Minority,
@@ -104,14 +104,14 @@ pub enum Pick {
     Majority,
     /// Every node.
     Everyone,
-    /// Every node that the fault does not mention otherwise.
+    /// Every node that the fault does not otherwise select.
     Rest,
 }
 
 impl Pick {
-    /// Named nodes are taken first, then random ones are drawn from the others, and the rest is
-    /// what remains. So `rest -> leader` means the same whichever side is written first.
-    fn turn(self) -> u8 {
+    /// Returns the pass in which this pick is resolved: named nodes, then the leader, then random
+    /// picks, then `rest`. This makes the result independent of which side is written first.
+    fn pass(self) -> u8 {
         match self {
             Pick::Node(_) | Pick::Everyone => 0,
             Pick::Leader => 1,
@@ -133,7 +133,7 @@ impl Pick {
             _ => Node::from_word(word).map(Pick::Node),
         })?;
         match pick {
-            Pick::Random(_) => Ok(Pick::Random(cursor.number("how many nodes, such as `1`")?)),
+            Pick::Random(_) => Ok(Pick::Random(cursor.number("a number of nodes, such as `1`")?)),
             pick => Ok(pick),
         }
     }
@@ -153,20 +153,20 @@ impl fmt::Display for Pick {
     }
 }
 
-/// A symbolic set of nodes, the union of its picks: `leader, random 1` is the leader and one more
-/// node.
+/// A symbolic set of nodes, defined as the union of its picks. For example, `leader, random 1` is
+/// the leader and one other node.
 ///
-/// It is printed and read with commas. The empty set is `nobody`.
+/// The text form is comma-separated, and the empty set is written `nobody`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct NodeSet(pub Vec<Pick>);
 
 impl NodeSet {
-    /// A set of exactly these nodes.
+    /// Creates a set of specific nodes.
     pub fn nodes(nodes: impl IntoIterator<Item = Node>) -> Self {
         NodeSet(nodes.into_iter().map(Pick::Node).collect())
     }
 
-    /// Returns the nodes of `candidates` that the set stands for.
+    /// Resolves the set to concrete nodes, choosing only among `candidates`.
     pub fn resolve_among(
         &self,
         candidates: BTreeSet<Node>,
@@ -177,7 +177,7 @@ impl NodeSet {
         nodes
     }
 
-    /// The nodes that the set names by their numbers.
+    /// Returns the nodes that the set names explicitly.
     pub(crate) fn named(&self) -> impl Iterator<Item = Node> {
         self.0.iter().filter_map(|pick| match pick {
             Pick::Node(node) => Some(*node),
@@ -218,36 +218,34 @@ impl From<Pick> for NodeSet {
 
 text_form!(NodeSet);
 
-/// Turns the symbolic sets of one fault into nodes.
+/// Resolves the symbolic node sets of one fault to concrete nodes.
 #[derive(Debug)]
 pub(crate) struct Resolver<'a> {
-    /// The cluster that the fault happens to.
     pub(crate) cluster: &'a Cluster,
-    /// The source of random choices.
     pub(crate) rng: &'a mut ChaCha8Rng,
     /// The nodes that the fault may affect.
     pool: BTreeSet<Node>,
-    /// The node that was drawn in place of an unknown leader.
+    /// The node chosen at random in place of an unknown leader.
     pub(crate) stand_in: Option<Node>,
 }
 
 impl<'a> Resolver<'a> {
-    /// A resolver that chooses from `pool`.
+    /// Creates a resolver that chooses from `pool`.
     pub(crate) fn new(cluster: &'a Cluster, pool: BTreeSet<Node>, rng: &'a mut ChaCha8Rng) -> Self {
         Resolver { cluster, rng, pool, stand_in: None }
     }
 
-    /// The nodes of each set. The sets are disjoint where their picks leave a choice.
+    /// Resolves each of `sets`. Random picks and `rest` skip nodes that another pick has selected.
     pub(crate) fn resolve<const N: usize>(&mut self, sets: [&NodeSet; N]) -> [BTreeSet<Node>; N] {
         let mut resolved = [const { BTreeSet::new() }; N];
-        let mut spoken_of = BTreeSet::new();
-        for turn in 0..=3 {
+        let mut selected = BTreeSet::new();
+        for pass in 0..=3 {
             for (set, nodes) in sets.iter().zip(&mut resolved) {
-                for pick in set.0.iter().filter(|pick| pick.turn() == turn) {
-                    let picked = self.pick(*pick, &spoken_of);
-                    // `everyone` names no particular node: random picks may still choose from all.
+                for pick in set.0.iter().filter(|pick| pick.pass() == pass) {
+                    let picked = self.pick(*pick, &selected);
+                    // `everyone` reserves no node, so random picks may still choose any.
                     if *pick != Pick::Everyone {
-                        spoken_of.extend(&picked);
+                        selected.extend(&picked);
                     }
                     nodes.extend(picked);
                 }
@@ -256,20 +254,21 @@ impl<'a> Resolver<'a> {
         resolved
     }
 
-    fn pick(&mut self, pick: Pick, spoken_of: &BTreeSet<Node>) -> Vec<Node> {
-        let free = || self.pool.difference(spoken_of).copied().collect::<Vec<_>>();
+    fn pick(&mut self, pick: Pick, selected: &BTreeSet<Node>) -> Vec<Node> {
+        let free = || self.pool.difference(selected).copied().collect::<Vec<_>>();
         match pick {
             Pick::Node(node) => self.pool.get(&node).copied().into_iter().collect(),
             Pick::Everyone => self.pool.iter().copied().collect(),
             Pick::Rest => free(),
             Pick::Leader => self.leader(&free()).into_iter().collect(),
-            Pick::Random(count) => self.draw(&free(), usize::from(count)),
-            Pick::Minority => self.draw(&free(), self.cluster.minority()),
-            Pick::Majority => self.draw(&free(), self.cluster.majority()),
+            Pick::Random(count) => self.sample(&free(), usize::from(count)),
+            Pick::Minority => self.sample(&free(), self.cluster.minority()),
+            Pick::Majority => self.sample(&free(), self.cluster.majority()),
         }
     }
 
-    /// The leader, or one random node that stands in for it in the whole fault.
+    /// Returns the leader or, if it is unknown, a random substitute that is used for the whole
+    /// fault.
     fn leader(&mut self, free: &[Node]) -> Option<Node> {
         let known = self.cluster.leader.filter(|leader| self.pool.contains(leader));
         if known.is_some() {
@@ -279,7 +278,7 @@ impl<'a> Resolver<'a> {
         self.stand_in
     }
 
-    fn draw(&mut self, free: &[Node], count: usize) -> Vec<Node> {
+    fn sample(&mut self, free: &[Node], count: usize) -> Vec<Node> {
         free.sample(self.rng, count).copied().collect()
     }
 }

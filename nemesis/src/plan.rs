@@ -1,7 +1,8 @@
-//! The faults of a run as they were asked for: by their kinds, or step by step.
+//! Fault plans: the faults requested for a run, given either as fault kinds or as an explicit
+//! schedule.
 //!
-//! A schedule that is drawn depends on a few numbers alone, so these are what a run writes down, and its
-//! steps are drawn again when they are needed. A run of months costs no more memory than one of seconds.
+//! A random schedule is determined by a few parameters, so a run stores only those and regenerates
+//! the steps on demand. Memory use is therefore independent of the length of the run.
 
 use std::time::Duration;
 
@@ -16,61 +17,62 @@ use crate::rounds::Rounds;
 use crate::schedule::{Schedule, Scope, Step, rng_of_step};
 use crate::shutdown::Shutdown;
 use crate::steps::{Batch, InOrder, in_order};
-use crate::swarm::{Mixture, Strikes};
+use crate::swarm::{Mixture, SwarmBatches};
 use crate::text::Moment;
 
-/// Which faults a run has, and when.
+/// The faults of a run and their timing.
 ///
 /// ```
 /// # use rashomon_nemesis::FaultPlan;
 /// # use std::time::Duration;
 /// let time = Duration::from_secs(20);
-/// let kinds = "partition,kill".parse().expect("there are such kinds");
+/// let kinds = "partition,kill".parse().expect("valid fault kinds");
 /// let plan = FaultPlan::Drawn { kinds, swarm: false, seed: 1, time, nodes: 5 };
-/// let (number, first) = plan.steps().next().expect("there is time for a fault");
+/// let (number, first) = plan.steps().next().expect("the plan has a step");
 /// assert_eq!((number, first.to_string().as_str()), (0, "at 1.38s cut leader | rest"));
 /// assert_eq!(plan.arguments(), "--nemesis partition,kill");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum FaultPlan {
-    /// Faults of these kinds, drawn from a seed.
+    /// A random schedule, generated from a seed.
     Drawn {
-        /// The kinds of fault that there may be.
+        /// The fault kinds to choose from.
         kinds: FaultKinds,
-        /// Whether the seed draws a [`Mixture`] of the kinds first, so that some are left out.
+        /// Whether to use swarm testing, in which the seed first selects a random [`Mixture`] of
+        /// the kinds.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         swarm: bool,
-        /// The seed of faults, times and nodes.
+        /// The seed that determines the faults, their times and their targets.
         seed: u64,
-        /// The length of the run.
+        /// The duration of the run.
         #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
         time: Duration,
-        /// The number of nodes when the run begins.
+        /// The initial number of nodes.
         nodes: u16,
     },
-    /// A schedule written by hand.
+    /// An explicit schedule.
     Given(Schedule),
 }
 
 impl FaultPlan {
-    /// The steps in order of time, each with its number. They are drawn one after the other, as they are
-    /// asked for, and equal those of [`Schedule::generate`] or [`Mixture::schedule`].
+    /// Returns the steps in time order, each with its index. Random steps are generated lazily, and
+    /// equal those of [`Schedule::generate`] or [`Mixture::schedule`].
     pub fn steps(&self) -> Steps {
         let source = match self {
             FaultPlan::Drawn { kinds, swarm: false, seed, time, nodes } => {
                 Source::Rounds(Box::new(Rounds::new(kinds, *seed, *time, *nodes)))
             }
             FaultPlan::Drawn { kinds, swarm: true, seed, time, nodes } => {
-                Source::Swarm(Box::new(Mixture::draw(kinds, *seed).strikes(*seed, *time, *nodes)))
+                Source::Swarm(Box::new(Mixture::draw(kinds, *seed).batches(*seed, *time, *nodes)))
             }
             FaultPlan::Given(schedule) => Source::Given(schedule.steps().to_vec().into_iter()),
         };
         Steps(in_order(source).enumerate())
     }
 
-    /// The random numbers that decide what the step of this number leaves open, as
-    /// [`Schedule::rng`] gives them.
+    /// Returns the generator that resolves the random targets of step `number`, like
+    /// [`Schedule::rng`].
     pub fn rng(&self, number: usize) -> ChaCha8Rng {
         match self {
             FaultPlan::Drawn { seed, .. } => rng_of_step(*seed, number),
@@ -86,12 +88,13 @@ impl FaultPlan {
         }
     }
 
-    /// Returns the crash point or administrative action of the step with this number, if it has one.
+    /// Returns the crash point or administrative action of the step with this number, if it has
+    /// one.
     pub fn directive(&self, number: usize) -> Option<&Directive> {
         self.given()?.directive(number)
     }
 
-    /// Returns the text of the step with this number, if it is a step of a given schedule.
+    /// Returns the text of the step with this number, if the plan is an explicit schedule.
     pub fn step_text(&self, number: usize) -> Option<String> {
         self.given()?.step_text(number)
     }
@@ -103,7 +106,7 @@ impl FaultPlan {
         }
     }
 
-    /// The mixture that the faults are drawn from, if the plan asks for one.
+    /// Returns the mixture from which faults are generated, if the plan uses swarm testing.
     pub fn mixture(&self) -> Option<Mixture> {
         match self {
             FaultPlan::Drawn { kinds, swarm: true, seed, .. } => Some(Mixture::draw(kinds, *seed)),
@@ -111,7 +114,7 @@ impl FaultPlan {
         }
     }
 
-    /// The kinds of fault that the run has: those of the mixture, if there is one.
+    /// Returns the fault kinds of the run. With swarm testing, these are the kinds in the mixture.
     pub fn kinds(&self) -> FaultKinds {
         match (self, self.mixture()) {
             (_, Some(mixture)) => mixture.kinds(),
@@ -123,23 +126,23 @@ impl FaultPlan {
         }
     }
 
-    /// Whether a schedule of the user's has a fault for which programs need disks of their own: the power
-    /// fails, or the disk is full.
+    /// Returns `true` if an explicit schedule contains a power loss or a full disk, for which
+    /// external nodes need dedicated disks.
     pub fn needs_disks(&self) -> bool {
         let FaultPlan::Given(schedule) = self else { return false };
-        let needs_one = |step: &Step| {
+        let needs_disk = |step: &Step| {
             let fault = &step.fault;
             matches!(fault, Fault::Shutdown(Shutdown::Unplug, _) | Fault::Node(NodeFault::Fill, _))
         };
-        schedule.steps().iter().any(needs_one)
+        schedule.steps().iter().any(needs_disk)
     }
 
-    /// Whether the schedule has crash points, or asks for a list of them, so that nodes must be supervised.
+    /// Returns `true` if the schedule uses or lists crash points, so that nodes must be supervised.
     pub fn needs_supervisor(&self) -> bool {
         self.given().is_some_and(Schedule::needs_supervisor)
     }
 
-    /// Whether the schedule has the step `list crash-points`.
+    /// Returns `true` if the schedule has the line `list crash-points`.
     pub fn lists_crash_points(&self) -> bool {
         self.given().is_some_and(Schedule::lists_crash_points)
     }
@@ -149,24 +152,25 @@ impl FaultPlan {
         self.given()?.spacing()
     }
 
-    /// Whether a step of a written schedule cuts the power of a node.
+    /// Returns `true` if an explicit schedule contains a power loss.
     pub fn has_power_loss(&self) -> bool {
-        let is_one = |step: &Step| matches!(step.fault, Fault::Shutdown(Shutdown::Unplug, _));
-        self.given().is_some_and(|schedule| schedule.steps().iter().any(is_one))
+        let is_power_loss =
+            |step: &Step| matches!(step.fault, Fault::Shutdown(Shutdown::Unplug, _));
+        self.given().is_some_and(|schedule| schedule.steps().iter().any(is_power_loss))
     }
 
-    /// Whether a step adds, removes or retires members.
+    /// Returns `true` if any step adds, removes or retires members.
     pub fn changes_members(&self) -> bool {
         let changes = |(_, step): (usize, Step)| {
             matches!(step.fault, Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_))
         };
-        // Only a plan that has such steps is searched: others may have a billion steps. The first one
-        // is among the first few hundred.
+        // Check the kinds first, because a plan may have a billion steps. If it has membership
+        // changes, the first is within a few hundred steps.
         self.kinds().0.contains(&FaultKind::Membership) && self.steps().any(changes)
     }
 
-    /// The faults as arguments of the command line, beside the seed, the length of the run and the number
-    /// of nodes.
+    /// Returns the command-line arguments that request this plan, excluding the run's seed,
+    /// duration and number of nodes.
     pub fn arguments(&self) -> String {
         match self {
             FaultPlan::Drawn { swarm: true, .. } => "--nemesis swarm".to_owned(),
@@ -180,7 +184,7 @@ impl FaultPlan {
     }
 }
 
-/// The steps of a [`FaultPlan`] in order of time, each with its number.
+/// Iterator over the steps of a [`FaultPlan`] in time order, each with its index.
 #[derive(Clone, Debug)]
 pub struct Steps(std::iter::Enumerate<InOrder<Source>>);
 
@@ -192,11 +196,11 @@ impl Iterator for Steps {
     }
 }
 
-/// Where steps come from.
+/// The source of a plan's steps.
 #[derive(Clone, Debug)]
 enum Source {
     Rounds(Box<Rounds>),
-    Swarm(Box<Strikes>),
+    Swarm(Box<SwarmBatches>),
     Given(std::vec::IntoIter<Step>),
 }
 
@@ -206,7 +210,7 @@ impl Iterator for Source {
     fn next(&mut self) -> Option<Batch> {
         match self {
             Source::Rounds(rounds) => rounds.next(),
-            Source::Swarm(strikes) => strikes.next(),
+            Source::Swarm(batches) => batches.next(),
             Source::Given(steps) => {
                 steps.next().map(|step| Batch { begins: step.at, steps: vec![step] })
             }

@@ -1,8 +1,8 @@
-//! Processes of nodes. They are started, killed and restarted, and none outlives the harness.
+//! Starts, signals and restarts node processes, and ensures that none outlives the harness.
 //!
-//! A node has a pipe as its standard input and must exit when the pipe is closed. That happens
-//! however the harness ends, which no signal handler or destructor can guarantee. Dropping a
-//! [`NodeProcess`] kills the process at once.
+//! A node's standard input is a pipe, and the node must exit when that pipe is closed. The kernel
+//! closes it however the harness exits, which no signal handler or destructor can guarantee.
+//! Dropping a [`NodeProcess`] kills the process immediately.
 
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -24,37 +24,37 @@ use crate::namespace::Namespace;
 use crate::node_fault::Percent;
 use crate::nodes::Node;
 
-/// A throttled process runs and is paused once in this time.
+/// Length of one run-and-pause cycle of a throttled process.
 const THROTTLE_PERIOD: Duration = Duration::from_millis(100);
 
-/// How long to wait for a process to stop. One that waits for a frozen disk does not react, but
-/// does nothing either.
-const NOTICE_LIMIT: Duration = Duration::from_secs(5);
+/// Timeout for a process to react to SIGSTOP or SIGKILL. A process blocked on a frozen disk does
+/// not react, but makes no progress either.
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How a node is started, the first time and every time after.
+/// The command line and paths with which a node is started and restarted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Launch {
-    /// The program.
+    /// The path of the binary.
     pub program: PathBuf,
-    /// Its arguments.
+    /// The command-line arguments.
     pub args: Vec<OsString>,
-    /// The directory of its data. Nobody else writes there while the node runs.
+    /// The node's data directory. Nothing else writes to it while the node is running.
     pub data: PathBuf,
-    /// The file that its standard output and standard error are appended to.
+    /// The file to which standard output and standard error are appended.
     pub log: PathBuf,
 }
 
-/// An error with the process of a node.
+/// An error from managing a node's process.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
-    /// The log cannot be written.
+    /// The log file cannot be opened.
     #[error("{node}: cannot open its log {}: {source}", path.display())]
     Log {
         /// The node.
         node: Node,
-        /// The log.
+        /// The path of the log file.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The process cannot be started.
@@ -62,44 +62,44 @@ pub enum ProcessError {
     Start {
         /// The node.
         node: Node,
-        /// The program.
+        /// The path of the binary.
         program: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The start cannot be written into the journal. The process is killed.
+    /// The process cannot be recorded in the clean-up journal, so it has been killed.
     #[error(transparent)]
     JournalEntry(#[from] JournalError),
-    /// The process can neither be stopped nor waited for.
-    #[error("{node}: cannot end its process: {source}")]
+    /// Signalling, limiting or waiting for the process failed.
+    #[error("{node}: cannot control its process: {source}")]
     End {
         /// The node.
         node: Node,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
-/// The process of a node: running, or stopped and ready to be restarted.
+/// The process of a node, either running or stopped and ready to be restarted.
 #[derive(Debug)]
 pub struct NodeProcess {
     node: Node,
     launch: Launch,
     environment: Environment,
-    /// The journal that names the process.
+    /// The clean-up journal in which the process is recorded.
     journal: CleanupJournal,
     child: Child,
-    /// Dropped after the child, which kills the process.
+    /// Declared after `child`, so that the process is killed before its entry is released.
     entry: JournalEntry,
-    /// The pipe to the process, which ends when this is dropped.
-    life_line: Option<ChildStdin>,
-    /// The task that pauses a throttled process again and again. Dropping it ends the task.
+    /// The pipe to the process's standard input. Closing it makes the process exit.
+    stdin_pipe: Option<ChildStdin>,
+    /// The task that repeatedly pauses a throttled process. Dropping it aborts the task.
     throttle: JoinSet<()>,
-    /// Whether the current process was paused and not continued.
+    /// Whether the current process is paused.
     is_paused: bool,
-    /// The limit of the process's memory before it was squeezed.
-    squeezed: Option<Rlimit>,
-    /// The namespace that has the node's other processes.
+    /// The original memory limit, while an out-of-memory fault is active.
+    original_memory_limit: Option<Rlimit>,
+    /// The network namespace that contains the node's other processes.
     namespace: Option<Namespace>,
     /// The exit status, once the process has been reaped.
     status: Option<ExitStatus>,
@@ -111,16 +111,16 @@ impl NodeProcess {
     /// Starts a node. Must be called within a tokio runtime with I/O enabled.
     ///
     /// # Errors
-    /// When the log cannot be opened or the program cannot be run.
+    /// Fails if the log cannot be opened or the binary cannot be run.
     pub fn start(node: Node, launch: Launch) -> Result<Self, ProcessError> {
         Self::start_under(node, launch, &CleanupJournal::none())
     }
 
-    /// Starts a node and writes it into the journal, so that [`heal`](crate::heal) can stop it if
-    /// this process is killed.
+    /// Starts a node and records it in `journal`, so that [`heal`](crate::heal) can stop it if the
+    /// current process is killed.
     ///
     /// # Errors
-    /// As [`NodeProcess::start`], or when the journal cannot be written.
+    /// Fails like [`NodeProcess::start`], or if the journal cannot be written.
     pub fn start_under(
         node: Node,
         launch: Launch,
@@ -145,7 +145,7 @@ impl NodeProcess {
         environment: Environment,
         journal: &CleanupJournal,
     ) -> Result<Self, ProcessError> {
-        let (child, life_line, entry) = spawn(node, &launch, &environment, journal)?;
+        let (child, stdin_pipe, entry) = spawn(node, &launch, &environment, journal)?;
         let journal = journal.clone();
         Ok(NodeProcess {
             node,
@@ -154,10 +154,10 @@ impl NodeProcess {
             journal,
             child,
             entry,
-            life_line,
+            stdin_pipe,
             throttle: JoinSet::new(),
             is_paused: false,
-            squeezed: None,
+            original_memory_limit: None,
             namespace: None,
             status: None,
             is_exit_known: AtomicBool::new(false),
@@ -169,45 +169,48 @@ impl NodeProcess {
         self.namespace = namespace;
     }
 
-    /// Waits until the other processes of a killed node have exited and released their ports and files.
+    /// Waits until the other processes of a killed node have exited and released their ports and
+    /// files.
     pub(crate) async fn wait_for_others(&self) {
         let began = Instant::now();
-        while self.namespace.as_ref().is_some_and(Namespace::kill) && began.elapsed() < NOTICE_LIMIT
+        while self.namespace.as_ref().is_some_and(Namespace::kill)
+            && began.elapsed() < SIGNAL_TIMEOUT
         {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
 
-    /// How the process is started.
+    /// Returns the settings with which the process is started.
     pub fn launch(&self) -> &Launch {
         &self.launch
     }
 
-    /// The node that the process belongs to.
+    /// Returns the node that the process belongs to.
     pub fn node(&self) -> Node {
         self.node
     }
 
-    /// The process id. `None` once the process has ended and that was noticed.
+    /// Returns the process id, or `None` once the process has been reaped.
     pub fn pid(&self) -> Option<u32> {
         self.child.id()
     }
 
-    /// The exit status, if the process has ended.
+    /// Returns the exit status if the process has exited.
     ///
     /// # Errors
-    /// When the system does not tell.
+    /// Fails if the status cannot be queried.
     pub fn exited(&mut self) -> Result<Option<ExitStatus>, ProcessError> {
         let exited = self.child.try_wait().map_err(|source| self.failed(source))?;
         if exited.is_some() {
-            // From now on another process may have the same id.
+            // The id may be reused from here on, so stop signalling it.
             self.throttle.abort_all();
         }
         self.status = exited;
         Ok(exited)
     }
 
-    /// Returns the exit status, once, if the process has exited although nobody asked it to.
+    /// Returns the exit status if the process has exited unexpectedly. Each exit is returned only
+    /// once.
     pub(crate) fn take_unrequested_exit(&self) -> Option<ExitStatus> {
         let status = self.status.or_else(|| self.child.peek_exit())?;
         (!self.is_exit_known.swap(true, Ordering::Relaxed)).then_some(status)
@@ -218,14 +221,14 @@ impl NodeProcess {
         *self.is_exit_known.get_mut() = is_requested;
     }
 
-    /// Pauses the process by SIGSTOP and waits until it has stopped: on a busy machine that takes a
-    /// while. Throttling ends. Returns whether it was running.
+    /// Pauses the process with SIGSTOP and waits until it has stopped, which can be slow on a busy
+    /// machine. Cancels any throttling. Returns whether the process was running.
     ///
     /// # Errors
-    /// When the signal cannot be sent.
+    /// Fails if the signal cannot be sent.
     pub async fn pause(&mut self) -> Result<bool, ProcessError> {
         self.throttle.shutdown().await;
-        let Some(pid) = self.running()? else { return Ok(false) };
+        let Some(pid) = self.running_pid()? else { return Ok(false) };
         let others = self.namespace.clone();
         stop_all(pid, others.as_ref()).map_err(|error| self.failed(error))?;
         self.is_paused = true;
@@ -233,136 +236,139 @@ impl NodeProcess {
         let is_running = |child: &Child| {
             !child.has_stopped() || others.as_ref().is_some_and(Namespace::is_running)
         };
-        while is_running(&self.child) && self.exited()?.is_none() && began.elapsed() < NOTICE_LIMIT
+        while is_running(&self.child)
+            && self.exited()?.is_none()
+            && began.elapsed() < SIGNAL_TIMEOUT
         {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         Ok(true)
     }
 
-    /// Whether the process was paused and has not been continued.
+    /// Returns `true` if the process is paused.
     #[cfg(target_os = "linux")]
     pub(crate) fn is_paused(&self) -> bool {
         self.is_paused
     }
 
-    /// Continues the process by SIGCONT. Returns whether there is one.
+    /// Resumes the process with SIGCONT. Returns `false` if it has exited.
     ///
     /// # Errors
-    /// When the signal cannot be sent.
+    /// Fails if the signal cannot be sent.
     pub fn resume(&mut self) -> Result<bool, ProcessError> {
         self.is_paused = false;
         self.namespace.iter().for_each(Namespace::resume);
         self.signal(Signal::CONT)
     }
 
-    /// Limits the process to this share of the processor's time, by SIGSTOP and SIGCONT, until
-    /// [`NodeProcess::free`]. Returns whether it is running. Must be called within a tokio runtime.
+    /// Limits the process to `share` of the CPU time by alternating SIGSTOP and SIGCONT, until
+    /// [`NodeProcess::free`] is called. Returns `false` if it has exited. Must be called within a
+    /// tokio runtime.
     ///
     /// # Errors
-    /// When the system does not tell whether it is running.
+    /// Fails if the status of the process cannot be queried.
     pub fn throttle(&mut self, share: Percent) -> Result<bool, ProcessError> {
-        let Some(pid) = self.running()? else { return Ok(false) };
+        let Some(pid) = self.running_pid()? else { return Ok(false) };
         self.throttle.abort_all();
         self.is_paused = false;
         let others = self.namespace.clone();
         self.throttle.spawn(async move {
-            let runs = THROTTLE_PERIOD * u32::from(share.get().min(100)) / 100;
-            // An error means that the process has ended.
+            let run_time = THROTTLE_PERIOD * u32::from(share.get().min(100)) / 100;
+            // An error means that the process has exited.
             while kill_process(pid, Signal::CONT).is_ok() {
                 others.iter().for_each(Namespace::resume);
-                tokio::time::sleep(runs).await;
+                tokio::time::sleep(run_time).await;
                 if stop_all(pid, others.as_ref()).is_err() {
                     return;
                 }
-                tokio::time::sleep(THROTTLE_PERIOD - runs).await;
+                tokio::time::sleep(THROTTLE_PERIOD - run_time).await;
             }
         });
         Ok(true)
     }
 
-    /// Lets the process allocate no more memory (Linux: `RLIMIT_DATA`) until [`NodeProcess::free`].
-    /// Returns whether it is running.
+    /// Prevents the process from allocating more memory (`RLIMIT_DATA` on Linux) until
+    /// [`NodeProcess::free`] is called. Returns `false` if it has exited.
     ///
     /// # Errors
-    /// When the limit cannot be set.
+    /// Fails if the limit cannot be set.
     pub fn squeeze(&mut self) -> Result<bool, ProcessError> {
-        let Some(pid) = self.running()? else { return Ok(false) };
+        let Some(pid) = self.running_pid()? else { return Ok(false) };
         let before = limit_memory(pid, None).map_err(|source| self.failed(source))?;
-        self.squeezed.get_or_insert(before);
+        self.original_memory_limit.get_or_insert(before);
         Ok(true)
     }
 
-    /// Ends the limits on time and memory, and continues the process. Returns whether there is one.
+    /// Lifts the CPU and memory limits and resumes the process. Returns `false` if it has exited.
     ///
     /// # Errors
-    /// When the limit cannot be removed or the signal cannot be sent.
+    /// Fails if the memory limit cannot be lifted or the signal cannot be sent.
     pub async fn free(&mut self) -> Result<bool, ProcessError> {
-        self.unsqueeze()?;
+        self.lift_memory_limit()?;
         self.unthrottle().await
     }
 
-    /// Ends the limit on time, and continues the process. Returns whether there is one.
+    /// Lifts the CPU limit and resumes the process. Returns `false` if it has exited.
     pub(crate) async fn unthrottle(&mut self) -> Result<bool, ProcessError> {
-        // The task is waited for, so that it does not stop the process once more.
+        // Wait for the task to finish, so that it cannot stop the process again.
         self.throttle.shutdown().await;
         self.resume()
     }
 
-    /// Ends the limit on memory.
-    pub(crate) fn unsqueeze(&mut self) -> Result<(), ProcessError> {
-        let before = self.squeezed.take();
-        if let (Some(pid), Some(before)) = (self.running()?, before) {
+    /// Lifts the memory limit.
+    pub(crate) fn lift_memory_limit(&mut self) -> Result<(), ProcessError> {
+        let before = self.original_memory_limit.take();
+        if let (Some(pid), Some(before)) = (self.running_pid()?, before) {
             limit_memory(pid, Some(before)).map_err(|source| self.failed(source))?;
         }
         Ok(())
     }
 
-    /// Asks the process to end by SIGTERM. Returns whether there is one.
+    /// Sends SIGTERM. Returns `false` if the process has already exited.
     ///
     /// # Errors
-    /// When the signal cannot be sent.
+    /// Fails if the signal cannot be sent.
     pub fn terminate(&mut self) -> Result<bool, ProcessError> {
         self.signal(Signal::TERM)
     }
 
     fn signal(&mut self, signal: Signal) -> Result<bool, ProcessError> {
-        let Some(pid) = self.running()? else { return Ok(false) };
+        let Some(pid) = self.running_pid()? else { return Ok(false) };
         kill_process(pid, signal).map_err(|error| self.failed(error.into()))?;
         Ok(true)
     }
 
-    /// The id of the process, if it is running. The child is not waited for meanwhile, so the id
-    /// stays its own.
-    fn running(&mut self) -> Result<Option<Pid>, ProcessError> {
+    /// Returns the process id if the process is running. The id cannot be reused until the child is
+    /// reaped.
+    fn running_pid(&mut self) -> Result<Option<Pid>, ProcessError> {
         if self.exited()?.is_some() {
             return Ok(None);
         }
         Ok(self.pid().and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?)))
     }
 
-    /// Sends a line to the standard input of the process and does not wait for an answer. Returns
-    /// whether there is a process.
+    /// Writes `line` to the process's standard input without waiting for a response. Returns
+    /// `false` if the process has exited or its input is closed.
     ///
     /// # Errors
-    /// When the line cannot be written although the process is running.
+    /// Fails if the process is running but the write fails.
     pub async fn tell(&mut self, line: &str) -> Result<bool, ProcessError> {
         if self.exited()?.is_some() {
             return Ok(false);
         }
-        let Some(life_line) = &mut self.life_line else { return Ok(false) };
-        match life_line.write_all(format!("{line}\n").as_bytes()).await {
-            // The process has just ended.
+        let Some(stdin_pipe) = &mut self.stdin_pipe else { return Ok(false) };
+        match stdin_pipe.write_all(format!("{line}\n").as_bytes()).await {
+            // The process has just exited.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
             Err(error) => Err(self.failed(error)),
             Ok(()) => Ok(true),
         }
     }
 
-    /// Waits for the end of the process.
+    /// Waits for the process to exit.
     ///
     /// # Errors
-    /// When the system does not tell how it ended.
+    /// Fails if the exit status cannot be obtained.
     pub async fn wait(&mut self) -> Result<ExitStatus, ProcessError> {
         self.throttle.shutdown().await;
         let status = self.child.wait().await.map_err(|source| self.failed(source))?;
@@ -370,10 +376,10 @@ impl NodeProcess {
         Ok(status)
     }
 
-    /// Sends SIGKILL and does not wait. Does nothing if the process has ended.
+    /// Sends SIGKILL without waiting. Does nothing if the process has exited.
     ///
     /// # Errors
-    /// When the signal cannot be sent.
+    /// Fails if the signal cannot be sent.
     pub fn start_kill(&mut self) -> Result<(), ProcessError> {
         if self.exited()?.is_some() {
             return Ok(());
@@ -385,40 +391,40 @@ impl NodeProcess {
         self.child.start_kill().map_err(|source| self.failed(source))
     }
 
-    /// Kills the process and waits until it is gone. Returns how it ended, also if that was before.
+    /// Kills the process and waits for it. Returns its exit status, even if it had already exited.
     ///
     /// # Errors
-    /// When the signal cannot be sent.
+    /// Fails if the signal cannot be sent.
     pub async fn kill(&mut self) -> Result<ExitStatus, ProcessError> {
         self.start_kill()?;
         self.wait().await
     }
 
-    /// Asks the process to end by closing its standard input, and kills it after `grace`. Returns
-    /// when it is gone.
+    /// Requests a shutdown by closing the process's standard input, and waits for it to exit. Kills
+    /// it if it is still running after `grace`.
     ///
     /// # Errors
-    /// When the process can neither be waited for nor killed.
+    /// Fails if the process cannot be waited for or killed.
     pub async fn stop(&mut self, grace: Duration) -> Result<ExitStatus, ProcessError> {
         self.start_stop().await?;
         self.wait_or_kill(grace).await
     }
 
-    /// Asks the process to end by closing its standard input, and does not wait. A paused process
-    /// is continued first.
+    /// Requests a shutdown by closing the process's standard input, without waiting. A paused
+    /// process is resumed first.
     ///
     /// # Errors
-    /// When the process cannot be continued.
+    /// Fails if the process cannot be resumed.
     pub async fn start_stop(&mut self) -> Result<(), ProcessError> {
         self.free().await?;
-        self.life_line = None;
+        self.stdin_pipe = None;
         Ok(())
     }
 
-    /// Waits for the end of the process, and kills it after `grace`.
+    /// Waits for the process to exit, and kills it if it is still running after `grace`.
     ///
     /// # Errors
-    /// When the process can neither be waited for nor killed.
+    /// Fails if the process cannot be waited for or killed.
     pub async fn wait_or_kill(&mut self, grace: Duration) -> Result<ExitStatus, ProcessError> {
         match tokio::time::timeout(grace, self.wait()).await {
             Ok(ended) => ended,
@@ -426,14 +432,15 @@ impl NodeProcess {
         }
     }
 
-    /// Starts the process again with the same command line. If it is running, it is killed first.
+    /// Restarts the process with the same command line, killing it first if it is running.
     ///
     /// # Errors
-    /// When the process cannot be killed or started. It is then down and can be restarted later.
+    /// Fails if the process cannot be killed or started. The node is then down and can be restarted
+    /// later.
     pub async fn restart(&mut self) -> Result<(), ProcessError> {
         self.kill().await?;
-        (self.is_paused, self.squeezed) = (false, None);
-        (self.child, self.life_line, self.entry) =
+        (self.is_paused, self.original_memory_limit) = (false, None);
+        (self.child, self.stdin_pipe, self.entry) =
             spawn(self.node, &self.launch, &self.environment, &self.journal)?;
         self.status = None;
         self.set_exit_requested(false);
@@ -454,13 +461,13 @@ fn stop_all(first: Pid, others: Option<&Namespace>) -> io::Result<()> {
     Ok(())
 }
 
-/// Limits the memory that a process can write to: to what it has, or to `limit`. Returns the old
-/// limit.
+/// Sets the process's data memory limit to `limit`, or forbids further growth if `limit` is `None`.
+/// Returns the previous limit.
 #[cfg(target_os = "linux")]
 fn limit_memory(pid: Pid, limit: Option<Rlimit>) -> io::Result<Rlimit> {
     use rustix::process::{Resource, prlimit};
-    // Memory above the limit stays. The limit is 1, not 0, because Linux takes 0 for no limit on
-    // mappings (`may_expand_vm`, for Valgrind).
+    // Memory that is already allocated is kept. The limit is 1 because Linux treats 0 as no limit
+    // on mappings (`may_expand_vm`, a workaround for Valgrind).
     let limit = limit.unwrap_or(Rlimit { current: Some(1), maximum: None });
     Ok(prlimit(Some(pid), Resource::Data, limit)?)
 }
@@ -481,10 +488,10 @@ fn spawn(
     let errors = log.try_clone().map_err(failed)?;
     let mut command: Command = environment.command(launch);
     command.stdin(Stdio::piped()).stdout(log).stderr(errors);
-    // A killed harness may not have written the id of the process yet. Then it is found by this.
+    // The marker lets `heal` find the process if the harness is killed before recording its id.
     command.envs(journal.mark());
-    // In its own process group, Ctrl-C on the terminal does not reach it: the harness stops it in
-    // order.
+    // A separate process group shields the node from Ctrl-C, so that the harness can shut it down
+    // cleanly.
     #[cfg(unix)]
     command.process_group(0);
     let (child, input) = environment.spawn(command).map_err(|source| ProcessError::Start {

@@ -1,32 +1,32 @@
-//! Schedules: which faults happen when, as data that people can write, read and shorten.
+//! Schedules: timed lists of faults, in a text format that is easy to write, read and shrink.
 //!
-//! Each step is a line, in the format that is also printed:
+//! Each line is one step. Schedules are printed in the same format:
 //!
 //! ```text
-//! seed 7                        # decides what is left open: who is `random 1`?
-//! at 3.2s cut leader | rest     # both ways; `leader -> rest` is one way
+//! seed 7                        # determines random choices such as `random 1`
+//! at 3.2s cut leader | rest     # both directions; `leader -> rest` is one-way
 //! at 7.9s heal
 //! at 9s kill random 1
 //! at 12s restart
 //! at 13s add                    # the next new node; `retire n2`, `remove n2`, `transfer to n3`
 //! at 14s when leader changes + 5ms cut leader | rest
 //! at 0s after 1000 operations kill leader
-//! at 16s pause leader for 2s    # then resumes that node, and no other
+//! at 16s pause leader for 2s    # then resumes only that node
 //! at 19s resume n1
 //! every 5s±2s until 20s cut leader | rest for 3s
-//! every 2s from 1s until 9s kill n2   # at 1 s, 3 s and so on; without `from` at 2 s, 4 s and so on
+//! every 2s from 1s until 9s kill n2   # at 1 s, 3 s, …; without `from` at 2 s, 4 s, …
 //! when n2 calls fsync on wal/* hold 30ms then kill n2 for 1s   # see `Directive`
 //! at 3s admin compact on leader
 //! list crash-points
-//! space crash-points by 300ms     # they fire one at a time
+//! space crash-points by 300ms     # crash points fire one at a time
 //! ```
 //!
-//! A step may wait for an event once its time has come: for the next change of leader and a delay,
-//! or until a number of operations have ended. If that never happens, the step is skipped. A step
-//! with `every` is read and printed as its repetitions. A step with `for` is read as two steps, the
+//! Once its time has come, a step may also wait for a trigger: the next leader change plus a delay,
+//! or a number of completed operations. If the trigger never fires, the step is skipped. A step
+//! with `every` is expanded to its repetitions. A step with `for` is parsed as two steps, the
 //! second of which has a [`Scope`].
 //!
-//! A `;` ends a step like the end of a line. `#` begins a comment. Steps may stand in any order.
+//! A `;` ends a step like a newline, and `#` starts a comment. Steps may appear in any order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -41,15 +41,15 @@ use crate::nodes::{Node, NodeSet, Pick};
 use crate::shutdown::Shutdown;
 use crate::text::{Cursor, Moment, ParseError, display_short_time, display_time, text_form};
 
-/// The number of steps up to which `every` may fill a schedule.
+/// Maximum number of steps that `every` may expand a schedule to.
 const STEPS_MAX: usize = 1_000_000;
 
-/// A fault and its time.
+/// A fault and the time at which it is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Step {
-    /// The time since the run began.
+    /// Time since the start of the run.
     pub at: Duration,
-    /// An event that the step waits for from then on.
+    /// An event that the step waits for after `at`.
     pub trigger: Option<Trigger>,
     /// The fault.
     pub fault: Fault,
@@ -58,26 +58,28 @@ pub struct Step {
 /// An event that a step can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Trigger {
-    /// Another node begins to lead, or the same in a later term; and then this delay.
+    /// A leader is elected (another node, or the same one in a later term), and then this delay
+    /// passes.
     LeaderChange(Duration),
-    /// This many operations of clients have ended since the run began.
+    /// This number of client operations has completed since the start of the run.
     Operations(u64),
 }
 
 impl Step {
-    /// A fault at a time.
+    /// Creates a step that injects `fault` at the time `at`.
     pub fn at(at: Duration, fault: Fault) -> Self {
         Step { at, trigger: None, fault }
     }
 
-    /// A fault with this delay after the first change of leader since a time.
+    /// Creates a step that injects `fault` once `delay` has passed since the first leader change
+    /// after `at`.
     pub fn upon_leader(at: Duration, delay: Duration, fault: Fault) -> Self {
         Step { at, trigger: Some(Trigger::LeaderChange(delay)), fault }
     }
 }
 
 impl Trigger {
-    /// Reads `when leader changes` or `after 1000 operations`.
+    /// Parses `when leader changes` or `after 1000 operations`.
     fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         if cursor.take("after") {
             let count = cursor.number("a number of operations")?;
@@ -111,17 +113,18 @@ impl fmt::Display for Trigger {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Scope {
-    /// The fault that the step with this index injected, on the nodes that it hit: `kill leader for 1s`.
+    /// Only the fault injected by the step with this index, on the nodes that it affected: `kill
+    /// leader for 1s`.
     Step(usize),
-    /// The faults of these nodes: `resume n1`.
+    /// Only the faults of these nodes: `resume n1`.
     Nodes(NodeSet),
 }
 
-/// A step as it is written.
+/// A step as written in the text, before `for` is expanded.
 #[derive(Clone, Debug)]
 struct Line {
     step: Step,
-    /// The time after `for`.
+    /// The duration after `for`.
     lasts: Option<Duration>,
     /// The nodes after `resume`, `steady` or `clear`.
     nodes: Option<NodeSet>,
@@ -129,7 +132,7 @@ struct Line {
 }
 
 impl Line {
-    /// Reads what follows `at` and its time.
+    /// Parses the rest of a step after `at` and its time.
     fn parse_at(cursor: &mut Cursor<'_>, at: Duration) -> Result<Self, ParseError> {
         if cursor.take("until") {
             let too_early = cursor.error("a time after that of `at`");
@@ -150,7 +153,7 @@ impl Line {
         Line::parse(cursor, Step { at, trigger, fault })
     }
 
-    /// Reads what follows `at start`.
+    /// Parses the rest of a step after `at start`.
     fn parse_first_start(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let unsuitable = cursor.error(
             "a step like `when n1 calls rename on * then kill n1`: one node by its name, `kill` or `power-loss`, and no `for`",
@@ -171,14 +174,15 @@ impl Line {
         }
     }
 
-    /// Reads a fault or a directive, to the end of the step.
+    /// Parses a fault or directive, up to the end of the step.
     fn parse_untriggered(cursor: &mut Cursor<'_>, at: Duration) -> Result<Self, ParseError> {
         let Some((mut directive, fault)) = Directive::parse(cursor)? else {
             let fault = Fault::parse(cursor)?;
             return Line::parse(cursor, Step::at(at, fault));
         };
         let mut line = Line::parse(cursor, Step::at(at, fault))?;
-        // The end of this fault has no time until the point is reached, so it cannot be a step.
+        // The healing time is unknown until the crash point is reached, so it cannot be a separate
+        // step.
         if let Directive::When(when) = &mut directive {
             when.lasts = line.lasts.take();
         }
@@ -192,27 +196,27 @@ impl Line {
         }
     }
 
-    /// Reads what follows the fault of `step`.
+    /// Parses the optional nodes and `for` clause that follow the fault of `step`.
     fn parse(cursor: &mut Cursor<'_>, step: Step) -> Result<Self, ParseError> {
         let names_nodes = matches!(step.fault, Fault::Cure(_))
             && !matches!(cursor.peek(), "\n" | ";" | "" | "for");
         let nodes = names_nodes.then(|| NodeSet::parse(cursor)).transpose()?;
         if cursor.peek() == "for" && (step.fault.mend().is_none() || step.trigger.is_some()) {
             return Err(cursor.error(
-                "the end of the line or `;`: `for` is for faults that can be undone and wait for nothing",
+                "the end of the line or `;`: `for` is for faults that can be healed and have no trigger",
             ));
         }
         let lasts = cursor.take("for").then(|| cursor.time()).transpose()?;
         Ok(Line { step, lasts, nodes, directive: None })
     }
 
-    /// Returns the step that ends the fault, if the line has `for`.
+    /// Returns the step that heals the fault, if the line has `for`.
     fn end(&self) -> Option<Step> {
         Some(Step::at(self.step.at.checked_add(self.lasts?)?, self.step.fault.mend()?))
     }
 
-    /// Appends the line to `lines`, and returns the number of steps that it stands for. Links can only be
-    /// healed all at once, so a link fault with `for` is followed by an ordinary `heal`.
+    /// Appends the line to `lines`, and returns the number of steps that it expands to. Links can
+    /// only be healed all at once, so a link fault with `for` is followed by an ordinary `heal`.
     fn append_to(self, lines: &mut Vec<Line>) -> usize {
         let end = self.end();
         let count = 1 + usize::from(end.is_some());
@@ -243,7 +247,7 @@ impl fmt::Display for Line {
     }
 }
 
-/// Faults in order of time, and the seed that decides what they leave open.
+/// A list of faults in time order, with the seed that determines their random targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Schedule {
     seed: u64,
@@ -252,20 +256,22 @@ pub struct Schedule {
     scopes: BTreeMap<usize, Scope>,
     /// The directives, by the index of their step.
     directives: BTreeMap<usize, Directive>,
-    /// Whether it has the line `list crash-points`.
+    /// Whether the schedule has the line `list crash-points`.
     lists_crash_points: bool,
-    /// The time of the line `space crash-points by`.
+    /// The duration given by `space crash-points by`.
     spacing: Option<Duration>,
 }
 
 impl Schedule {
-    /// A schedule of these steps. They are sorted by time; steps at the same time keep their order.
+    /// Creates a schedule. The steps are sorted by time, and steps with equal times keep their
+    /// order.
     pub fn new(seed: u64, mut steps: Vec<Step>) -> Self {
         steps.sort_by_key(|step| step.at);
         Schedule { seed, steps, ..Schedule::default() }
     }
 
-    /// Expands `lines` to steps. A fault whose time is over ends before another begins at the same time.
+    /// Expands `lines` to steps. If one fault expires when another starts, the healing step comes
+    /// first.
     fn from_lines(seed: u64, mut lines: Vec<Line>) -> Self {
         lines.sort_by_key(|line| line.step.at);
         // Until the steps are sorted, `Scope::Step` holds the number of a line.
@@ -292,7 +298,8 @@ impl Schedule {
         schedule
     }
 
-    /// The inverse of [`Schedule::from_lines`], after `edit` has changed or removed each step.
+    /// Converts the steps back to lines, the inverse of [`Schedule::from_lines`], after `edit` has
+    /// changed or removed each step.
     fn edited_lines(&self, mut edit: impl FnMut(&Step) -> Option<Step>) -> Vec<Line> {
         let mut lines: Vec<Option<Line>> =
             self.steps.iter().map(|step| edit(step).map(Line::from)).collect();
@@ -317,14 +324,15 @@ impl Schedule {
         lines.into_iter().flatten().collect()
     }
 
-    /// Returns a schedule of `lines` that is otherwise like this one.
+    /// Returns a schedule of `lines` with the same seed and settings as this one.
     fn with_lines(&self, lines: Vec<Line>) -> Self {
         let &Schedule { lists_crash_points, spacing, .. } = self;
         Schedule { lists_crash_points, spacing, ..Schedule::from_lines(self.seed, lines) }
     }
 
-    /// Returns the schedule with each step changed or removed by `edit`. Unlike [`Schedule::new`], this keeps
-    /// the scopes and directives. The end of a fault with `for` is removed with the fault.
+    /// Returns the schedule with each step changed or removed by `edit`. Unlike [`Schedule::new`],
+    /// this keeps the scopes and directives. Removing a fault with `for` also removes its healing
+    /// step.
     #[must_use]
     pub fn filter_map(&self, edit: impl FnMut(&Step) -> Option<Step>) -> Self {
         self.with_lines(self.edited_lines(edit))
@@ -336,8 +344,9 @@ impl Schedule {
         Schedule { seed, ..self }
     }
 
-    /// Returns the text of each step, with its scope. A fault with `for` and its end share a line.
-    /// `list crash-points` and `space crash-points` come first, if the schedule has them.
+    /// Returns the text of each step, with its scope. A fault with `for` shares a line with its
+    /// healing step. `list crash-points` and `space crash-points` come first, if the schedule has
+    /// them.
     pub fn lines(&self) -> Vec<String> {
         let list = self.lists_crash_points.then(|| "list crash-points".to_owned());
         let space =
@@ -368,7 +377,7 @@ impl Schedule {
         self.directives.values()
     }
 
-    /// Whether a step waits for a crash point, or the schedule has `list crash-points`.
+    /// Returns `true` if a step waits for a crash point, or the schedule has `list crash-points`.
     pub fn needs_supervisor(&self) -> bool {
         self.lists_crash_points || self.directives().any(|it| matches!(it, Directive::When(_)))
     }
@@ -385,7 +394,7 @@ impl Schedule {
     /// Checks that the schedule can be simulated.
     ///
     /// # Errors
-    /// A message, if it has crash points or administrative actions.
+    /// Returns a message if the schedule has crash points or administrative actions.
     pub fn check_simulated(&self) -> Result<(), &'static str> {
         if self.directives.is_empty() && !self.lists_crash_points {
             return Ok(());
@@ -395,7 +404,7 @@ impl Schedule {
         )
     }
 
-    /// Whether a step makes a disk call fail.
+    /// Returns `true` if a step makes a disk call fail.
     pub(crate) fn fails_calls(&self) -> bool {
         self.directives().any(|it| matches!(it, Directive::When(When { then: Then::Fail(_), .. })))
     }
@@ -405,8 +414,8 @@ impl Schedule {
         self.scopes.get(&step)
     }
 
-    /// Whether a step may end some faults of a [`Part`](crate::Part) while others stay active. Steps without
-    /// scopes cannot express that.
+    /// Returns `true` if a step may heal some faults of a [`Part`](crate::Part) while others stay
+    /// active. Steps without scopes cannot express that.
     pub fn cures_partially(&self) -> bool {
         let mut active = Vec::new();
         self.steps.iter().enumerate().any(|(index, step)| {
@@ -415,10 +424,12 @@ impl Schedule {
                 (Fault::Cure(_), Some(Scope::Nodes(_))) => return true,
                 (Fault::Cure(part), Some(Scope::Step(start))) => {
                     active.retain(|(index, _)| index != start);
-                    return active.iter().any(|(_, of)| of == part);
+                    return active.iter().any(|(_, active_part)| active_part == part);
                 }
                 (Fault::Cure(part), None) if step.trigger.is_none() => {
-                    active.retain(|(index, of)| of != part || self.steps[*index].trigger.is_some());
+                    active.retain(|(index, active_part)| {
+                        active_part != part || self.steps[*index].trigger.is_some()
+                    });
                 }
                 _ => {}
             }
@@ -426,26 +437,27 @@ impl Schedule {
         })
     }
 
-    /// The seed that decides what the steps leave open.
+    /// Returns the seed that determines the steps' random targets.
     pub fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// The steps, in order of time.
+    /// Returns the steps in time order.
     pub fn steps(&self) -> &[Step] {
         &self.steps
     }
 
-    /// The generator that resolves the step with this index. It depends on the seed and the index
-    /// alone. So what one step draws does not change what another one draws.
+    /// Returns the generator that resolves the step with this index. It depends only on the seed
+    /// and the index, so the random choices of different steps are independent.
     pub fn rng(&self, step: usize) -> ChaCha8Rng {
         rng_of_step(self.seed, step)
     }
 
-    /// Checks that every node it names is one of `n1` to `n<size>` or was added before.
+    /// Checks that every node that the schedule names is one of `n1` to `n<size>`, or was added by
+    /// an earlier step.
     ///
     /// # Errors
-    /// The first node that does not exist.
+    /// Returns the first unknown node.
     pub fn check(&self, size: u16) -> Result<(), UnknownNode> {
         let mut nodes: BTreeSet<Node> = Node::first(size).collect();
         self.steps.iter().enumerate().try_for_each(|(index, step)| {
@@ -454,12 +466,12 @@ impl Schedule {
             {
                 return Err(UnknownNode { node, size: nodes.len() });
             }
-            admit(&mut nodes, &step.fault, self.directive(index))
+            check_and_add_nodes(&mut nodes, &step.fault, self.directive(index))
         })
     }
 
-    /// The schedule without steps that name nodes which do not exist: neither `n1` to `n<size>` nor
-    /// added before.
+    /// Removes the steps that name an unknown node: one that is neither among `n1` to `n<size>` nor
+    /// added by an earlier step.
     pub fn sound(self, size: u16) -> Self {
         let mut nodes: BTreeSet<Node> = Node::first(size).collect();
         let mut lines = self.edited_lines(|step| Some(step.clone()));
@@ -467,12 +479,13 @@ impl Schedule {
             if let Some(set) = &mut line.nodes {
                 set.0.retain(|pick| !matches!(pick, Pick::Node(node) if !nodes.contains(node)));
             }
-            admit(&mut nodes, &line.step.fault, line.directive.as_ref()).is_ok()
+            check_and_add_nodes(&mut nodes, &line.step.fault, line.directive.as_ref()).is_ok()
         });
         self.with_lines(lines)
     }
 
-    /// The highest number of a node after all nodes are added, for a cluster of this size at first.
+    /// Returns the highest node number after all `add` steps, for an initial cluster of `size`
+    /// nodes.
     pub fn last_added(&self, size: u16) -> u16 {
         let named = self.steps.iter().filter_map(|step| match &step.fault {
             Fault::Add(new) => Some(new.iter().flatten().map(|node| node.0).max()),
@@ -529,8 +542,8 @@ impl Schedule {
                 }
                 "every" => {
                     cursor.advance();
-                    let draw = ChaCha8Rng::seed_from_u64(seed.unwrap_or(0) ^ steps as u64);
-                    for line in every(cursor, draw, STEPS_MAX.saturating_sub(steps))? {
+                    let rng = ChaCha8Rng::seed_from_u64(seed.unwrap_or(0) ^ steps as u64);
+                    for line in parse_every(cursor, rng, STEPS_MAX.saturating_sub(steps))? {
                         steps += line.append_to(&mut lines);
                     }
                 }
@@ -544,16 +557,16 @@ impl Schedule {
     }
 }
 
-/// The generator of [`Schedule::rng`] for a schedule of this seed.
+/// Returns the generator of [`Schedule::rng`] for a schedule with this seed.
 pub(crate) fn rng_of_step(seed: u64, step: usize) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    // Stream 0 is for drawing schedules.
+    // Stream 0 is used to generate schedules.
     rng.set_stream(step as u64 + 1);
     rng
 }
 
-/// Checks that a step names only nodes that exist, and adds the nodes that its fault adds.
-fn admit(
+/// Checks that a step names only members of `nodes`, then inserts the nodes that the step adds.
+fn check_and_add_nodes(
     nodes: &mut BTreeSet<Node>,
     fault: &Fault,
     directive: Option<&Directive>,
@@ -574,14 +587,14 @@ fn admit(
     Ok(())
 }
 
-/// Reads what follows `every`: a period with its variation, the first time, the end, and the fault.
-/// It may be repeated `room` times.
-fn every(
+/// Parses the rest of an `every` step (period, jitter, start, end and fault) and expands it to at
+/// most `max_lines` repetitions.
+fn parse_every(
     cursor: &mut Cursor<'_>,
-    mut draw: ChaCha8Rng,
-    room: usize,
+    mut rng: ChaCha8Rng,
+    max_lines: usize,
 ) -> Result<Vec<Line>, ParseError> {
-    const PERIOD: &str = "a time, or two as in `5s±2s`, the second not longer than the first";
+    const PERIOD: &str = "a period such as `5s` or `5s±2s`, with jitter no larger than the period";
     let time = |text: &str| text.parse().ok().map(|Moment(time)| time);
     let (period, jitter) = cursor.word(PERIOD, |word| match word.split_once('±') {
         None => Some((time(word)?, Duration::ZERO)),
@@ -602,18 +615,19 @@ fn every(
     let mut lines = Vec::from_iter(from.filter(|at| *at <= until).map(line_at));
     let mut at = from.unwrap_or_default();
     loop {
-        let least = period.saturating_sub(jitter);
-        // Whole milliseconds are easier to read. At least one, so that the loop ends.
-        let span = least + jitter.mul_f64(2.0 * draw.random::<f64>());
-        let span = Duration::from_millis((span.as_millis() as u64).max(1));
-        let Some(next) = at.checked_add(span).filter(|next| *next <= until) else { break };
-        if lines.len() >= room {
+        let shortest = period.saturating_sub(jitter);
+        // Round down to whole milliseconds for readability, but to at least 1 ms so that the loop
+        // terminates.
+        let interval = shortest + jitter.mul_f64(2.0 * rng.random::<f64>());
+        let interval = Duration::from_millis((interval.as_millis() as u64).max(1));
+        let Some(next) = at.checked_add(interval).filter(|next| *next <= until) else { break };
+        if lines.len() >= max_lines {
             return Err(too_many);
         }
         at = next;
         lines.push(line_at(at));
     }
-    // A repetition is disarmed when the next is armed, so that one hit does not fire several.
+    // Each repetition is disarmed when the next is armed, so that one hit cannot trigger several.
     let mut next = None::<Duration>;
     for line in lines.iter_mut().rev() {
         line.set_window(next.map_or(period, |next| next.saturating_sub(line.step.at)));
@@ -633,7 +647,7 @@ impl fmt::Display for Step {
 }
 
 impl fmt::Display for Schedule {
-    /// The seed, and then each step on a line.
+    /// Writes the seed, followed by one step per line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "seed {}", self.seed)?;
         self.lines().iter().try_for_each(|line| writeln!(f, "{line}"))

@@ -1,24 +1,24 @@
 //! The ways in which a fault stops the process of a node.
 
-/// A way to stop a process.
+/// The way in which a fault stops a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Shutdown {
     /// The process is killed without warning, as by SIGKILL.
     Kill,
-    /// The process is asked to end, and ends in order.
+    /// The process is shut down gracefully.
     Stop,
-    /// The machine loses power: some or all of the data that was written and not synced is lost.
+    /// Power loss: the process stops, and some or all of its unsynced data is lost.
     Unplug,
 }
 
 impl Shutdown {
-    /// All ways.
+    /// All kinds of shutdown.
     pub const ALL: [Shutdown; 3] = [Shutdown::Kill, Shutdown::Stop, Shutdown::Unplug];
 
     /// Another name for `unplug` in schedules.
     pub(crate) const POWER_LOSS: &'static str = "power-loss";
 
-    /// The verb of this fault.
+    /// Returns the fault's verb in a schedule.
     pub fn name(self) -> &'static str {
         match self {
             Shutdown::Kill => "kill",
@@ -27,8 +27,8 @@ impl Shutdown {
         }
     }
 
-    /// What happened to the nodes, for people.
-    pub(crate) fn past(self) -> &'static str {
+    /// Returns the past tense of the fault, for descriptions such as `n1 killed`.
+    pub(crate) fn past_tense(self) -> &'static str {
         match self {
             Shutdown::Kill => "killed",
             Shutdown::Stop => "stopped",

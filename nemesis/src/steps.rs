@@ -1,49 +1,51 @@
-//! Steps in order of time, from faults that are drawn one after the other and may overlap.
+//! Merges the steps of lazily generated, possibly overlapping faults into time order.
 //!
-//! A step must wait until no fault that is still to be drawn can come before it. Faults are drawn in
-//! the order in which they begin, so only the steps of a few overlapping ones wait at any time,
-//! however long the run is.
+//! A step is buffered until no later batch can precede it. Batches are generated in order of their
+//! start time, so only the steps of a few overlapping faults are buffered at once, however long the
+//! run is.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::schedule::Step;
 
-/// The steps of one fault, in any order. None is before `begins`, and nor is any of a later batch.
+/// The steps of one fault, in any order. No step of this or any later batch is earlier than
+/// `begins`.
 #[derive(Clone, Debug)]
 pub(crate) struct Batch {
     pub(crate) begins: Duration,
     pub(crate) steps: Vec<Step>,
 }
 
-/// The steps of all batches in order of time; those at one time in the order in which they were drawn.
+/// Returns the steps of all batches in time order. Steps with equal times keep the order in which
+/// they were generated.
 pub(crate) fn in_order<B: Iterator<Item = Batch>>(batches: B) -> InOrder<B> {
-    InOrder { batches, begun: Duration::ZERO, drawn: 0, waiting: BTreeMap::new() }
+    InOrder { batches, latest_start: Duration::ZERO, sequence: 0, buffered: BTreeMap::new() }
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct InOrder<B> {
     batches: B,
-    /// When the last batch that was drawn begins.
-    begun: Duration,
-    drawn: u64,
-    /// Steps that were drawn and not yet returned, by their time and the order of drawing.
-    waiting: BTreeMap<(Duration, u64), Step>,
+    /// Start time of the most recent batch.
+    latest_start: Duration,
+    sequence: u64,
+    /// Steps that have not been returned yet, keyed by time and sequence number.
+    buffered: BTreeMap<(Duration, u64), Step>,
 }
 
 impl<B: Iterator<Item = Batch>> Iterator for InOrder<B> {
     type Item = Step;
 
     fn next(&mut self) -> Option<Step> {
-        while self.waiting.first_key_value().is_none_or(|((at, _), _)| *at > self.begun) {
+        while self.buffered.first_key_value().is_none_or(|((at, _), _)| *at > self.latest_start) {
             let Some(Batch { begins, steps }) = self.batches.next() else { break };
-            self.begun = begins;
+            self.latest_start = begins;
             for step in steps {
-                self.waiting.insert((step.at, self.drawn), step);
-                self.drawn += 1;
+                self.buffered.insert((step.at, self.sequence), step);
+                self.sequence += 1;
             }
         }
-        self.waiting.pop_first().map(|(_, step)| step)
+        self.buffered.pop_first().map(|(_, step)| step)
     }
 }
 
@@ -55,7 +57,7 @@ mod tests {
     use super::*;
     use crate::fault::Fault;
 
-    /// Some faults that overlap, with steps of the same time.
+    /// Generates overlapping batches in which some steps have equal times.
     fn batches(seed: u64) -> Vec<Batch> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let (mut begins, mut number) = (Duration::ZERO, 0);
@@ -73,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_come_in_the_order_of_a_stable_sort_and_only_a_few_wait() {
+    fn steps_are_stably_sorted_with_a_bounded_buffer() {
         for seed in 0..500 {
             let batches = batches(seed);
             let mut sorted: Vec<Step> =
@@ -81,14 +83,15 @@ mod tests {
             sorted.sort_by_key(|step| step.at);
             let mut steps = in_order(batches.clone().into_iter());
             for expected in sorted {
-                // Those of one more batch wait: it showed that nothing earlier is to come.
-                let lasts = |batch: &&Batch| {
+                // One extra batch is buffered, because reading it proved that no earlier step
+                // follows.
+                let is_active = |batch: &&Batch| {
                     batch.begins <= expected.at
                         && expected.at < batch.begins + Duration::from_secs(9)
                 };
-                let waiting = 3 * (batches.iter().filter(lasts).count() + 1);
+                let buffered = 3 * (batches.iter().filter(is_active).count() + 1);
                 assert_eq!(steps.next(), Some(expected));
-                assert!(steps.waiting.len() < waiting, "{waiting}");
+                assert!(steps.buffered.len() < buffered, "{buffered}");
             }
             assert_eq!(steps.next(), None);
         }

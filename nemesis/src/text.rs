@@ -1,71 +1,72 @@
-//! Reads the text form of faults and schedules.
+//! Tokenizer and parsing helpers for the text form of faults and schedules.
 //!
-//! The language is small enough for a hand-written recursive descent over tokens. Its errors say
-//! where something is wrong, what was expected and what was found.
+//! The language is small enough for a hand-written recursive-descent parser. Errors give the
+//! position, what was expected and what was found.
 
 use std::fmt;
 use std::time::Duration;
 
 use crate::node_fault::Percent;
 
-/// Why a text is no schedule, fault, node set or list of kinds.
+/// An error from parsing a schedule, fault, node set or list of fault kinds.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
-    /// Something else was expected.
+    /// An unexpected token.
     #[error("line {line}, column {column}: expected {expected}, found {found}")]
     Unexpected {
-        /// The line, from 1.
+        /// The 1-based line number.
         line: usize,
-        /// The column in characters, from 1.
+        /// The 1-based column, in characters.
         column: usize,
-        /// What is allowed here.
+        /// A description of the expected input.
         expected: String,
-        /// What was found.
+        /// A description of the token that was found.
         found: String,
     },
-    /// There is nothing of this name.
-    #[error("{}there is no {what} \"{name}\"; {} are {}", of_line(*line), there(*nearest), listed(names))]
+    /// An unknown name.
+    #[error("{}unknown {what} \"{name}\"; {} names are {}", line_prefix(*line), suggestion(*nearest), join_names(names))]
     Unknown {
-        /// The line, from 1, if the text has more than one.
+        /// The 1-based line number, if the text has more than one line.
         line: Option<usize>,
-        /// What the name stands for: `fault` or `kind of fault`.
+        /// The category of the name, such as `fault` or `kind of fault`.
         what: &'static str,
         /// The unknown name.
         name: String,
-        /// The most similar name that exists, if it is similar enough to be a typing error.
+        /// The closest valid name, if it is similar enough to suggest a typo.
         nearest: Option<&'static str>,
-        /// All names that exist.
+        /// All valid names.
         names: Vec<&'static str>,
     },
 }
 
-fn of_line(line: Option<usize>) -> String {
+fn line_prefix(line: Option<usize>) -> String {
     line.map_or(String::new(), |line| format!("line {line}: "))
 }
 
-/// The beginning of the list of names, with the most similar one before it.
-fn there(nearest: Option<&str>) -> String {
-    nearest.map_or("there".into(), |nearest| format!("did you mean {nearest}? There"))
+/// Returns "did you mean …?" if there is a close match, followed by the first word of the list of
+/// valid names.
+fn suggestion(nearest: Option<&str>) -> String {
+    nearest.map_or("valid".into(), |nearest| format!("did you mean {nearest}? Valid"))
 }
 
-/// `a, b and c`.
-fn listed(names: &[&str]) -> String {
+/// Joins names as `a, b and c`.
+fn join_names(names: &[&str]) -> String {
     match names {
         [names @ .., last] if !names.is_empty() => format!("{} and {last}", names.join(", ")),
         _ => names.concat(),
     }
 }
 
-/// The name that is most similar to a word, if it is similar enough.
+/// Returns the name most similar to `word`, if it is similar enough.
 fn nearest(word: &str, names: &[&'static str]) -> Option<&'static str> {
-    /// A word with one or two wrong letters is more similar than this, an unrelated one is less.
-    const LIKE: f64 = 0.8;
-    let likeness = |name: &&str| strsim::jaro_winkler(word, name);
-    let nearest = names.iter().copied().max_by(|a, b| likeness(a).total_cmp(&likeness(b)));
-    nearest.filter(|name| likeness(name) > LIKE)
+    /// Jaro-Winkler threshold that accepts one or two wrong letters and rejects unrelated words.
+    const MIN_SIMILARITY: f64 = 0.8;
+    let similarity = |name: &&str| strsim::jaro_winkler(word, name);
+    let nearest = names.iter().copied().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+    nearest.filter(|name| similarity(name) > MIN_SIMILARITY)
 }
 
-/// A word or sign and its place.
+/// A word or punctuation token, with its position.
 #[derive(Clone, Copy, Debug)]
 struct Token<'a> {
     text: &'a str,
@@ -73,11 +74,11 @@ struct Token<'a> {
     column: usize,
 }
 
-/// Signs of two characters come first, so that `->` is not read as a word.
-const SIGNS: [&str; 4] = ["->", "|", ",", ";"];
+/// Punctuation tokens, longest first. They also end a word, so `n1->n2` is three tokens.
+const PUNCTUATION: [&str; 4] = ["->", "|", ",", ";"];
 
-/// Splits a text into words, signs and ends of lines. A text in double quotes is one token. Outside
-/// of those, `#` starts a comment up to the end of the line.
+/// Splits `text` into words, punctuation and newlines. A double-quoted string is one token. Outside
+/// quotes, `#` starts a comment that runs to the end of the line.
 fn tokens(text: &str) -> Vec<Token<'_>> {
     let mut tokens = Vec::new();
     let mut end = (1, 1);
@@ -103,10 +104,10 @@ fn tokens(text: &str) -> Vec<Token<'_>> {
     tokens
 }
 
-/// The length in bytes of the first token of a text that does not begin with white space.
+/// Returns the length in bytes of the first token of `text`, which must not start with white space.
 fn token_length(text: &str) -> usize {
-    if let Some(sign) = SIGNS.iter().find(|sign| text.starts_with(**sign)) {
-        return sign.len();
+    if let Some(symbol) = PUNCTUATION.iter().find(|symbol| text.starts_with(**symbol)) {
+        return symbol.len();
     }
     if text.starts_with('"') {
         let mut is_escaped = false;
@@ -120,12 +121,14 @@ fn token_length(text: &str) -> usize {
     text.char_indices()
         .skip(1)
         .find(|(at, c)| {
-            c.is_whitespace() || *c == '#' || SIGNS.iter().any(|sign| text[*at..].starts_with(sign))
+            c.is_whitespace()
+                || *c == '#'
+                || PUNCTUATION.iter().any(|symbol| text[*at..].starts_with(symbol))
         })
         .map_or(text.len(), |(at, _)| at)
 }
 
-/// A position in a text. Its methods read what follows and move on.
+/// A position in a tokenized text. The parsing methods consume the tokens that they accept.
 #[derive(Debug)]
 pub(crate) struct Cursor<'a> {
     tokens: Vec<Token<'a>>,
@@ -142,12 +145,13 @@ impl<'a> Cursor<'a> {
         self.tokens[self.next.min(self.tokens.len() - 1)]
     }
 
-    /// The next word or sign; empty at the end of the text.
+    /// Returns the next token without consuming it, or an empty string at the end of the text.
     pub(crate) fn peek(&self) -> &'a str {
         self.token().text
     }
 
-    /// Returns the token that is `distance` tokens after the next; empty beyond the end of the text.
+    /// Returns the token that is `distance` tokens after the next; empty beyond the end of the
+    /// text.
     pub(crate) fn peek_at(&self, distance: usize) -> &'a str {
         self.tokens.get(self.next + distance).map_or("", |token| token.text)
     }
@@ -166,7 +170,8 @@ impl<'a> Cursor<'a> {
         found
     }
 
-    /// Reads the next word with `read`.
+    /// Parses the next token with `read` and consumes it. `expected` describes valid input for the
+    /// error.
     pub(crate) fn word<T>(
         &mut self,
         expected: &str,
@@ -177,13 +182,14 @@ impl<'a> Cursor<'a> {
         Ok(value)
     }
 
-    /// Reads a whole number.
+    /// Parses an unsigned integer.
     pub(crate) fn number<T: std::str::FromStr>(&mut self, expected: &str) -> Result<T, ParseError> {
         let digits_only = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         self.word(expected, |text| digits_only(text).then(|| text.parse().ok()).flatten())
     }
 
-    /// Reads a time such as `3.2s`, `350ms`, `150us`, `2m` or `1h`. The unit may be a word of its own.
+    /// Parses a duration such as `3.2s`, `350ms`, `150us`, `2m` or `1h`. The unit may be a separate
+    /// token.
     pub(crate) fn time(&mut self) -> Result<Duration, ParseError> {
         const EXPECTED: &str = "a time such as `3.2s`, `350ms`, `2m` or `1h`";
         let text = self.peek();
@@ -199,26 +205,26 @@ impl<'a> Cursor<'a> {
         self.word(EXPECTED, |_| duration(number, unit))
     }
 
-    /// Reads `by` and a time.
+    /// Parses `by` and a duration.
     pub(crate) fn by(&mut self) -> Result<Duration, ParseError> {
         self.word("`by` and a time, as in `by 3s`", |word| (word == "by").then_some(()))?;
         self.time()
     }
 
-    /// Reads `every` and a time of at least a millisecond.
-    pub(crate) fn turns(&mut self) -> Result<Duration, ParseError> {
+    /// Parses `every` and a duration of at least one millisecond.
+    pub(crate) fn period(&mut self) -> Result<Duration, ParseError> {
         self.word("`every` and a time, as in `every 200ms`", |word| {
             (word == "every").then_some(())
         })?;
-        let error = self.error("a time of a millisecond at least");
+        let error = self.error("a time of at least `1ms`");
         self.time().and_then(|time| if time.as_millis() > 0 { Ok(time) } else { Err(error) })
     }
 
-    /// Reads `at` and a percentage up to `most`.
-    pub(crate) fn at_percent(&mut self, most: u16) -> Result<Percent, ParseError> {
-        self.word("`at` and per cent, as in `at 50%`", |word| (word == "at").then_some(()))?;
-        self.word(&format!("per cent from `1%` to `{most}%`"), |word| {
-            Percent::from_word(word).filter(|percent| percent.get() <= most)
+    /// Parses `at` and a percentage up to `max`.
+    pub(crate) fn at_percent(&mut self, max: u16) -> Result<Percent, ParseError> {
+        self.word("`at` and a percentage, as in `at 50%`", |word| (word == "at").then_some(()))?;
+        self.word(&format!("a percentage from `1%` to `{max}%`"), |word| {
+            Percent::from_word(word).filter(|percent| percent.get() <= max)
         })
     }
 
@@ -227,59 +233,59 @@ impl<'a> Cursor<'a> {
         if self.peek().is_empty() { Ok(()) } else { Err(self.error(expected)) }
     }
 
-    /// An error: the next token is none of these names.
+    /// Returns an error stating that the next token is not one of `names`.
     pub(crate) fn unknown(&self, what: &'static str, names: &[&'static str]) -> ParseError {
         let token = self.token();
         if !token.text.starts_with(char::is_alphanumeric) {
-            return self.error(&format!("a {what}: {}", listed(names)));
+            return self.error(&format!("a {what}: {}", join_names(names)));
         }
         let has_lines = self.tokens.iter().any(|token| token.text == "\n");
         ParseError::Unknown {
             line: has_lines.then_some(token.line),
             what,
-            name: shown(token.text),
+            name: escape_and_truncate(token.text),
             nearest: nearest(token.text, names),
             names: names.to_vec(),
         }
     }
 
-    /// An error: the next token is not what was expected.
+    /// Returns an error stating that `expected` was expected in place of the next token.
     pub(crate) fn error(&self, expected: &str) -> ParseError {
         let token = self.token();
         ParseError::Unexpected {
             line: token.line,
             column: token.column,
             expected: expected.to_owned(),
-            found: quoted(token.text),
+            found: describe_token(token.text),
         }
     }
 }
 
-/// A token in a message.
-fn quoted(text: &str) -> String {
+/// Formats a token for an error message.
+fn describe_token(text: &str) -> String {
     match text {
         "" => "the end".to_owned(),
         "\n" => "the end of the line".to_owned(),
-        _ => format!("`{}`", shown(text)),
+        _ => format!("`{}`", escape_and_truncate(text)),
     }
 }
 
-/// A word in a message. Unprintable characters are escaped, and long words are cut.
-fn shown(text: &str) -> String {
-    const LONGEST: usize = 40;
-    let start: String = text.chars().take(LONGEST).collect();
-    let more = if start.len() < text.len() { "…" } else { "" };
-    format!("{}{more}", start.escape_debug())
+/// Escapes unprintable characters and truncates long words, for an error message.
+fn escape_and_truncate(text: &str) -> String {
+    const MAX_CHARS: usize = 40;
+    let start: String = text.chars().take(MAX_CHARS).collect();
+    let ellipsis = if start.len() < text.len() { "…" } else { "" };
+    format!("{}{ellipsis}", start.escape_debug())
 }
 
-/// `1 file`, `2 files`.
-pub(crate) fn counted(number: u64, what: &str) -> String {
+/// Formats a count with a singular or plural noun: `1 file`, `2 files`.
+pub(crate) fn counted(number: u64, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {what}{plural}")
+    format!("{number} {noun}{plural}")
 }
 
-/// The exact value of a decimal number with a unit. `None` if it is neither or finer than a
-/// nanosecond.
+/// Converts a decimal number and a unit to an exact duration. Returns `None` if either is invalid,
+/// or if the value is not a whole number of nanoseconds.
 fn duration(number: &str, unit: &str) -> Option<Duration> {
     const SECOND: u128 = 1_000_000_000;
     let unit: u128 = match unit {
@@ -306,24 +312,25 @@ fn duration(number: &str, unit: &str) -> Option<Duration> {
     Some(Duration::new(seconds, u32::try_from(nanoseconds % SECOND).ok()?))
 }
 
-/// Writes a time as [`Cursor::time`] reads it: in seconds, with all decimals.
+/// Formats a duration in seconds at full precision, in a form that [`Cursor::time`] parses.
 pub(crate) fn display_time(time: Duration) -> String {
     let text = format!("{}.{:09}", time.as_secs(), time.subsec_nanos());
     format!("{}s", text.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// Like [`display_time`], but writes whole milliseconds below a second as such.
+/// Like [`display_time`], but uses `ms` for a whole number of milliseconds below one second.
 pub(crate) fn display_short_time(time: Duration) -> String {
     let millis = time.subsec_millis();
     let is_short = millis > 0 && time == Duration::from_millis(millis.into());
     if is_short { format!("{millis}ms") } else { display_time(time) }
 }
 
-/// The characters that follow a backslash in double quotes, and those that they stand for.
+/// Escape sequences in double quotes: the character after the backslash, and the character that it
+/// represents.
 const ESCAPES: [(char, char); 5] =
     [('"', '"'), ('\\', '\\'), ('n', '\n'), ('r', '\r'), ('t', '\t')];
 
-/// Writes `text` as one token in double quotes.
+/// Quotes and escapes `text` as a single token.
 pub(crate) fn in_quotes(text: &str) -> String {
     let mut token = String::from('"');
     for c in text.chars() {
@@ -349,7 +356,7 @@ pub(crate) fn from_quotes(token: &str) -> Option<String> {
     Some(text)
 }
 
-/// A time as it is written in schedules and scenarios: `3.2s`, `350ms`, `150us`, `2m`, `1h`. It is
+/// A duration as written in schedules and scenarios: `3.2s`, `350ms`, `150us`, `2m` or `1h`. It is
 /// printed in seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Moment(pub Duration);
@@ -368,8 +375,8 @@ impl fmt::Display for Moment {
 
 text_form!(Moment);
 
-/// Implements `FromStr` with the function `parse(&mut Cursor)` of a type, and serde as the same
-/// text.
+/// Implements `FromStr` using the type's `parse(&mut Cursor)` function, and serde using the same
+/// text form.
 macro_rules! text_form {
     ($type:ty) => {
         impl std::str::FromStr for $type {
@@ -378,7 +385,7 @@ macro_rules! text_form {
             fn from_str(text: &str) -> Result<Self, Self::Err> {
                 let mut cursor = $crate::text::Cursor::new(text);
                 let value = Self::parse(&mut cursor)?;
-                cursor.end("nothing more")?;
+                cursor.end("end of input")?;
                 Ok(value)
             }
         }
@@ -422,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn places_count_characters() {
+    fn columns_count_characters() {
         let mut cursor = Cursor::new("a # é comment\n  é->b");
         for expected in ["a", "\n", "é", "->"] {
             assert_eq!(cursor.peek(), expected);
@@ -434,14 +441,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_time_survives_its_text(seconds: u64, nanoseconds in 0u32..1_000_000_000) {
+        fn any_duration_round_trips(seconds: u64, nanoseconds in 0u32..1_000_000_000) {
             let time = Duration::new(seconds, nanoseconds);
             let text = display_time(time);
             prop_assert_eq!(Cursor::new(&text).time(), Ok(time));
         }
 
         #[test]
-        fn no_text_breaks_the_tokens(text in "\\PC*|[ -~\\n]*") {
+        fn the_tokenizer_accepts_any_text(text in "\\PC*|[ -~\\n]*") {
             let mut cursor = Cursor::new(&text);
             let mut steps = 0;
             while !cursor.peek().is_empty() {

@@ -1,5 +1,5 @@
-//! Link proxies over real sockets: a closed link stops its own direction and nothing else, says
-//! what ran into it, and is as good as new when healed.
+//! Tests of link proxies over real sockets: a fault affects only its own direction, counts the
+//! affected traffic, and leaves no trace once healed.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,13 +18,13 @@ const N1: Node = Node(1);
 const N2: Node = Node(2);
 const N3: Node = Node(3);
 
-/// Far longer than anything here takes, so that only what hangs for ever runs into it.
+/// A generous timeout that only a hanging test reaches.
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// What every node received, by connection in order of arrival.
+/// The bytes that a node received on each connection, in order of acceptance.
 type Received = Arc<Mutex<Vec<Vec<u8>>>>;
 
-/// A node that keeps what it receives and answers every byte with itself.
+/// A node that records and echoes every byte that it receives.
 struct EchoNode {
     address: SocketAddr,
     received: Received,
@@ -62,12 +62,12 @@ impl EchoNode {
         }
     }
 
-    fn everything(&self) -> Vec<Vec<u8>> {
+    fn received_bytes(&self) -> Vec<Vec<u8>> {
         self.received.lock().expect("no panic").clone()
     }
 }
 
-/// Echoing nodes, and the links between them.
+/// Echo nodes and the links between them.
 struct Net {
     links: Links,
     nodes: BTreeMap<Node, EchoNode>,
@@ -91,7 +91,7 @@ impl Net {
 
     async fn connect(&self, from: Node, to: Node) -> TcpStream {
         let stream = TcpStream::connect(self.address(from, to)).await;
-        stream.expect("a proxy accepts whatever its link does")
+        stream.expect("a proxy accepts connections under any fault")
     }
 
     fn counters(&self, from: Node, to: Node) -> Counters {
@@ -107,12 +107,14 @@ fn percent(hundredths: u16) -> Percent {
     Percent::new(hundredths).expect("in range")
 }
 
-async fn in_time<T>(what: &str, work: impl Future<Output = T>) -> T {
-    tokio::time::timeout(DEADLINE, work).await.unwrap_or_else(|_| panic!("{what} never came"))
+async fn with_timeout<T>(what: &str, work: impl Future<Output = T>) -> T {
+    tokio::time::timeout(DEADLINE, work)
+        .await
+        .unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
 async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    in_time(what, async {
+    with_timeout(what, async {
         while !holds() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
@@ -120,23 +122,23 @@ async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     .await;
 }
 
-/// Sends, and expects the same back.
+/// Sends `message` and asserts that it is echoed.
 async fn echo(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
     stream.write_all(message).await?;
-    let mut answer = vec![0; message.len()];
-    in_time("an answer", stream.read_exact(&mut answer)).await?;
-    assert_eq!(answer, message);
+    let mut response = vec![0; message.len()];
+    with_timeout("an answer", stream.read_exact(&mut response)).await?;
+    assert_eq!(response, message);
     Ok(())
 }
 
-/// Expects the connection to end without another byte.
+/// Asserts that the connection ends without delivering more data.
 async fn expect_end(stream: &mut TcpStream) {
     let mut buffer = [0; 64];
-    let read = in_time("the connection's end", stream.read(&mut buffer)).await;
+    let read = with_timeout("the connection to close", stream.read(&mut buffer)).await;
     assert!(matches!(read, Ok(0) | Err(_)), "a closed link answered: {read:?}");
 }
 
-/// Expects that nothing is answered for a while.
+/// Asserts that nothing is received for 100 ms.
 async fn expect_silence(stream: &mut TcpStream) {
     let mut buffer = [0; 64];
     let read = tokio::time::timeout(Duration::from_millis(100), stream.read(&mut buffer)).await;
@@ -150,19 +152,19 @@ async fn an_open_link_carries_both_ways_and_counts() {
     let mut stream = net.connect(N1, N2).await;
     let message: Vec<u8> = (0..100_000u32).map(|i| i as u8).collect();
     let (mut read, mut write) = stream.split();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     let (sent, answered) = tokio::join!(
         async {
             write.write_all(&message).await?;
-            // The end of what is sent reaches the node, which then ends its answer.
+            // The end of the stream reaches the node, which then closes its side.
             write.shutdown().await
         },
-        in_time("the answer", read.read_to_end(&mut answer)),
+        with_timeout("the answer", read.read_to_end(&mut response)),
     );
     sent.expect("sent");
     answered.expect("answered");
-    assert_eq!(answer, message);
-    assert_eq!(net.nodes[&N2].everything(), [message]);
+    assert_eq!(response, message);
+    assert_eq!(net.nodes[&N2].received_bytes(), [message]);
     let passed =
         Counters { connections: 1, bytes: 100_000, answered_bytes: 100_000, ..Counters::default() };
     assert_eq!(net.counters(N1, N2), passed);
@@ -170,7 +172,7 @@ async fn an_open_link_carries_both_ways_and_counts() {
 }
 
 #[tokio::test]
-async fn a_cut_stops_its_direction_and_no_other() {
+async fn a_cut_blocks_only_its_own_direction() {
     let mut net = Net::start(3).await;
     let mut streams = BTreeMap::new();
     for (from, to) in [(N1, N2), (N2, N1), (N1, N3)] {
@@ -189,17 +191,17 @@ async fn a_cut_stops_its_direction_and_no_other() {
         echo(stream, b"during").await.expect("another link");
         echo(&mut net.connect(pair.0, pair.1).await, b"anew").await.expect("another link");
     }
-    assert_eq!(net.nodes[&N2].everything(), [b"before".to_vec()]);
+    assert_eq!(net.nodes[&N2].received_bytes(), [b"before".to_vec()]);
 
     until("the loss", || net.counters(N1, N2).stopped_bytes == 6).await;
-    let bites = net.links.heal();
-    assert_eq!(bites.len(), 1);
-    let bite = bites[0];
-    assert_eq!((bite.from, bite.to, bite.severed), (N1, N2, 1));
-    assert_eq!((bite.connections, bite.bytes, bite.bit()), (1, 6, true));
+    let impacts = net.links.heal();
+    assert_eq!(impacts.len(), 1);
+    let impact = impacts[0];
+    assert_eq!((impact.from, impact.to, impact.severed), (N1, N2, 1));
+    assert_eq!((impact.connections, impact.bytes, impact.bit()), (1, 6, true));
     expect_end(&mut stopped).await;
     echo(&mut net.connect(N1, N2).await, b"after").await.expect("healed");
-    assert_eq!(net.nodes[&N2].everything(), [b"before".to_vec(), b"after".to_vec()]);
+    assert_eq!(net.nodes[&N2].received_bytes(), [b"before".to_vec(), b"after".to_vec()]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -217,23 +219,24 @@ async fn not_a_byte_passes_once_cut_returns() {
                 tokio::join!(writing, reading);
             });
         }
-        // One that came after the cut would be swallowed, and write on until healed.
+        // A connection accepted after the cut would not be reset, and its writer would run until
+        // healing.
         until("every writer", || net.counters(N1, N2).connections == 8 * round).await;
         let before = net.counters(N1, N2).bytes;
         until("traffic", || net.counters(N1, N2).bytes > before + 50_000).await;
         net.links.strike(LinkFault::Cut, &link(N1, N2)).expect("a link");
         let at_cut = net.counters(N1, N2);
-        in_time("every writer's end", writers.join_all()).await;
+        with_timeout("all writers to finish", writers.join_all()).await;
         let later = net.counters(N1, N2);
         assert_eq!(later.bytes, at_cut.bytes);
         assert_eq!(later.answered_bytes, at_cut.answered_bytes);
-        let bite = net.links.heal()[0];
-        assert_eq!(bite.severed, 8);
+        let impact = net.links.heal()[0];
+        assert_eq!(impact.severed, 8);
     }
 }
 
 #[tokio::test]
-async fn an_idle_cut_did_not_bite() {
+async fn cutting_an_idle_link_affects_no_traffic() {
     let mut net = Net::start(2).await;
     let mut idle = net.connect(N1, N2).await;
     echo(&mut idle, b"hello").await.expect("an open link");
@@ -243,17 +246,19 @@ async fn an_idle_cut_did_not_bite() {
     until("the count", || net.counters(N1, N2).severed == 1).await;
     assert_eq!(net.links.bites(), net.links.heal());
     net.links.strike(LinkFault::Cut, &both).expect("links");
-    let bites = net.links.heal();
-    assert!(bites.len() == 2 && bites.iter().all(|bite| !bite.bit() && bite.severed == 0));
+    let impacts = net.links.heal();
+    assert!(
+        impacts.len() == 2 && impacts.iter().all(|impact| !impact.bit() && impact.severed == 0)
+    );
     assert_eq!(net.links.heal(), []);
 }
 
 #[tokio::test]
-async fn the_shortest_cut_severs() {
+async fn even_the_shortest_cut_resets_connections() {
     let mut net = Net::start(2).await;
     let mut stream = net.connect(N1, N2).await;
     echo(&mut stream, b"before").await.expect("an open link");
-    // Healed before the relay has had a moment to run: the flavour here is one thread.
+    // The runtime is single-threaded, so the link is healed before the relay can run.
     net.links.strike(LinkFault::Cut, &link(N1, N2)).expect("a link");
     net.links.heal();
     expect_end(&mut stream).await;
@@ -269,29 +274,29 @@ async fn a_slow_link_delivers_later_and_the_others_do_not() {
     let by = Duration::from_millis(300);
     net.links.strike(LinkFault::Slow(by), &link(N1, N2)).expect("a link");
     let began = std::time::Instant::now();
-    echo(&mut slow, b"late").await.expect("an echo all the same");
+    echo(&mut slow, b"late").await.expect("a delayed echo");
     let took = began.elapsed();
-    assert!(took >= by, "there and back, each half as long at least: {took:?}");
+    assert!(took >= by, "each direction adds at least half the delay: {took:?}");
     assert_eq!(net.counters(N2, N1).stopped_bytes, 0);
     echo(&mut quick, b"quick").await.expect("an echo");
-    let [bite] = net.links.heal().try_into().expect("one link was slow");
-    assert_eq!((bite.from, bite.to, bite.bytes, bite.severed), (N1, N2, 4, 0));
-    echo(&mut slow, b"as before").await.expect("the connection lived through it");
-    assert_eq!(net.counters(N1, N2).stopped_bytes, 4, "nothing is late any more");
+    let [impact] = net.links.heal().try_into().expect("one link was slow");
+    assert_eq!((impact.from, impact.to, impact.bytes, impact.severed), (N1, N2, 4, 0));
+    echo(&mut slow, b"as before").await.expect("the connection survives");
+    assert_eq!(net.counters(N1, N2).stopped_bytes, 4, "nothing is delayed after healing");
     assert!(net.links.heal().is_empty());
 }
 
 #[tokio::test]
-async fn a_lossy_link_delivers_what_it_lost_later_or_breaks() {
+async fn a_lossy_link_retransmits_or_resets() {
     let mut net = Net::start(2).await;
     let mut quick = net.connect(N2, N1).await;
     net.links.strike(LinkFault::Lose(percent(40)), &link(N1, N2)).expect("a link");
     let (mut late, mut broken) = (0, 0);
-    in_time("a loss", async {
+    with_timeout("a loss", async {
         while late == 0 {
             let began = std::time::Instant::now();
             match echo(&mut net.connect(N1, N2).await, b"lossy").await {
-                // A retransmission takes 200 ms at least.
+                // A retransmission takes at least 200 ms.
                 Ok(()) => late += u32::from(began.elapsed() >= Duration::from_millis(200)),
                 Err(_) => broken += 1,
             }
@@ -300,40 +305,40 @@ async fn a_lossy_link_delivers_what_it_lost_later_or_breaks() {
     .await;
     echo(&mut quick, b"quick").await.expect("the other direction loses nothing");
     assert_eq!(net.counters(N2, N1).stopped_bytes, 0);
-    // What is always lost breaks its connection after some attempts.
+    // At 100% loss, the connection is reset after a few retransmissions.
     net.links.strike(LinkFault::Lose(percent(100)), &link(N1, N2)).expect("a link");
-    let mut hopeless = net.connect(N1, N2).await;
-    hopeless.write_all(b"never").await.expect("room to wait in");
-    expect_end(&mut hopeless).await;
-    assert!(net.nodes[&N2].everything().iter().all(|it| !it.ends_with(b"never")), "{broken}");
-    let [bite] = net.links.heal().try_into().expect("one link lost messages");
-    assert!(bite.bit());
+    let mut lossy = net.connect(N1, N2).await;
+    lossy.write_all(b"never").await.expect("the socket buffer has space");
+    expect_end(&mut lossy).await;
+    assert!(net.nodes[&N2].received_bytes().iter().all(|it| !it.ends_with(b"never")), "{broken}");
+    let [impact] = net.links.heal().try_into().expect("one link lost messages");
+    assert!(impact.bit());
     echo(&mut net.connect(N1, N2).await, b"after").await.expect("healed");
 }
 
 #[tokio::test]
-async fn a_narrow_link_drips_at_its_rate() {
+async fn a_limited_link_delivers_at_its_rate() {
     let mut net = Net::start(2).await;
-    let mut narrow = net.connect(N1, N2).await;
+    let mut limited = net.connect(N1, N2).await;
     let mut quick = net.connect(N2, N1).await;
-    // A byte a second: however busy the machine is, it is not busy for two of them.
+    // At one byte per second, the test tolerates scheduling delays of up to two seconds.
     let rate = Rate::new(1).expect("a rate");
     net.links.strike(LinkFault::Limit(rate), &link(N1, N2)).expect("a link");
     let began = std::time::Instant::now();
-    narrow.write_all(b"abc").await.expect("room to wait in");
-    let arrived = || net.nodes[&N2].everything().first().map_or(0, Vec::len);
-    until("a first drop", || arrived() > 0).await;
-    assert!(arrived() < 3, "it came in one piece");
+    limited.write_all(b"abc").await.expect("the socket buffer has space");
+    let arrived = || net.nodes[&N2].received_bytes().first().map_or(0, Vec::len);
+    until("the first byte", || arrived() > 0).await;
+    assert!(arrived() < 3, "the message was not split");
     assert!(began.elapsed() >= Duration::from_millis(990), "{:?}", began.elapsed());
     echo(&mut quick, b"quick").await.expect("an echo");
     assert_eq!(net.counters(N2, N1).stopped_bytes, 0);
-    let [bite] = net.links.heal().try_into().expect("one link was narrow");
-    assert_eq!((bite.from, bite.to, bite.bytes), (N1, N2, 3));
-    echo(&mut net.connect(N1, N2).await, b"as before").await.expect("as wide as before");
+    let [impact] = net.links.heal().try_into().expect("one link was rate-limited");
+    assert_eq!((impact.from, impact.to, impact.bytes), (N1, N2, 3));
+    echo(&mut net.connect(N1, N2).await, b"as before").await.expect("the limit is lifted");
 }
 
 #[tokio::test]
-async fn a_reset_breaks_off_the_next_message_in_the_middle_and_no_other() {
+async fn a_reset_truncates_only_the_next_message() {
     let mut net = Net::start(2).await;
     let mut first = net.connect(N1, N2).await;
     let mut second = net.connect(N1, N2).await;
@@ -343,23 +348,23 @@ async fn a_reset_breaks_off_the_next_message_in_the_middle_and_no_other() {
     first.write_all(b"abcdef").await.expect("sent");
     until("the first half", || net.counters(N1, N2).severed == 1).await;
     let mut rest = Vec::new();
-    let end = in_time("the end", first.read_to_end(&mut rest)).await;
+    let end = with_timeout("the end", first.read_to_end(&mut rest)).await;
     assert!(end.is_err() || rest.len() <= 3, "{end:?} {rest:?}");
-    until("half a message", || net.nodes[&N2].everything()[0].len() >= 7).await;
-    let received = net.nodes[&N2].everything()[0].clone();
+    until("half a message", || net.nodes[&N2].received_bytes()[0].len() >= 7).await;
+    let received = net.nodes[&N2].received_bytes()[0].clone();
     assert!(b"before abc".starts_with(&received), "no more than half: {received:?}");
-    echo(&mut second, b"after").await.expect("only one message breaks off");
-    let [bite] = net.links.heal().try_into().expect("one link");
-    assert_eq!((bite.bytes, bite.severed), (6, 1));
-    assert!(bite.bit());
-    // One that no message met is over when the link is healed.
+    echo(&mut second, b"after").await.expect("only one message is reset");
+    let [impact] = net.links.heal().try_into().expect("one link");
+    assert_eq!((impact.bytes, impact.severed), (6, 1));
+    assert!(impact.bit());
+    // Healing cancels a reset that no message has triggered.
     net.links.strike(LinkFault::Reset, &link(N1, N2)).expect("a link");
     assert!(!net.links.heal()[0].bit());
     echo(&mut second, b"all of it").await.expect("healed");
 }
 
 #[tokio::test]
-async fn a_stranded_connection_leads_nowhere_and_its_sender_is_not_told() {
+async fn a_half_open_connection_drops_data_silently() {
     let mut net = Net::start(2).await;
     let mut old = net.connect(N1, N2).await;
     echo(&mut old, b"before").await.expect("an echo");
@@ -367,10 +372,10 @@ async fn a_stranded_connection_leads_nowhere_and_its_sender_is_not_told() {
     old.write_all(b"into the void").await.expect("the sender notices nothing");
     expect_silence(&mut old).await;
     until("the loss", || net.counters(N1, N2).stopped_bytes == 13).await;
-    echo(&mut net.connect(N1, N2).await, b"new").await.expect("a new connection leads there");
-    assert_eq!(net.nodes[&N2].everything()[0], b"before");
-    let [bite] = net.links.heal().try_into().expect("one link");
-    assert_eq!((bite.bytes, bite.connections), (13, 0));
+    echo(&mut net.connect(N1, N2).await, b"new").await.expect("a new connection works");
+    assert_eq!(net.nodes[&N2].received_bytes()[0], b"before");
+    let [impact] = net.links.heal().try_into().expect("one link");
+    assert_eq!((impact.bytes, impact.connections), (13, 0));
     expect_end(&mut old).await;
 }
 
@@ -380,77 +385,80 @@ async fn a_hold_delivers_when_healed() {
     let mut old = net.connect(N1, N2).await;
     echo(&mut old, b"before").await.expect("an open link");
     net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
-    old.write_all(b" held").await.expect("room to wait in");
+    old.write_all(b" held").await.expect("the socket buffer has space");
     let mut new = net.connect(N1, N2).await;
-    new.write_all(b"from the start").await.expect("room to wait in");
+    new.write_all(b"from the start").await.expect("the socket buffer has space");
     expect_silence(&mut old).await;
     expect_silence(&mut new).await;
     echo(&mut net.connect(N2, N1).await, b"back").await.expect("the other direction");
-    assert_eq!(net.nodes[&N2].everything(), [b"before".to_vec()]);
+    assert_eq!(net.nodes[&N2].received_bytes(), [b"before".to_vec()]);
     until("the hold", || net.links.bites()[0].bytes == 5).await;
     until("the hold", || net.links.bites()[0].connections == 1).await;
-    let bite = net.links.bites()[0];
-    assert!(bite.bit());
+    let impact = net.links.bites()[0];
+    assert!(impact.bit());
 
-    assert_eq!(net.links.heal(), [bite]);
-    let mut answer = [0; 5];
-    in_time("what was held", old.read_exact(&mut answer)).await.expect("still connected");
-    assert_eq!(&answer, b" held");
-    let mut answer = [0; 14];
-    in_time("what was held", new.read_exact(&mut answer)).await.expect("still connected");
-    assert_eq!(net.nodes[&N2].everything(), [b"before held".to_vec(), b"from the start".to_vec()]);
+    assert_eq!(net.links.heal(), [impact]);
+    let mut response = [0; 5];
+    with_timeout("the held data", old.read_exact(&mut response)).await.expect("still connected");
+    assert_eq!(&response, b" held");
+    let mut response = [0; 14];
+    with_timeout("the held data", new.read_exact(&mut response)).await.expect("still connected");
+    assert_eq!(
+        net.nodes[&N2].received_bytes(),
+        [b"before held".to_vec(), b"from the start".to_vec()]
+    );
 }
 
 #[tokio::test]
-async fn a_hold_keeps_the_end_of_a_connection_too() {
+async fn a_hold_also_delays_the_end_of_the_stream() {
     let mut net = Net::start(2).await;
     let mut stream = net.connect(N1, N2).await;
     echo(&mut stream, b"before").await.expect("an open link");
     net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
     stream.shutdown().await.expect("the sender's end");
-    // The node would end its side as soon as it heard of that.
+    // The node would close its side as soon as it saw the end of the stream.
     expect_silence(&mut stream).await;
     net.links.heal();
     expect_end(&mut stream).await;
 }
 
 #[tokio::test]
-async fn a_held_link_pushes_back() {
+async fn a_held_link_applies_backpressure() {
     let mut net = Net::start(2).await;
     let mut stream = net.connect(N1, N2).await;
     echo(&mut stream, b"before").await.expect("an open link");
     net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
-    // Far more than the system keeps for a connection that nobody reads.
+    // Far more data than the kernel buffers for an unread connection.
     let flood = vec![1; 64 << 20];
     let written = tokio::time::timeout(Duration::from_millis(300), stream.write_all(&flood)).await;
-    assert!(written.is_err(), "a held link swallowed everything");
+    assert!(written.is_err(), "a held link applied no backpressure");
     assert_eq!(net.counters(N1, N2).bytes, 6);
 }
 
 #[tokio::test]
-async fn a_cut_loses_what_was_held() {
+async fn a_cut_drops_held_data() {
     let mut net = Net::start(2).await;
     let mut stream = net.connect(N1, N2).await;
     echo(&mut stream, b"before").await.expect("an open link");
     net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
-    stream.write_all(b"held").await.expect("room to wait in");
+    stream.write_all(b"held").await.expect("the socket buffer has space");
     until("the hold", || net.counters(N1, N2).stopped_bytes == 4).await;
-    // What a connection begun under a hold has sent, nobody has read when the cut comes.
+    // Data on a connection opened during the hold is still unread when the cut is injected.
     let mut unread = net.connect(N1, N2).await;
-    unread.write_all(b"unread").await.expect("room to wait in");
+    unread.write_all(b"unread").await.expect("the socket buffer has space");
     until("the connection", || net.counters(N1, N2).stopped_connections == 1).await;
     net.links.strike(LinkFault::Cut, &link(N1, N2)).expect("a link");
-    // To hold what is cut changes nothing.
+    // Holding a cut link has no effect.
     net.links.strike(LinkFault::Hold, &link(N1, N2)).expect("a link");
     expect_end(&mut stream).await;
     expect_end(&mut unread).await;
-    let bite = net.links.heal()[0];
-    assert_eq!((bite.severed, bite.connections, bite.bytes), (2, 1, 10));
-    assert_eq!(net.nodes[&N2].everything(), [b"before".to_vec()]);
+    let impact = net.links.heal()[0];
+    assert_eq!((impact.severed, impact.connections, impact.bytes), (2, 1, 10));
+    assert_eq!(net.nodes[&N2].received_bytes(), [b"before".to_vec()]);
 }
 
 #[tokio::test]
-async fn a_node_may_be_late_or_come_back_elsewhere() {
+async fn an_upstream_address_can_be_set_late_or_changed() {
     let links = Links::open([N1, N2]).await.expect("ports");
     let net = Net { links, nodes: BTreeMap::new() };
     expect_end(&mut net.connect(N1, N2).await).await;
@@ -461,18 +469,18 @@ async fn a_node_may_be_late_or_come_back_elsewhere() {
     let second = EchoNode::start().await;
     net.links.set_upstream(N2, second.address);
     echo(&mut net.connect(N1, N2).await, b"second").await.expect("another");
-    assert_eq!(second.everything(), [b"second".to_vec()]);
+    assert_eq!(second.received_bytes(), [b"second".to_vec()]);
 }
 
 #[tokio::test]
-async fn unknown_links_are_refused_and_nothing_is_cut() {
+async fn unknown_links_are_rejected_and_nothing_is_cut() {
     let mut net = Net::start(2).await;
     let error = net
         .links
         .strike(LinkFault::Cut, &Grudge::from_iter([(N1, N2), (N1, N3)]))
         .expect_err("no n3");
     assert!(matches!(error, LinkError::Unknown { from: N1, to: N3 }));
-    assert_eq!(error.to_string(), "there is no link n1 -> n3");
+    assert_eq!(error.to_string(), "unknown link n1 -> n3");
     assert_eq!(net.links.bites(), []);
 }
 
@@ -491,7 +499,7 @@ async fn many_connections_pass() {
                 }
             });
         }
-        in_time("every answer", clients.join_all()).await;
+        with_timeout("every answer", clients.join_all()).await;
     }
     let bytes: u64 = [(N1, N2), (N2, N3), (N3, N1), (N1, N3)]
         .map(|(from, to)| net.counters(from, to).bytes)
@@ -501,7 +509,7 @@ async fn many_connections_pass() {
 }
 
 #[tokio::test]
-async fn nothing_is_left_when_shut_or_dropped() {
+async fn shutdown_and_drop_close_all_ports_and_connections() {
     for dropped in [false, true] {
         let mut net = Net::start(3).await;
         net.links.strike(LinkFault::Cut, &link(N2, N3)).expect("a link");
@@ -514,8 +522,10 @@ async fn nothing_is_left_when_shut_or_dropped() {
             stream.write_all(b"x").await.expect("a proxy accepts");
             streams.push(stream);
         }
-        let mut answer = [0];
-        in_time("an answer", streams[0].read_exact(&mut answer)).await.expect("an open link");
+        let mut response = [0];
+        with_timeout("an answer", streams[0].read_exact(&mut response))
+            .await
+            .expect("an open link");
         if dropped {
             drop(net);
         } else {
@@ -525,9 +535,9 @@ async fn nothing_is_left_when_shut_or_dropped() {
             expect_end(stream).await;
         }
         for address in addresses {
-            in_time("the port's end", async {
+            with_timeout("the port to close", async {
                 while TcpStream::connect(address).await.is_ok() {
-                    assert!(dropped, "a port is open after all was shut");
+                    assert!(dropped, "a port is still open after shutdown");
                     tokio::time::sleep(Duration::from_millis(2)).await;
                 }
             })
@@ -536,11 +546,11 @@ async fn nothing_is_left_when_shut_or_dropped() {
     }
 }
 
-/// Any order of cuts, holds and heals, under traffic: what arrives on a connection is the beginning
-/// of what was sent, nothing passes while the link is closed, and a connection that lived through
-/// no cut loses nothing.
+/// Applies cuts, holds and heals in random order under traffic. Each connection must deliver a
+/// prefix of what was sent, nothing may pass while the link is cut or held, and a connection that
+/// saw no cut must lose nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn random_faults_lose_only_what_they_say() {
+async fn random_faults_lose_data_only_on_cuts() {
     for seed in 0..6 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut net = Net::start(2).await;
@@ -567,8 +577,8 @@ async fn random_faults_lose_only_what_they_say() {
                 _ => {
                     let stream = net.connect(N1, N2).await;
                     let first = (senders.len() as u64) << 32;
-                    let born = (!cut).then_some(cuts);
-                    senders.spawn(async move { (born, send_numbers(stream, first).await) });
+                    let cuts_at_open = (!cut).then_some(cuts);
+                    senders.spawn(async move { (cuts_at_open, send_numbers(stream, first).await) });
                 }
             }
             tokio::time::sleep(Duration::from_millis(rng.random_range(0..8))).await;
@@ -579,13 +589,14 @@ async fn random_faults_lose_only_what_they_say() {
             }
         }
         net.links.heal();
-        let mut whole = 0;
-        for (born, sent) in in_time("every sender's end", senders.join_all()).await {
-            whole += usize::from(sent == Sent::Everything);
-            let uncut = born == Some(cuts);
+        let mut acknowledged = 0;
+        for (cuts_at_open, sent) in with_timeout("all senders to finish", senders.join_all()).await
+        {
+            acknowledged += usize::from(sent == Sent::Everything);
+            let uncut = cuts_at_open == Some(cuts);
             assert!(!uncut || sent == Sent::Everything, "seed {seed}: lost without a cut");
         }
-        let received = net.nodes[&N2].everything();
+        let received = net.nodes[&N2].received_bytes();
         let mut complete = 0;
         for bytes in received.iter().filter(|bytes| bytes.len() >= 8) {
             let first = u64::from_be_bytes(bytes[..8].try_into().expect("eight bytes"));
@@ -593,8 +604,11 @@ async fn random_faults_lose_only_what_they_say() {
             assert!(first & 0xffff_ffff == 0 && expected.starts_with(bytes), "seed {seed}");
             complete += usize::from(bytes.len() == expected.len());
         }
-        // All that was acknowledged arrived.
-        assert!(complete >= whole, "seed {seed}: {complete} arrived, {whole} acknowledged");
+        // All acknowledged data arrived.
+        assert!(
+            complete >= acknowledged,
+            "seed {seed}: {complete} arrived, {acknowledged} acknowledged"
+        );
     }
 }
 
@@ -606,21 +620,21 @@ enum Sent {
     Broken,
 }
 
-/// Sends numbers from `first` on, in order, and waits until all have come back.
+/// Sends consecutive numbers starting at `first`, and waits for each to be echoed.
 async fn send_numbers(mut stream: TcpStream, first: u64) -> Sent {
     for number in first..first + NUMBERS {
-        let mut answer = [0; 8];
-        let there = stream.write_all(&number.to_be_bytes()).await;
-        if there.is_err() || stream.read_exact(&mut answer).await.is_err() {
+        let mut response = [0; 8];
+        let written = stream.write_all(&number.to_be_bytes()).await;
+        if written.is_err() || stream.read_exact(&mut response).await.is_err() {
             return Sent::Broken;
         }
-        assert_eq!(u64::from_be_bytes(answer), number);
+        assert_eq!(u64::from_be_bytes(response), number);
     }
     Sent::Everything
 }
 
 #[tokio::test]
-async fn a_node_that_is_gone_has_no_links_and_the_others_keep_theirs() {
+async fn removing_a_node_closes_only_its_links() {
     let mut net = Net::start(3).await;
     let gone = net.address(N1, N2);
     let mut kept = net.connect(N1, N3).await;
@@ -628,12 +642,12 @@ async fn a_node_that_is_gone_has_no_links_and_the_others_keep_theirs() {
     net.links.remove(N2);
     assert_eq!(net.links.peers(N1).map(|(to, _)| to).collect::<Vec<_>>(), [N3]);
     assert_eq!(net.links.peers(N2).count(), 0);
-    in_time("its port's end", async {
+    with_timeout("the removed node's port to close", async {
         while TcpStream::connect(gone).await.is_ok() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     })
     .await;
-    echo(&mut kept, b"after").await.expect("the others' connections live on");
-    assert!(net.links.strike(LinkFault::Cut, &link(N1, N2)).is_err(), "there is no such link");
+    echo(&mut kept, b"after").await.expect("other connections stay open");
+    assert!(net.links.strike(LinkFault::Cut, &link(N1, N2)).is_err(), "the link was removed");
 }

@@ -1,18 +1,17 @@
-//! Clock faults of external processes: any program that reads the time through the vDSO sees a wall
-//! clock of its own. The program need not be restarted, linked with anything or run by root.
+//! Clock faults for external processes. Any process that reads the time through the vDSO can be
+//! given its own wall clock, without a restart, a preloaded library or root.
 //!
-//! Linux maps a small library into every process, the vDSO (vdso(7)). C, Go, Java, Python and Rust
-//! read clocks through it without a system call. The pages are private: what is written to them
-//! through `/proc/PID/mem`, as a debugger writes a breakpoint, is seen by this process and the
-//! children that it forks later, and by no other. So three functions of the library are redirected
-//! to [a few instructions of ours](stub) in the unused end of its last page.
+//! Linux maps a small library, the vDSO (vdso(7)), into every process. C, Go, Java, Python and Rust
+//! use it to read clocks without a system call. Its pages are private, so a patch written through
+//! `/proc/PID/mem` (the way a debugger sets a breakpoint) is visible only to that process and to
+//! children that it forks later. This module redirects three vDSO functions to [a small stub](stub)
+//! placed in the unused end of the last page.
 //!
-//! Only the wall clock is changed (`CLOCK_REALTIME`, its coarse version, `gettimeofday`, `time`),
-//! as with Jepsen's clock nemesis. Clocks that measure durations stay right. Not affected are
-//! system calls that bypass the vDSO, and waits of the kernel for a time of day. When a process
-//! executes another program, that one begins with the right clock.
+//! As with Jepsen's clock nemesis, only the wall clock changes (`CLOCK_REALTIME`, its coarse
+//! variant, `gettimeofday` and `time`). Monotonic clocks, system calls that bypass the vDSO, and
+//! kernel timers set for an absolute time are unaffected. `exec` resets the clock.
 
-mod standstill;
+mod stop;
 mod stub;
 mod vdso;
 
@@ -23,162 +22,162 @@ use procfs::ProcError;
 use procfs::process::Process;
 
 use crate::node_fault::Percent;
-use standstill::Standstill;
-use vdso::{Image, Place};
+use stop::StopGuard;
+use vdso::{Image, MappedVdso};
 
-/// Why the clock of a process cannot be changed or read.
+/// An error from reading or changing the clock of a process.
 #[derive(Debug, thiserror::Error)]
 pub enum ClockError {
-    /// The process has ended.
-    #[error("process {pid} has ended")]
+    /// The process has exited.
+    #[error("process {pid} has exited")]
     Gone {
-        /// Its process id.
+        /// The process id.
         pid: u32,
     },
-    /// The system does not allow it.
+    /// Permission to write the memory of the process was denied.
     #[error(
-        "process {pid}: its memory cannot be written ({source}). This needs the user of the process, or root; \
+        "process {pid}: cannot write its memory ({source}). Run as its owner or as root; \
          /proc/sys/kernel/yama/ptrace_scope, if it exists, must be 0, or 1 for a descendant of this process; \
          and the kernel must not have proc_mem.force_override=ptrace or never"
     )]
     Denied {
-        /// Its process id.
+        /// The process id.
         pid: u32,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The vDSO cannot be rewritten.
+    /// The vDSO cannot be patched.
     #[error("process {pid}: {why}")]
     Vdso {
-        /// Its process id.
+        /// The process id.
         pid: u32,
-        /// What is wrong with the vDSO.
+        /// A description of the problem.
         why: String,
     },
-    /// There is machine code for x86-64 only.
+    /// The CPU architecture is unsupported: the stub is x86-64 machine code.
     #[error(
-        "clocks of foreign processes can be moved on x86-64 only, and this vDSO is for ELF machine {machine}"
+        "clock faults for external processes need x86-64, but this vDSO is for ELF machine {machine}"
     )]
     Processor {
-        /// The number of the processor in ELF files.
+        /// The `e_machine` field of the vDSO's ELF header.
         machine: u16,
     },
-    /// The process does not stop at a point where it can be rewritten.
+    /// The process did not stop at an address where patching is safe.
     #[error("process {pid} did not stop within {} s", limit.as_secs())]
     Restless {
-        /// Its process id.
+        /// The process id.
         pid: u32,
-        /// How long it was waited for.
+        /// The timeout.
         limit: Duration,
     },
-    /// The clock cannot show such a time.
-    #[error("process {pid}: its clock cannot be moved there: it shows times from 1970 to 2200")]
+    /// The requested time is outside the years 1970 to 2200.
+    #[error("process {pid}: cannot set its clock outside the years 1970 to 2200")]
     Range {
-        /// Its process id.
+        /// The process id.
         pid: u32,
     },
-    /// Something else cannot be read or written.
+    /// Any other I/O error.
     #[error("process {pid}: {source}")]
     Io {
-        /// Its process id.
+        /// The process id.
         pid: u32,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
-/// The state of a wall clock: it shows `target` at the true time `base`, and from then on runs at
-/// `rate`. Times are in nanoseconds since 1970.
+/// A skewed wall clock, which reads `target` at the real time `base` and runs at `rate` from then
+/// on. Times are in nanoseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Skew {
     base: i64,
     target: i64,
-    /// The rate with 32 binary places: [`Skew::TRUE_RATE`] is the right one.
+    /// Fixed-point rate with 32 fractional bits. [`Skew::NORMAL_RATE`] is 1.0.
     rate: i64,
 }
 
 impl Skew {
-    const TRUE_RATE: i64 = 1 << 32;
+    const NORMAL_RATE: i64 = 1 << 32;
 
-    /// What the clock shows at a true time.
-    fn shown(self, now: i64) -> Option<i64> {
-        let passed = i128::from(now.checked_sub(self.base)?) * i128::from(self.rate);
-        self.target.checked_add(i64::try_from(passed >> 32).ok()?)
+    /// Returns the clock's reading at the real time `now`, or `None` on overflow.
+    fn reading_at(self, now: i64) -> Option<i64> {
+        let elapsed = i128::from(now.checked_sub(self.base)?) * i128::from(self.rate);
+        self.target.checked_add(i64::try_from(elapsed >> 32).ok()?)
     }
 
-    fn true_from(now: i64) -> Self {
-        Skew { base: now, target: now, rate: Self::TRUE_RATE }
+    fn identity(now: i64) -> Self {
+        Skew { base: now, target: now, rate: Self::NORMAL_RATE }
     }
 }
 
-/// The wall clock of a process. Changes stay when this is dropped, until [`ForeignClock::reset`] or
-/// the end of the process.
+/// The wall clock of another process. Changes outlive this value: they last until
+/// [`ForeignClock::reset`] is called or the process exits.
 #[derive(Debug)]
 pub struct ForeignClock {
     pid: u32,
-    /// A handle instead of an id, because ids are used again.
+    /// A `/proc` handle, which stays tied to this process even if its id is reused.
     process: Process,
     image: Image,
     is_paused: bool,
 }
 
-/// The latest time that a clock can be set to: 2200.
+/// The latest time that a clock can be set to: the year 2200.
 const LATEST_NS: i64 = 7_258_118_400_000_000_000;
 
-/// How long threads that were interrupted in our instructions may take to leave them.
-const LEAVE: Duration = Duration::from_millis(10);
+/// Time given to threads that were interrupted inside the stub to leave it.
+const STUB_EXIT_DELAY: Duration = Duration::from_millis(10);
 
 impl ForeignClock {
-    /// Opens the clock of a process. Nothing is changed yet.
+    /// Opens the clock of process `pid` without changing it.
     ///
     /// # Errors
-    /// When there is no such process, when it is of another kind than this one (such as 32 bits),
-    /// or when its vDSO has no room or was rewritten by another program.
+    /// Fails if the process does not exist or has a different ABI (32-bit, for example), or if its
+    /// vDSO has no free space or was patched by another tool.
     pub fn of(pid: u32) -> Result<Self, ClockError> {
         let number = i32::try_from(pid).map_err(|_| ClockError::Gone { pid })?;
-        let process = Process::new(number).map_err(|error| failed(pid, error))?;
-        let image = Image::own().map_err(|error| error.of(pid))?;
+        let process = Process::new(number).map_err(|error| proc_error(pid, error))?;
+        let image = Image::own().map_err(|error| error.with_pid(pid))?;
         let clock = ForeignClock { pid, process, image, is_paused: false };
-        clock.place()?;
+        clock.locate_vdso()?;
         Ok(clock)
     }
 
-    /// Declares whether the process is paused, and must stay so. A traced process has the state `t` both while it
-    /// is paused and while its tracer handles a call, so its state does not show that.
+    /// Records whether the process is paused and must not be resumed. `/proc` cannot show this for
+    /// a traced process, whose state is `t` both while paused and while its tracer handles a system
+    /// call.
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
     }
 
-    /// The id of the process.
+    /// Returns the process id.
     pub fn pid(&self) -> u32 {
         self.pid
     }
 
-    /// Moves the clock by this many nanoseconds, back if they are negative. Then it runs on as
-    /// before.
+    /// Moves the clock by `by_ns` nanoseconds (backwards if negative). Its rate is unchanged.
     ///
     /// # Errors
-    /// When the process has ended, cannot be written to or does not stop for it, or when the clock
-    /// would leave the years 1970 to 2200.
+    /// Fails if the process has exited, cannot be stopped or cannot be written to, or if the new
+    /// time is outside the years 1970 to 2200.
     pub fn jump(&mut self, by_ns: i64) -> Result<(), ClockError> {
         self.change(|skew, _| Some(Skew { target: skew.target.checked_add(by_ns)?, ..skew }))
     }
 
-    /// Lets the clock run at this rate from what it shows now.
+    /// Makes the clock run at `rate`, starting from its current reading.
     ///
     /// # Errors
-    /// As [`ForeignClock::jump`].
+    /// See [`ForeignClock::jump`].
     pub fn drift(&mut self, rate: Percent) -> Result<(), ClockError> {
-        let rate = i64::from(rate.get()) * Skew::TRUE_RATE / i64::from(Percent::WHOLE.get());
-        self.change(|skew, now| Some(Skew { base: now, target: skew.shown(now)?, rate }))
+        let rate = i64::from(rate.get()) * Skew::NORMAL_RATE / i64::from(Percent::WHOLE.get());
+        self.change(|skew, now| Some(Skew { base: now, target: skew.reading_at(now)?, rate }))
     }
 
-    /// Moves the clock by this many nanoseconds and back again, once in every `period`, for this
-    /// long. In the end the clock is where it was. If the future is dropped before, the clock may
-    /// stay wrong.
+    /// Moves the clock by `by_ns` nanoseconds and back repeatedly for the duration `lasting`,
+    /// sleeping for `period` after each jump. The jumps cancel out, unless the future is dropped
+    /// before it completes.
     ///
     /// # Errors
-    /// As [`ForeignClock::jump`].
+    /// See [`ForeignClock::jump`].
     pub async fn strobe(
         &mut self,
         by_ns: i64,
@@ -195,74 +194,73 @@ impl ForeignClock {
         Ok(())
     }
 
-    /// Corrects the clock: every byte of the vDSO is then as the kernel made it.
+    /// Resets the clock by restoring the original vDSO byte for byte.
     ///
     /// # Errors
-    /// As [`ForeignClock::jump`].
+    /// See [`ForeignClock::jump`].
     pub fn reset(&mut self) -> Result<(), ClockError> {
-        let place = self.place()?;
-        if place.skew.is_none() {
+        let vdso = self.locate_vdso()?;
+        if vdso.skew.is_none() {
             return Ok(());
         }
-        // First the functions are restored, so that no thread enters our instructions any more.
-        // Threads that were interrupted in them leave them meanwhile. Then our instructions are
-        // removed.
-        let standstill = self.stop(&place)?;
-        self.wrote(place.restore_entries(&self.image))?;
-        drop(standstill);
-        std::thread::sleep(LEAVE);
-        let _standstill = self.stop(&place)?;
-        self.wrote(place.restore_room(&self.image))
+        // Restore the entry points first, so that no more threads enter the stub. Erase the stub
+        // only after the threads inside it have had time to leave.
+        let guard = self.stop(&vdso)?;
+        self.check_write(vdso.restore_entries(&self.image))?;
+        drop(guard);
+        std::thread::sleep(STUB_EXIT_DELAY);
+        let _guard = self.stop(&vdso)?;
+        self.check_write(vdso.erase_stub(&self.image))
     }
 
-    /// How many nanoseconds the clock is ahead of the true time; negative if it is behind.
+    /// Returns the clock's offset from real time in nanoseconds, negative if it is behind.
     ///
     /// # Errors
-    /// When the process has ended or its memory cannot be read.
+    /// Fails if the process has exited or its memory cannot be read.
     pub fn ahead_ns(&self) -> Result<i64, ClockError> {
-        let Some(skew) = self.place()?.skew else { return Ok(0) };
+        let Some(skew) = self.locate_vdso()?.skew else { return Ok(0) };
         let now = now_ns();
-        skew.shown(now).map(|shown| shown - now).ok_or(ClockError::Range { pid: self.pid })
+        skew.reading_at(now).map(|reading| reading - now).ok_or(ClockError::Range { pid: self.pid })
     }
 
     fn change(&self, change: impl Fn(Skew, i64) -> Option<Skew>) -> Result<(), ClockError> {
-        let place = self.place()?;
-        let _standstill = self.stop(&place)?;
+        let vdso = self.locate_vdso()?;
+        let _guard = self.stop(&vdso)?;
         let now = now_ns();
-        let skew = change(place.skew.unwrap_or(Skew::true_from(now)), now);
-        let fits = |skew: &Skew| skew.shown(now).is_some_and(|at| (0..=LATEST_NS).contains(&at));
-        let skew = skew.filter(fits).ok_or(ClockError::Range { pid: self.pid })?;
-        self.wrote(place.lead_to(&self.image, skew))
+        let skew = change(vdso.skew.unwrap_or(Skew::identity(now)), now);
+        let is_in_range =
+            |skew: &Skew| skew.reading_at(now).is_some_and(|at| (0..=LATEST_NS).contains(&at));
+        let skew = skew.filter(is_in_range).ok_or(ClockError::Range { pid: self.pid })?;
+        self.check_write(vdso.install(&self.image, skew))
     }
 
-    /// Finds the vDSO and what was changed in it. Read anew every time, because it moves when the
-    /// process executes another program.
-    fn place(&self) -> Result<Place, ClockError> {
-        Place::find(&self.process, &self.image).map_err(|error| error.of(self.pid))
+    /// Locates the vDSO and reads its current patch. The result is not cached, because `exec` moves
+    /// the vDSO.
+    fn locate_vdso(&self) -> Result<MappedVdso, ClockError> {
+        MappedVdso::find(&self.process, &self.image).map_err(|error| error.with_pid(self.pid))
     }
 
-    /// Until this is dropped, no thread of the process runs, and none has stopped where it would
-    /// notice the change.
-    fn stop(&self, place: &Place) -> Result<Standstill, ClockError> {
-        Standstill::of(self.pid, &self.process, self.is_paused, &place.sensitive(&self.image))
+    /// Stops all threads outside the code to be patched, until the returned guard is dropped.
+    fn stop(&self, vdso: &MappedVdso) -> Result<StopGuard, ClockError> {
+        StopGuard::new(self.pid, &self.process, self.is_paused, &vdso.sensitive(&self.image))
     }
 
-    fn wrote(&self, written: io::Result<()>) -> Result<(), ClockError> {
-        written.map_err(|error| denied(self.pid, error))
+    fn check_write(&self, written: io::Result<()>) -> Result<(), ClockError> {
+        written.map_err(|error| io_error(self.pid, error))
     }
 }
 
-/// The true time.
+/// Returns the real time in nanoseconds since the Unix epoch.
 fn now_ns() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
 }
 
-fn denied(pid: u32, source: io::Error) -> ClockError {
+fn io_error(pid: u32, source: io::Error) -> ClockError {
     use io::ErrorKind::{NotFound, PermissionDenied};
     match (source.kind(), source.raw_os_error()) {
         (NotFound, _) | (_, Some(ESRCH)) => ClockError::Gone { pid },
-        // Some kernels let only debuggers write to pages that the process itself cannot write to.
+        // Some kernels allow only an attached debugger to write to read-only pages.
         (PermissionDenied, _) | (_, Some(EIO)) => ClockError::Denied { pid, source },
         _ => ClockError::Io { pid, source },
     }
@@ -271,11 +269,11 @@ fn denied(pid: u32, source: io::Error) -> ClockError {
 const ESRCH: i32 = rustix::io::Errno::SRCH.raw_os_error();
 const EIO: i32 = rustix::io::Errno::IO.raw_os_error();
 
-fn failed(pid: u32, error: ProcError) -> ClockError {
+fn proc_error(pid: u32, error: ProcError) -> ClockError {
     match error {
         ProcError::NotFound(_) => ClockError::Gone { pid },
-        ProcError::PermissionDenied(_) => denied(pid, io::ErrorKind::PermissionDenied.into()),
-        ProcError::Io(error, _) => denied(pid, error),
+        ProcError::PermissionDenied(_) => io_error(pid, io::ErrorKind::PermissionDenied.into()),
+        ProcError::Io(error, _) => io_error(pid, error),
         other => ClockError::Io { pid, source: io::Error::other(other) },
     }
 }
@@ -285,16 +283,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_skewed_clock_shows_what_the_words_of_its_skew_say() {
+    fn skew_applies_offset_and_rate() {
         let second = 1_000_000_000;
-        let skew = Skew { base: 100 * second, target: 500 * second, rate: Skew::TRUE_RATE / 4 };
-        assert_eq!(skew.shown(100 * second), Some(500 * second));
-        assert_eq!(skew.shown(108 * second), Some(502 * second));
-        // Times before the base occur, too: a thread may have read the time before the clock was
-        // set.
-        assert_eq!(skew.shown(96 * second), Some(499 * second));
-        assert_eq!(skew.shown(i64::MIN), None);
-        let truth = Skew::true_from(7);
-        assert_eq!(truth.shown(i64::MAX), Some(i64::MAX));
+        let skew = Skew { base: 100 * second, target: 500 * second, rate: Skew::NORMAL_RATE / 4 };
+        assert_eq!(skew.reading_at(100 * second), Some(500 * second));
+        assert_eq!(skew.reading_at(108 * second), Some(502 * second));
+        // The time can precede `base`: a thread may have read it before the skew was set.
+        assert_eq!(skew.reading_at(96 * second), Some(499 * second));
+        assert_eq!(skew.reading_at(i64::MIN), None);
+        let unskewed = Skew::identity(7);
+        assert_eq!(unskewed.reading_at(i64::MAX), Some(i64::MAX));
     }
 }

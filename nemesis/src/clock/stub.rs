@@ -1,12 +1,12 @@
-//! The machine code that changes a clock, for x86-64: a few instructions and three words of data.
+//! The x86-64 machine code that implements a skewed clock, with three 64-bit words of data.
 //!
-//! It reads the time by a system call, which takes about 100 ns more than the vDSO's own code. So
-//! that code need be neither understood nor moved. Then it turns the true time into `target +
-//! ((true - base) * rate >> 32)`, in nanoseconds, with products of 128 bits.
+//! The stub reads the real time with a system call. That is about 100 ns slower than the vDSO's own
+//! code, but avoids having to decode or relocate that code. It then returns `target + ((now - base)
+//! * rate >> 32)` in nanoseconds, using a 128-bit product.
 
 use super::Skew;
 
-/// The offset of each word and function in [`CODE`].
+/// Offsets of the data words and functions in [`CODE`].
 const BASE: usize = 0x00;
 const TARGET: usize = 0x08;
 const RATE: usize = 0x10;
@@ -14,14 +14,14 @@ const CLOCK_GETTIME: usize = 0x18;
 const GETTIMEOFDAY: usize = 0x36;
 const TIME: usize = 0x53;
 
-/// The functions of the vDSO that are redirected here, and the offsets of their replacements.
+/// The vDSO functions that are redirected to the stub, with the offsets of their replacements.
 pub(super) const FUNCTIONS: [(&str, usize); 3] = [
     ("__vdso_clock_gettime", CLOCK_GETTIME),
     ("__vdso_gettimeofday", GETTIMEOFDAY),
     ("__vdso_time", TIME),
 ];
 
-/// The code works at any address that is a multiple of 8: it finds its data relative to itself.
+/// The stub. It is position-independent and works at any 8-byte-aligned address.
 #[rustfmt::skip]
 const CODE: [u8; 0xca] = [
     // base, target, rate: .quad 0
@@ -30,7 +30,7 @@ const CODE: [u8; 0xca] = [
     0xb8, 0xe4, 0x00, 0x00, 0x00,                   // 18  mov  eax, 228        clock_gettime
     0x0f, 0x05,                                     // 1d  syscall
     0x48, 0x85, 0xc0,                               // 1f  test rax, rax
-    0x75, 0x11,                                     // 22  jnz  35              it failed
+    0x75, 0x11,                                     // 22  jnz  35              on error
     0x85, 0xff,                                     // 24  test edi, edi        CLOCK_REALTIME
     0x74, 0x05,                                     // 26  jz   2d
     0x83, 0xff, 0x05,                               // 28  cmp  edi, 5          CLOCK_REALTIME_COARSE
@@ -49,7 +49,7 @@ const CODE: [u8; 0xca] = [
     0x41, 0xb8, 0xe8, 0x03, 0x00, 0x00,             // 4a  mov  r8d, 1000       microseconds
     0xeb, 0x30,                                     // 50  jmp  82
     0xc3,                                           // 52  ret
-    // time(rdi = where to, or null): the true seconds would not do, for rates
+    // time(rdi = result or null): reads nanoseconds, as whole seconds are too coarse to scale
     0x49, 0x89, 0xf9,                               // 53  mov  r9, rdi
     0x48, 0x83, 0xec, 0x18,                         // 56  sub  rsp, 24
     0x31, 0xff,                                     // 5a  xor  edi, edi        CLOCK_REALTIME
@@ -64,7 +64,7 @@ const CODE: [u8; 0xca] = [
     0x74, 0x03,                                     // 7c  jz   81
     0x49, 0x89, 0x01,                               // 7e  mov  [r9], rax
     0xc3,                                           // 81  ret
-    // skew(rsi = seconds and fraction, r8 = nanoseconds in a unit of the fraction):
+    // skew(rsi = seconds and fraction, r8 = nanoseconds per unit of the fraction):
     0x48, 0x69, 0x06, 0x00, 0xca, 0x9a, 0x3b,       // 82  imul rax, [rsi], 1000000000
     0x48, 0x8b, 0x4e, 0x08,                         // 89  mov  rcx, [rsi+8]
     0x49, 0x0f, 0xaf, 0xc8,                         // 8d  imul rcx, r8
@@ -85,13 +85,13 @@ const CODE: [u8; 0xca] = [
     0xc3,                                           // c9  ret
 ];
 
-/// The length in bytes.
+/// Size of the stub in bytes.
 pub(super) const SIZE: usize = CODE.len();
 
-/// The bytes of a jump.
-pub(super) const JUMP: usize = 5;
+/// Size of a `jmp rel32` instruction in bytes.
+pub(super) const JUMP_SIZE: usize = 5;
 
-/// The code with these words as data.
+/// Returns the stub with `skew` stored in its data words.
 pub(super) fn code(skew: Skew) -> [u8; SIZE] {
     let mut code = CODE;
     for (at, word) in [(BASE, skew.base), (TARGET, skew.target), (RATE, skew.rate)] {
@@ -100,17 +100,17 @@ pub(super) fn code(skew: Skew) -> [u8; SIZE] {
     code
 }
 
-/// The words in the code, if the code is ours.
+/// Reads the skew stored in `code`, or returns `None` if `code` is not the stub.
 pub(super) fn skew(code: &[u8]) -> Option<Skew> {
-    let ours = code.get(CLOCK_GETTIME..SIZE)? == &CODE[CLOCK_GETTIME..];
+    let is_stub = code.get(CLOCK_GETTIME..SIZE)? == &CODE[CLOCK_GETTIME..];
     let word = |at: usize| Some(i64::from_le_bytes(code.get(at..at + 8)?.try_into().ok()?));
     let skew = Skew { base: word(BASE)?, target: word(TARGET)?, rate: word(RATE)? };
-    ours.then_some(skew)
+    is_stub.then_some(skew)
 }
 
-/// The instruction `jmp to` at the address `from`. `None` if that is too far.
-pub(super) fn jump(from: usize, to: usize) -> Option<[u8; JUMP]> {
-    let after = i64::try_from(from + JUMP).ok()?;
+/// Encodes `jmp to` for the address `from`. Returns `None` if the distance exceeds 32 bits.
+pub(super) fn jump(from: usize, to: usize) -> Option<[u8; JUMP_SIZE]> {
+    let after = i64::try_from(from + JUMP_SIZE).ok()?;
     let distance = i32::try_from(i64::try_from(to).ok()? - after).ok()?;
     let [a, b, c, d] = distance.to_le_bytes();
     Some([0xe9, a, b, c, d])
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_read_as_they_were_written_from_nothing_but_our_code() {
+    fn skew_round_trips_and_other_code_is_rejected() {
         let known = Skew { base: 1, target: -2, rate: 3 << 32 };
         let mut code = code(known);
         assert_eq!(skew(&code), Some(known));
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_counts_from_its_own_end() {
+    fn jump_is_relative_to_the_next_instruction() {
         assert_eq!(jump(0x100, 0x200), Some([0xe9, 0xfb, 0, 0, 0]));
         assert_eq!(jump(0x200, 0x100), Some([0xe9, 0xfb, 0xfe, 0xff, 0xff]));
         assert_eq!(jump(0, 1 << 40), None);

@@ -1,9 +1,8 @@
-//! The vDSO: what the kernel mapped into this process, where it is in another one, and how it is
-//! rewritten.
+//! Parses this process's vDSO, and locates and patches the vDSO of another process.
 //!
-//! The kernel gives the same image to every process of the same kind. So the original of another
-//! process's image is our own. It is used to restore bytes, and to refuse images with changes that
-//! we did not make.
+//! The kernel maps the same image into every process with the same ABI, so our own vDSO serves as
+//! the unpatched original. It is used to restore patched bytes, and to reject images that another
+//! tool has modified.
 
 use std::fs::File;
 use std::io;
@@ -18,117 +17,122 @@ use procfs::ProcError;
 use procfs::process::{MMapPath, Process};
 use rustix::fs::OFlags;
 
-use super::{ClockError, Skew, denied, failed, stub};
+use super::{ClockError, Skew, io_error, proc_error, stub};
 
-/// What is wrong with a vDSO. [`LinkFault::of`] adds the process.
+/// An error from parsing or accessing a vDSO. [`VdsoError::with_pid`] converts it to a
+/// [`ClockError`].
 #[derive(Debug)]
-pub(super) enum LinkFault {
+pub(super) enum VdsoError {
     Proc(ProcError),
     Io(io::Error),
-    Why(String),
-    Processor(u16),
+    Invalid(String),
+    UnsupportedMachine(u16),
 }
 
-impl LinkFault {
-    pub(super) fn of(self, pid: u32) -> ClockError {
+impl VdsoError {
+    pub(super) fn with_pid(self, pid: u32) -> ClockError {
         match self {
-            LinkFault::Proc(error) => failed(pid, error),
-            LinkFault::Io(error) => denied(pid, error),
-            LinkFault::Why(why) => ClockError::Vdso { pid, why },
-            LinkFault::Processor(machine) => ClockError::Processor { machine },
+            VdsoError::Proc(error) => proc_error(pid, error),
+            VdsoError::Io(error) => io_error(pid, error),
+            VdsoError::Invalid(why) => ClockError::Vdso { pid, why },
+            VdsoError::UnsupportedMachine(machine) => ClockError::Processor { machine },
         }
     }
 }
 
-impl From<object::Error> for LinkFault {
+impl From<object::Error> for VdsoError {
     fn from(error: object::Error) -> Self {
-        LinkFault::Why(format!("this system's vDSO cannot be read: {error}"))
+        VdsoError::Invalid(format!("this system's vDSO cannot be read: {error}"))
     }
 }
 
-/// The vDSO as the kernel made it, and the places in it that matter.
+/// The unpatched vDSO, with the offsets at which it is patched.
 #[derive(Debug)]
 pub(super) struct Image {
     bytes: Vec<u8>,
-    /// The first instruction of each of [`stub::FUNCTIONS`].
+    /// Offset of the first instruction of each of [`stub::FUNCTIONS`].
     entries: [usize; 3],
-    /// The place for our code: after the end of the file's contents, where all bytes are zero.
-    room: usize,
+    /// Offset of the stub, in the zero padding after the ELF contents.
+    stub_offset: usize,
 }
 
 impl Image {
-    /// The image of this process, which is never rewritten.
-    pub(super) fn own() -> Result<Self, LinkFault> {
-        let process = Process::myself().map_err(LinkFault::Proc)?;
+    /// Reads the vDSO of the current process, which is never patched.
+    pub(super) fn own() -> Result<Self, VdsoError> {
+        let process = Process::myself().map_err(VdsoError::Proc)?;
         let range = find(&process)?;
-        let memory = process.mem().map_err(LinkFault::Proc)?;
-        Self::parse(read(&memory, &range).map_err(LinkFault::Io)?)
+        let memory = process.mem().map_err(VdsoError::Proc)?;
+        Self::parse(read(&memory, &range).map_err(VdsoError::Io)?)
     }
 
-    fn parse(bytes: Vec<u8>) -> Result<Self, LinkFault> {
+    fn parse(bytes: Vec<u8>) -> Result<Self, VdsoError> {
         let file = ElfFile64::<Endianness>::parse(&bytes[..])?;
         let machine = file.elf_header().e_machine(file.endian());
         if machine != elf::EM_X86_64 {
-            return Err(LinkFault::Processor(machine.0));
+            return Err(VdsoError::UnsupportedMachine(machine.0));
         }
         let mut entries = [0; 3];
         for (entry, (name, _)) in entries.iter_mut().zip(stub::FUNCTIONS) {
             let symbol = file.dynamic_symbols().find(|symbol| symbol.name() == Ok(name));
-            let symbol = symbol.filter(|symbol| symbol.size() >= ROOM_OF_AN_ENTRY);
-            let missing = || LinkFault::Why(format!("this system's vDSO has no {name}"));
+            let symbol = symbol.filter(|symbol| symbol.size() >= MIN_FUNCTION_SIZE);
+            let missing = || VdsoError::Invalid(format!("this system's vDSO has no {name}"));
             let at = symbol.and_then(|symbol| usize::try_from(symbol.address()).ok());
             *entry = after_landing_pad(&bytes, at.ok_or_else(missing)?);
         }
-        let room = end(&file)?.next_multiple_of(8);
-        let is_free = |room: &[u8]| room.len() >= stub::SIZE && room.iter().all(|byte| *byte == 0);
-        if !bytes.get(room..).is_some_and(is_free) {
-            return Err(LinkFault::Why("this system's vDSO has no room in its last page".into()));
+        let stub_offset = contents_end(&file)?.next_multiple_of(8);
+        let is_free = |tail: &[u8]| tail.len() >= stub::SIZE && tail.iter().all(|byte| *byte == 0);
+        if !bytes.get(stub_offset..).is_some_and(is_free) {
+            return Err(VdsoError::Invalid(
+                "this system's vDSO has no free space in its last page".into(),
+            ));
         }
-        Ok(Image { bytes, entries, room })
+        Ok(Image { bytes, entries, stub_offset })
     }
 
-    /// The image with a changed clock.
-    fn with(&self, skew: Skew) -> Vec<u8> {
+    /// Returns a copy of the image, patched to apply `skew`.
+    fn patched(&self, skew: Skew) -> Vec<u8> {
         let mut bytes = self.bytes.clone();
-        bytes[self.room()].copy_from_slice(&stub::code(skew));
+        bytes[self.stub_range()].copy_from_slice(&stub::code(skew));
         for (entry, (_, function)) in self.entries.into_iter().zip(stub::FUNCTIONS) {
-            let jump = stub::jump(entry, self.room + function).expect("a vDSO is no 2 GB long");
-            bytes[entry..entry + stub::JUMP].copy_from_slice(&jump);
+            let jump = stub::jump(entry, self.stub_offset + function)
+                .expect("a vDSO is smaller than 2 GB");
+            bytes[entry..entry + stub::JUMP_SIZE].copy_from_slice(&jump);
         }
         bytes
     }
 
-    /// Whether the image has no changes but, perhaps, ours.
-    fn made(&self, mut bytes: Vec<u8>, has_our_code: bool) -> bool {
-        if has_our_code {
-            for range in self.entries().chain([self.room()]) {
+    /// Returns `true` if `bytes` equals the image, ignoring the patched ranges if `has_stub`.
+    fn matches(&self, mut bytes: Vec<u8>, has_stub: bool) -> bool {
+        if has_stub {
+            for range in self.entries().chain([self.stub_range()]) {
                 bytes[range.clone()].copy_from_slice(&self.bytes[range]);
             }
         }
         bytes == self.bytes
     }
 
-    fn room(&self) -> Range<usize> {
-        self.room..self.room + stub::SIZE
+    fn stub_range(&self) -> Range<usize> {
+        self.stub_offset..self.stub_offset + stub::SIZE
     }
 
     fn entries(&self) -> impl Iterator<Item = Range<usize>> {
-        self.entries.into_iter().map(|entry| entry..entry + stub::JUMP)
+        self.entries.into_iter().map(|entry| entry..entry + stub::JUMP_SIZE)
     }
 }
 
-/// A jump, after the instruction that marks a target of indirect jumps.
-const ROOM_OF_AN_ENTRY: u64 = (stub::JUMP + ENDBR64.len()) as u64;
+/// Minimum size of a function that can be patched: an `endbr64` and a jump.
+const MIN_FUNCTION_SIZE: u64 = (stub::JUMP_SIZE + ENDBR64.len()) as u64;
 
-/// The mark at the beginning of functions, on processors that check indirect jumps. It must stay.
+/// The `endbr64` instruction, which must stay at the start of a function on CPUs that check
+/// indirect branches.
 const ENDBR64: [u8; 4] = [0xf3, 0x0f, 0x1e, 0xfa];
 
 fn after_landing_pad(bytes: &[u8], at: usize) -> usize {
     if bytes.get(at..).is_some_and(|code| code.starts_with(&ENDBR64)) { at + 4 } else { at }
 }
 
-/// The end of everything that the file's headers refer to.
-fn end(file: &ElfFile64<'_, Endianness>) -> Result<usize, LinkFault> {
+/// Returns the offset just past the last byte that the ELF headers refer to.
+fn contents_end(file: &ElfFile64<'_, Endianness>) -> Result<usize, VdsoError> {
     let (header, endian) = (file.elf_header(), file.endian());
     let table = |offset: u64, size: u16, count: usize| offset + u64::from(size) * count as u64;
     let sections = header.section_headers(endian, file.data())?;
@@ -143,22 +147,22 @@ fn end(file: &ElfFile64<'_, Endianness>) -> Result<usize, LinkFault> {
         let (offset, size) = segment.file_range();
         end = end.max(offset + size).max(segment.address() + segment.size());
     }
-    usize::try_from(end).map_err(|_| LinkFault::Why("this system's vDSO is too long".into()))
+    usize::try_from(end).map_err(|_| VdsoError::Invalid("this system's vDSO is too long".into()))
 }
 
-/// How long a process may be without a vDSO while it begins to execute a program.
-const BEGINNING: Duration = Duration::from_secs(2);
+/// Timeout for the vDSO to appear. A process has none for a moment during `exec`.
+const EXEC_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Finds the vDSO of a process.
-fn find(process: &Process) -> Result<Range<u64>, LinkFault> {
+/// Returns the address range of the vDSO of `process`.
+fn find(process: &Process) -> Result<Range<u64>, VdsoError> {
     let began = Instant::now();
     loop {
-        let maps = process.maps().map_err(LinkFault::Proc)?;
+        let maps = process.maps().map_err(VdsoError::Proc)?;
         if let Some(map) = maps.into_iter().find(|map| map.pathname == MMapPath::Vdso) {
             return Ok(map.address.0..map.address.1);
         }
-        if began.elapsed() > BEGINNING {
-            return Err(LinkFault::Why("it has no vDSO".into()));
+        if began.elapsed() > EXEC_TIMEOUT {
+            return Err(VdsoError::Invalid("it has no vDSO".into()));
         }
         thread::sleep(Duration::from_millis(1));
     }
@@ -171,51 +175,52 @@ fn read(memory: &File, range: &Range<u64>) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The vDSO of an external process, as it is now.
+/// The vDSO as currently mapped in an external process.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct MappedVdso {
     memory: File,
     start: u64,
-    /// The changes made by us, or by a harness that changed the parent process.
+    /// The skew currently installed, which the process may have inherited from its parent.
     pub(super) skew: Option<Skew>,
 }
 
-impl Place {
-    pub(super) fn find(process: &Process, image: &Image) -> Result<Self, LinkFault> {
+impl MappedVdso {
+    pub(super) fn find(process: &Process, image: &Image) -> Result<Self, VdsoError> {
         let range = find(process)?;
         let memory = process.open_relative_flags("mem", OFlags::RDWR | OFlags::CLOEXEC);
-        let memory = memory.map_err(LinkFault::Proc)?;
-        let bytes = read(&memory, &range).map_err(LinkFault::Io)?;
-        let skew = bytes.get(image.room()).and_then(stub::skew);
-        if !image.made(bytes, skew.is_some()) {
-            let why = "its vDSO is not the one of this process: it has 32 bits, or another program rewrote it";
-            return Err(LinkFault::Why(why.into()));
+        let memory = memory.map_err(VdsoError::Proc)?;
+        let bytes = read(&memory, &range).map_err(VdsoError::Io)?;
+        let skew = bytes.get(image.stub_range()).and_then(stub::skew);
+        if !image.matches(bytes, skew.is_some()) {
+            let why = "unexpected vDSO: the process is 32-bit, or another tool has patched it";
+            return Err(VdsoError::Invalid(why.into()));
         }
-        Ok(Place { memory, start: range.start, skew })
+        Ok(MappedVdso { memory, start: range.start, skew })
     }
 
-    /// The addresses that no thread may be at during a change: those within the first instructions
-    /// of a function, but for the very first, and those in our code.
+    /// Returns the addresses where no thread may be stopped during patching: the stub, and the
+    /// bytes that each jump overwrites except the first.
     pub(super) fn sensitive(&self, image: &Image) -> Vec<Range<u64>> {
-        let ranges = image.entries().map(|entry| entry.start + 1..entry.end).chain([image.room()]);
+        let ranges =
+            image.entries().map(|entry| entry.start + 1..entry.end).chain([image.stub_range()]);
         ranges.map(|range| self.address(range.start)..self.address(range.end)).collect()
     }
 
-    /// Redirects the functions to our code, with these words as data.
-    pub(super) fn lead_to(&self, image: &Image, skew: Skew) -> io::Result<()> {
-        let bytes = image.with(skew);
-        self.write(&bytes, image.room())?;
+    /// Writes the stub with `skew` and redirects the clock functions to it.
+    pub(super) fn install(&self, image: &Image, skew: Skew) -> io::Result<()> {
+        let bytes = image.patched(skew);
+        self.write(&bytes, image.stub_range())?;
         image.entries().try_for_each(|entry| self.write(&bytes, entry))
     }
 
-    /// Restores the beginning of the functions.
+    /// Restores the first bytes of the redirected functions.
     pub(super) fn restore_entries(&self, image: &Image) -> io::Result<()> {
         image.entries().try_for_each(|entry| self.write(&image.bytes, entry))
     }
 
-    /// Removes our code.
-    pub(super) fn restore_room(&self, image: &Image) -> io::Result<()> {
-        self.write(&image.bytes, image.room())
+    /// Erases the stub.
+    pub(super) fn erase_stub(&self, image: &Image) -> io::Result<()> {
+        self.write(&image.bytes, image.stub_range())
     }
 
     fn write(&self, bytes: &[u8], range: Range<usize>) -> io::Result<()> {
@@ -232,25 +237,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_systems_vdso_has_what_is_needed() {
-        let image = Image::own().expect("it is rewritten on this processor");
-        let skew = Skew::true_from(17);
-        let rewritten = image.with(skew);
-        assert_eq!(rewritten.get(image.room()).and_then(stub::skew), Some(skew));
+    fn this_systems_vdso_can_be_patched() {
+        let image = Image::own().expect("the vDSO can be patched on x86-64");
+        let skew = Skew::identity(17);
+        let rewritten = image.patched(skew);
+        assert_eq!(rewritten.get(image.stub_range()).and_then(stub::skew), Some(skew));
         let changed = rewritten.iter().zip(&image.bytes).filter(|(a, b)| a != b).count();
         assert!((stub::SIZE / 2..=stub::SIZE + 15).contains(&changed), "{changed}");
-        assert!(image.made(rewritten.clone(), true) && !image.made(rewritten, false));
+        assert!(image.matches(rewritten.clone(), true) && !image.matches(rewritten, false));
     }
 
     #[test]
-    fn an_image_of_another_kind_or_without_room_is_refused() {
-        let Image { bytes, .. } = Image::own().expect("it has what is needed");
+    fn unsupported_or_full_images_are_rejected() {
+        let Image { bytes, .. } = Image::own().expect("the vDSO can be patched on x86-64");
         let mut full = bytes.clone();
         full.iter_mut().rev().take(16).for_each(|byte| *byte = 1);
-        assert!(matches!(Image::parse(full), Err(LinkFault::Why(why)) if why.contains("no room")));
+        assert!(
+            matches!(Image::parse(full), Err(VdsoError::Invalid(why)) if why.contains("no free space"))
+        );
         let mut other = bytes;
         other[18..20].copy_from_slice(&elf::EM_AARCH64.0.to_le_bytes());
-        assert!(matches!(Image::parse(other), Err(LinkFault::Processor(183))));
-        assert!(matches!(Image::parse(vec![0; 4096]), Err(LinkFault::Why(_))));
+        assert!(matches!(Image::parse(other), Err(VdsoError::UnsupportedMachine(183))));
+        assert!(matches!(Image::parse(vec![0; 4096]), Err(VdsoError::Invalid(_))));
     }
 }

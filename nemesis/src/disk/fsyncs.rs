@@ -1,4 +1,4 @@
-//! Faults of `fsync` in a running process: it is late, fails or does nothing.
+//! Injects `fsync` faults into a running process: delays, failures and silent no-ops.
 
 use std::fs;
 use std::os::unix::process::CommandExt;
@@ -11,105 +11,104 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::{DiskError, tool};
 use crate::journal::{CleanupJournal, Holding, Identity, JournalEntry};
 
-/// How long attaching to a process or detaching from it may take.
-const LIMIT: Duration = Duration::from_secs(20);
+/// Timeout for attaching to or detaching from a process.
+const TIMEOUT: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(10);
 
 /// A fault of `fsync` and `fdatasync`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FsyncFault {
-    /// They take this much longer.
+    /// Each call is delayed by this duration.
     Late(Duration),
-    /// They fail with EIO.
+    /// Each call fails with EIO.
     Failing,
-    /// They do nothing and report success.
+    /// Each call reports success without syncing.
     Lying,
 }
 
 impl FsyncFault {
-    /// The fault as an argument of `strace`.
-    fn injection(self) -> String {
-        let what = match self {
+    /// Returns the `strace` argument that injects this fault.
+    fn strace_argument(self) -> String {
+        let effect = match self {
             FsyncFault::Late(by) => format!("delay_enter={}", by.as_micros()),
             FsyncFault::Failing => "error=EIO".into(),
             FsyncFault::Lying => "retval=0".into(),
         };
-        format!("inject=fsync,fdatasync:{what}")
+        format!("inject=fsync,fdatasync:{effect}")
     }
 }
 
-/// A running process with a fault of `fsync`. Dropping this ends the fault.
+/// An active `fsync` fault in a running process. Dropping it heals the fault.
 #[derive(Debug)]
 pub struct Fsyncs {
     pid: u32,
     tracer: Child,
-    /// Dropped after the tracer has ended.
+    /// Journal entry of the tracer, dropped after the tracer has exited.
     entry: Option<JournalEntry>,
 }
 
 impl Fsyncs {
-    /// Begins a fault in a process with all its threads and children. Other ways to sync
-    /// (`sync_file_range`, `msync`, files opened with `O_SYNC`) are not affected.
+    /// Injects a fault into process `pid`, including all its threads and children. Other ways to
+    /// sync (`sync_file_range`, `msync`, `O_SYNC`) are unaffected.
     ///
     /// # Errors
-    /// When `strace` is not installed, or when the process must not be traced or already is.
-    pub fn seize(
-        pid: u32,
-        mishap: FsyncFault,
-        journal: &CleanupJournal,
-    ) -> Result<Self, DiskError> {
+    /// Fails if `strace` is not installed, or if the process cannot be traced or is already being
+    /// traced.
+    pub fn seize(pid: u32, fault: FsyncFault, journal: &CleanupJournal) -> Result<Self, DiskError> {
         let mut command = Command::new("strace");
         command.args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e"]);
-        command.arg(mishap.injection()).args(["-p", &pid.to_string()]).envs(journal.mark());
-        // Ctrl-C on the terminal must reach the harness alone, which then ends the fault.
+        command.arg(fault.strace_argument()).args(["-p", &pid.to_string()]).envs(journal.mark());
+        // Ctrl-C in the terminal must reach only the harness, which then heals the fault.
         command.process_group(0);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let tracer = command.spawn().map_err(|error| tool::failed(&command, &error))?;
+        let tracer = command.spawn().map_err(|error| tool::spawn_error(&command, &error))?;
         let identity = Identity::of(tracer.id());
         let mut fsyncs = Fsyncs { pid, tracer, entry: None };
         let of = format!("strace of process {pid}");
         fsyncs.entry = Some(journal.take(Holding::Process { of, identity })?);
-        fsyncs.wait_until_held()?;
+        fsyncs.wait_until_attached()?;
         Ok(fsyncs)
     }
 
-    /// Ends the fault.
+    /// Heals the fault.
     ///
     /// # Errors
-    /// When the tracer cannot be ended.
+    /// Fails if the tracer cannot be terminated.
     pub fn release(mut self) -> Result<(), DiskError> {
-        self.let_go()
+        self.detach()
     }
 
-    fn wait_until_held(&mut self) -> Result<(), DiskError> {
+    fn wait_until_attached(&mut self) -> Result<(), DiskError> {
         let began = Instant::now();
         loop {
             let untraced = |why| Err(DiskError::Untraced { pid: self.pid, why });
             if let Ok(Some(status)) = self.tracer.try_wait() {
-                let said = self.tracer.stderr.take().map(std::io::read_to_string);
-                let said = said.and_then(Result::ok).unwrap_or_default();
-                return untraced(format!("strace ended with {status}: {}", said.trim()));
+                let stderr = self.tracer.stderr.take().map(std::io::read_to_string);
+                let stderr = stderr.and_then(Result::ok).unwrap_or_default();
+                return untraced(format!("strace exited with {status}: {}", stderr.trim()));
             }
             match tracers(self.pid) {
                 Some(tracers) if tracers.iter().all(|tracer| *tracer == self.tracer.id()) => {
                     return Ok(());
                 }
-                None => return untraced("it has ended".into()),
-                Some(_) if began.elapsed() > LIMIT => return untraced("strace hangs".into()),
+                None => return untraced("it has exited".into()),
+                Some(_) if began.elapsed() > TIMEOUT => {
+                    return untraced("strace did not attach in time".into());
+                }
                 Some(_) => thread::sleep(POLL),
             }
         }
     }
 
-    /// Asks the tracer to end. The process then runs on.
-    fn let_go(&mut self) -> Result<(), DiskError> {
+    /// Terminates the tracer, which leaves the traced process running.
+    fn detach(&mut self) -> Result<(), DiskError> {
         let failed = |source| DiskError::Io { path: "strace".into(), source };
         let began = Instant::now();
         let pid = i32::try_from(self.tracer.id()).ok().and_then(Pid::from_raw);
         while self.tracer.try_wait().map_err(failed)?.is_none() {
             match pid {
-                Some(pid) if began.elapsed() < LIMIT => {
-                    // The tracer is not waited for meanwhile, so its id stays its own.
+                Some(pid) if began.elapsed() < TIMEOUT => {
+                    // The tracer has not been reaped, so its id cannot have been reused.
                     let _ = kill_process(pid, Signal::TERM);
                 }
                 _ => self.tracer.kill().map_err(failed)?,
@@ -122,14 +121,14 @@ impl Fsyncs {
 
 impl Drop for Fsyncs {
     fn drop(&mut self) {
-        if self.let_go().is_err() {
+        if self.detach().is_err() {
             let _ = self.tracer.kill();
             let _ = self.tracer.wait();
         }
     }
 }
 
-/// The process ids of the tracers of each thread, 0 for none. `None` when the process has ended.
+/// Returns the id of each thread's tracer (0 if untraced), or `None` if the process has exited.
 fn tracers(pid: u32) -> Option<Vec<u32>> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).ok()?;
     let tracers = threads.filter_map(|thread| {

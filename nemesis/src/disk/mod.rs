@@ -1,11 +1,11 @@
-//! Disk faults of external processes: a data directory that loses power, hangs, is full or
-//! read-only, and `fsync` that is late, fails or does nothing. The former need root, the latter
-//! permission to trace the process.
+//! Disk faults for external processes. A data directory can lose power, hang, fill up or become
+//! read-only, which needs root. `fsync` can be delayed, fail or do nothing, which needs permission
+//! to trace the process.
 //!
-//! A [`Volume`] is a file system of its own, ext4 in a file, so that nothing else on the machine is
-//! affected. The faults are those of Pillai et al., "All File Systems Are Not Created Equal" (OSDI
-//! 2014), and of Rebello et al., "Can Applications Recover from fsync Failures?" (ATC 2020).
-//! [`Fsyncs`] changes the results of system calls by `strace`, as a debugger can.
+//! A [`Volume`] is a separate ext4 file system in an image file, so nothing else on the machine is
+//! affected. The faults follow Pillai et al., "All File Systems Are Not Created Equal" (OSDI 2014),
+//! and Rebello et al., "Can Applications Recover from fsync Failures?" (ATC 2020). [`Fsyncs`] uses
+//! `strace` to tamper with system calls.
 
 mod fsyncs;
 mod tool;
@@ -20,48 +20,48 @@ pub use fsyncs::{FsyncFault, Fsyncs};
 pub use volume::Volume;
 pub(crate) use volume::{release, thaw};
 
-/// Why a disk fault could not begin or end.
+/// An error from injecting or healing a disk fault.
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
-    /// This needs root.
+    /// The operation needs root.
     #[error("{what} needs root")]
     Root {
-        /// What needs it.
+        /// A description of the operation.
         what: &'static str,
     },
-    /// A program is not installed.
-    #[error("there is no {program}: install the package {package}")]
+    /// A required tool is not installed.
+    #[error("{program} is not installed: install the package {package}")]
     Missing {
-        /// The program.
+        /// The name of the tool.
         program: String,
-        /// Its package in Debian.
+        /// The Debian package that provides the tool.
         package: &'static str,
     },
-    /// A program failed.
+    /// An external command failed.
     #[error("`{command}` failed: {said}")]
     Tool {
-        /// Its command line.
+        /// The command line.
         command: String,
-        /// Its output, or how it ended.
+        /// The command's error output, or its exit status if it printed nothing.
         said: String,
     },
-    /// An error with a file or its file system.
+    /// An I/O error on a file or file system.
     #[error("{}: {source}", path.display())]
     Io {
-        /// The file.
+        /// The path of the file or mount point.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// A process cannot be traced.
     #[error("process {pid} cannot be traced: {why}")]
     Untraced {
-        /// Its process id.
+        /// The process id.
         pid: u32,
-        /// Why not.
+        /// The reason.
         why: String,
     },
-    /// The journal cannot be written.
+    /// The clean-up journal cannot be written.
     #[error(transparent)]
     JournalEntry(#[from] JournalError),
 }

@@ -1,4 +1,4 @@
-//! A volume: a file system in a file, for the data of one node, which can have faults as a whole.
+//! Volumes: loop-mounted file systems that hold one node's data and can be made to fail.
 
 use std::fs::{self, File};
 use std::io::{self, Seek, SeekFrom, Write};
@@ -16,14 +16,14 @@ use super::DiskError;
 use super::tool::run;
 use crate::journal::{CleanupJournal, Holding, JournalEntry};
 
-/// How long a file system may stay busy after its users have ended.
-const LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for a file system to stop being busy after the processes using it have exited.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(20);
-/// The file that fills the disk.
+/// Name of the file that is used to fill the disk.
 const BALLAST: &str = ".rashomon-ballast";
 
-/// An ext4 file system in a file, mounted through a loop device. Dropping it ends all faults and
-/// unmounts it. The file stays.
+/// An ext4 file system in an image file, mounted through a loop device. Dropping it heals all
+/// faults and unmounts it, but keeps the image file.
 #[derive(Debug)]
 pub struct Volume {
     at: PathBuf,
@@ -33,12 +33,12 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// Creates a file system of this size (16 MiB or more) in the file `image` and mounts it at
-    /// `at`. That directory must be empty or not exist.
+    /// Creates a file system of `bytes` bytes (at least 16 MiB) in the file `image` and mounts it
+    /// at `at`, which must be an empty directory or not exist.
     ///
     /// # Errors
-    /// When this process is not root, when a program is missing or fails, or when `image` or the
-    /// journal cannot be written. Then nothing stays mounted.
+    /// Fails if this process is not root, if a tool is missing or fails, or if `image` or the
+    /// journal cannot be written. Nothing stays mounted after an error.
     pub fn create(
         at: &Path,
         image: &Path,
@@ -57,68 +57,67 @@ impl Volume {
         let file = File::create_new(image).map_err(failed(image))?;
         file.set_len(bytes).map_err(failed(image))?;
         let image = fs::canonicalize(image).map_err(failed(image))?;
-        // No blocks are reserved for root, and none are initialised later in the background.
+        // Reserve no blocks for root, and disable lazy initialisation in the background.
         let options = ["-q", "-F", "-m", "0", "-E", "lazy_itable_init=0,lazy_journal_init=0"];
-        run(marked("mkfs.ext4", journal).args(options).arg(&image))?;
+        run(marked_command("mkfs.ext4", journal).args(options).arg(&image))?;
         let holding = Holding::Mount { at: at.clone(), image: image.clone() };
         let entry = Some(journal.take(holding)?);
         let volume = Volume { at, image, entry, journal: journal.clone() };
         volume.mount()?;
-        // Some databases want their folder to be empty.
-        let found = volume.at.join("lost+found");
-        fs::remove_dir(&found).map_err(failed(&found))?;
+        // Some databases require an empty data directory.
+        let lost_and_found = volume.at.join("lost+found");
+        fs::remove_dir(&lost_and_found).map_err(failed(&lost_and_found))?;
         Ok(volume)
     }
 
-    /// The mount point.
+    /// Returns the mount point.
     pub fn path(&self) -> &Path {
         &self.at
     }
 
     fn mount(&self) -> Result<(), DiskError> {
         // The loop device is removed when the file system is unmounted.
-        let mut mount = marked("mount", &self.journal);
+        let mut mount = marked_command("mount", &self.journal);
         run(mount.args(["-t", "ext4", "-o", "loop"]).arg(&self.image).arg(&self.at)).map(|_| ())
     }
 
-    /// Syncs everything that was written.
+    /// Syncs the whole file system.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if the mount point cannot be opened or `syncfs` fails.
     pub fn sync(&self) -> Result<(), DiskError> {
         let failed = |source| DiskError::Io { path: self.at.clone(), source };
         let directory = File::open(&self.at).map_err(failed)?;
         rustix::fs::syncfs(&directory).map_err(|error| failed(error.into()))
     }
 
-    /// Cuts the power: every access fails from now on, and data that was not synced is lost.
-    /// Processes that use the volume must end before [`Volume::restore_power`].
+    /// Simulates a power loss: all further accesses fail, and unsynced data is lost. Processes that
+    /// use the volume must exit before [`Volume::restore_power`] is called.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if the kernel rejects the shutdown request.
     pub fn cut_power(&mut self) -> Result<(), DiskError> {
         let failed = |source| DiskError::Io { path: self.at.clone(), source };
         let directory = File::open(&self.at).map_err(failed)?;
         shut_down(&directory).map_err(failed)
     }
 
-    /// Mounts the volume again, as after a restart of the machine. It has the data that was
-    /// durable.
+    /// Remounts the volume as after a reboot, with only the data that was durable.
     ///
     /// # Errors
-    /// When a process still uses the volume, or it cannot be mounted.
+    /// Fails if a process still uses the volume, or if it cannot be mounted.
     pub fn restore_power(&mut self) -> Result<(), DiskError> {
         unmount(&self.at)?;
         self.wait_until_unused()?;
         self.mount()
     }
 
-    /// Waits until nobody has the file system any more. Processes with mounts of their own may, and it would
-    /// be mounted again as it is, without power.
+    /// Waits until the image has no loop device. While another mount namespace keeps the file
+    /// system mounted, mounting it again would reuse the instance that was shut down.
     fn wait_until_unused(&self) -> Result<(), DiskError> {
         let began = Instant::now();
-        while !devices(&self.image)?.is_empty() {
-            if began.elapsed() > LIMIT {
+        while !loop_devices(&self.image)?.is_empty() {
+            if began.elapsed() > BUSY_TIMEOUT {
                 let source = io::Error::new(
                     io::ErrorKind::ResourceBusy,
                     "a process in another mount namespace still uses this disk",
@@ -130,34 +129,34 @@ impl Volume {
         Ok(())
     }
 
-    /// Freezes the volume: writes wait.
+    /// Freezes the volume, so that writes block.
     ///
     /// # Errors
-    /// When the system refuses, such as when it is frozen already.
+    /// Fails if `fsfreeze` fails, for example because the volume is already frozen.
     pub fn freeze(&mut self) -> Result<(), DiskError> {
-        run(marked("fsfreeze", &self.journal).arg("-f").arg(&self.at)).map(|_| ())
+        run(marked_command("fsfreeze", &self.journal).arg("-f").arg(&self.at)).map(|_| ())
     }
 
-    /// Ends the freeze.
+    /// Unfreezes the volume.
     ///
     /// # Errors
-    /// When the system refuses, such as when it is not frozen.
+    /// Fails if `fsfreeze` fails, for example because the volume is not frozen.
     pub fn thaw(&mut self) -> Result<(), DiskError> {
         run(Command::new("fsfreeze").arg("-u").arg(&self.at)).map(|_| ())
     }
 
-    /// Fills the disk to the last block.
+    /// Fills the disk completely.
     ///
     /// # Errors
-    /// When writing fails for another reason than a full disk.
+    /// Fails if a write fails for any reason other than a full disk.
     pub fn fill(&mut self) -> Result<(), DiskError> {
         let path = self.at.join(BALLAST);
         let failed = |source| DiskError::Io { path: path.clone(), source };
         let mut ballast = File::create(&path).map_err(failed)?;
-        let taken = take_room(&ballast).map_err(|error| failed(error.into()))?;
-        ballast.seek(SeekFrom::Start(taken)).map_err(failed)?;
+        let allocated = allocate_free_space(&ballast).map_err(|error| failed(error.into()))?;
+        ballast.seek(SeekFrom::Start(allocated)).map_err(failed)?;
         let mut block = &[0xba; 1 << 16][..];
-        // In smaller and smaller pieces, so that no block is left.
+        // Write ever smaller chunks, so that no free block remains.
         while !block.is_empty() {
             match ballast.write_all(block).and_then(|()| ballast.sync_data()) {
                 Ok(()) => {}
@@ -170,14 +169,15 @@ impl Volume {
         Ok(())
     }
 
-    /// Removes the file that fills the disk.
+    /// Frees the space taken by [`Volume::fill`].
     ///
     /// # Errors
-    /// When it cannot be removed.
+    /// Fails if the ballast file cannot be removed.
     pub fn clear(&mut self) -> Result<(), DiskError> {
         let path = self.at.join(BALLAST);
-        // Removing it frees nothing while another process has it open, as a child has until its exec, nor before
-        // the journal is committed. If this fails, removing says why.
+        // Truncate and sync first. Unlinking frees no space until the journal commits, or while
+        // another process has the file open (as a forked child does until `exec`). If this fails,
+        // `remove_file` reports the cause.
         let ballast = File::options().write(true).truncate(true).open(&path);
         let _ = ballast.and_then(|emptied| emptied.sync_all());
         match fs::remove_file(&path) {
@@ -188,10 +188,10 @@ impl Volume {
         }
     }
 
-    /// Makes the volume read-only, as the kernel does with a broken file system.
+    /// Makes the volume read-only, as the kernel does after a file system error.
     ///
     /// # Errors
-    /// When the system refuses, such as while files are open for writing.
+    /// Fails if remounting fails, for example because files are open for writing.
     pub fn make_read_only(&mut self) -> Result<(), DiskError> {
         self.remount("remount,ro")
     }
@@ -199,7 +199,7 @@ impl Volume {
     /// Makes the volume writable again.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if remounting fails.
     pub fn make_writable(&mut self) -> Result<(), DiskError> {
         self.remount("remount,rw")
     }
@@ -219,79 +219,80 @@ impl Drop for Volume {
     }
 }
 
-/// A program that `heal` can find by its environment and kill before it removes what the program
-/// makes.
-fn marked(program: &str, journal: &CleanupJournal) -> Command {
+/// Returns a command with the journal's marker in its environment, so that `heal` can find and kill
+/// the process before removing anything that it creates.
+fn marked_command(program: &str, journal: &CleanupJournal) -> Command {
     let mut command = Command::new(program);
     command.envs(journal.mark());
     command
 }
 
-/// Shuts a file system down at once. Nothing more is written to its device.
+/// Shuts down a file system immediately, without writing anything more to its device.
 #[allow(unsafe_code)]
 fn shut_down(directory: &File) -> io::Result<()> {
-    /// `FS_IOC_SHUTDOWN` of linux/fs.h. It is declared as `_IOR('X', 125, __u32)`, although the
-    /// kernel reads it.
+    /// `FS_IOC_SHUTDOWN` from linux/fs.h. It is declared as `_IOR('X', 125, __u32)`, although the
+    /// kernel reads the argument.
     const SHUT_DOWN: u32 = opcode::read::<u32>(b'X', 125) as u32;
-    /// Without writing the journal (`FS_SHUTDOWN_FLAGS_NOLOGFLUSH`).
-    const AT_ONCE: u32 = 2;
-    // SAFETY: The opcode takes a pointer to 32 bits, which the kernel reads while the call lasts and
-    // never writes (`ext4_ioctl_shutdown`, `xfs_fs_goingdown`); `Setter` passes one that lives as long.
-    // File systems that do not know the opcode answer ENOTTY. Nothing of this process's memory is
-    // touched.
-    unsafe { ioctl(directory, Setter::<{ SHUT_DOWN as _ }, u32>::new(AT_ONCE)) }?;
+    /// `FS_SHUTDOWN_FLAGS_NOLOGFLUSH`: do not flush the journal.
+    const NO_LOG_FLUSH: u32 = 2;
+    // SAFETY: The opcode takes a pointer to a `u32`, which the kernel reads during the call and
+    // never writes (`ext4_ioctl_shutdown`, `xfs_fs_goingdown`). `Setter` passes a pointer that is
+    // valid for the call. File systems that do not support the opcode return ENOTTY. No memory of
+    // this process is modified.
+    unsafe { ioctl(directory, Setter::<{ SHUT_DOWN as _ }, u32>::new(NO_LOG_FLUSH)) }?;
     Ok(())
 }
 
-/// Sets nearly all room aside for a file, without writing it. Returns the size of the file.
-fn take_room(file: &File) -> rustix::io::Result<u64> {
+/// Allocates almost all free space to `file` without writing it. Returns the file's size.
+fn allocate_free_space(file: &File) -> rustix::io::Result<u64> {
     let free = rustix::fs::fstatvfs(file)?;
-    let (mut piece, mut taken) = (free.f_bavail * free.f_frsize, 0);
-    // Some is needed to remember what is set aside.
-    while piece >= 1 << 20 {
-        match rustix::fs::fallocate(file, FallocateFlags::empty(), taken, piece) {
-            Ok(()) => taken += piece,
-            Err(Errno::NOSPC) => piece /= 2,
+    let (mut chunk, mut allocated) = (free.f_bavail * free.f_frsize, 0);
+    // The full amount may not fit, because the allocation needs space for its own metadata.
+    while chunk >= 1 << 20 {
+        match rustix::fs::fallocate(file, FallocateFlags::empty(), allocated, chunk) {
+            Ok(()) => allocated += chunk,
+            Err(Errno::NOSPC) => chunk /= 2,
             Err(error) => return Err(error),
         }
     }
-    Ok(taken)
+    Ok(allocated)
 }
 
-/// Ends the freeze of a file system, if it is frozen.
+/// Unfreezes the file system mounted at `at`, if it is frozen.
 pub(crate) fn thaw(at: &Path) {
     if is_mounted(at) {
         let _ = run(Command::new("fsfreeze").arg("-u").arg(at));
     }
 }
 
-/// Unmounts a file system and detaches the loop devices of its file. Returns what was done.
+/// Unmounts a file system and detaches the loop devices of its image. Returns a description of each
+/// step taken.
 pub(crate) fn release(at: &Path, image: &Path) -> Result<Vec<String>, String> {
     let was_mounted = is_mounted(at);
-    let mut done = Vec::new();
+    let mut steps = Vec::new();
     unmount(at).map_err(|error| error.to_string())?;
     if was_mounted {
-        done.push(format!("unmounted {}", at.display()));
+        steps.push(format!("unmounted {}", at.display()));
     }
-    for device in devices(image).unwrap_or_default() {
+    for device in loop_devices(image).unwrap_or_default() {
         run(Command::new("losetup").args(["-d", &device])).map_err(|error| error.to_string())?;
-        done.push(format!("detached {device}"));
+        steps.push(format!("detached {device}"));
     }
-    Ok(done)
+    Ok(steps)
 }
 
-/// The loop devices of a file.
-fn devices(image: &Path) -> Result<Vec<String>, DiskError> {
+/// Returns the loop devices attached to `image`.
+fn loop_devices(image: &Path) -> Result<Vec<String>, DiskError> {
     let listed = run(Command::new("losetup").args(["-n", "-O", "NAME", "-j"]).arg(image))?;
     Ok(listed.lines().map(|device| device.trim().to_owned()).collect())
 }
 
-/// Unmounts a file system as soon as it is not busy.
+/// Unmounts a file system, retrying while it is busy.
 fn unmount(at: &Path) -> Result<(), DiskError> {
     let began = Instant::now();
     while is_mounted(at) {
         if let Err(error) = run(Command::new("umount").arg(at)) {
-            if began.elapsed() > LIMIT {
+            if began.elapsed() > BUSY_TIMEOUT {
                 return Err(error);
             }
             thread::sleep(POLL);

@@ -1,4 +1,4 @@
-//! The durable bytes of one file, and the places where the real file may differ from them.
+//! The durable bytes of one file, and the ranges in which the real file may differ from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions, Permissions};
@@ -17,7 +17,7 @@ use crate::text::counted;
 
 const SECTOR: usize = 512;
 const PAGE: u64 = 4096;
-/// The number of pages in one read. Shorter ranges are read without looking for holes.
+/// Number of pages per read. Shorter ranges are read without looking for holes.
 const CHUNK: u64 = 64;
 /// A page number beyond the end of any file.
 const END: u64 = u64::MAX / PAGE;
@@ -39,7 +39,7 @@ pub(super) struct Contents {
     dirty: BTreeSet<u64>,
     /// The highest end of a write since the last sync.
     written_end: u64,
-    /// The size, and any page from this number on, may differ.
+    /// If set, the file's size and any page from this page number on may differ from the copy.
     dirty_from: Option<u64>,
     mapped: bool,
     /// The smallest size that the file was truncated to since the last commit, if below `len`.
@@ -140,14 +140,15 @@ impl Contents {
         });
     }
 
-    /// Makes the whole file durable, whatever was reported.
+    /// Makes the whole file durable, including changes that were not reported.
     pub(super) fn reload(&mut self) {
         self.error = None;
         self.dirty_from = Some(0);
         self.sync();
     }
 
-    /// Makes the pages of `range` durable. If they extend the file, so are those before them.
+    /// Makes the pages of `range` durable. If they extend the file, the pages between the old end
+    /// and `range` become durable too.
     pub(super) fn sync_range(&mut self, range: Range<u64>) {
         if range.is_empty() {
             return;
@@ -165,7 +166,7 @@ impl Contents {
         });
     }
 
-    /// Returns the reason why the reports do not explain the real file, if they do not.
+    /// Describes any change to the real file that the reported writes do not explain.
     pub(super) fn audit(&self) -> Option<String> {
         if let Some(error) = &self.error {
             return Some(format!("cannot be read: {error}"));
@@ -236,7 +237,7 @@ impl Contents {
         copy_attributes(&self.file, &file)
     }
 
-    /// Gives `file` the durable size, and the durable bytes of the pages with these numbers.
+    /// Sets `file` to the durable size, and writes the durable contents of `pages` to it.
     fn write_to(&self, file: &File, pages: impl IntoIterator<Item = u64>) -> io::Result<()> {
         file.set_len(self.len)?;
         for number in pages {
@@ -301,7 +302,7 @@ impl Contents {
         self.len = len;
     }
 
-    /// Returns the pages of the real file that differ from the copy, among those that may.
+    /// Returns the dirty pages of the real file that actually differ from the copy.
     fn unsynced(&self, size: u64) -> io::Result<Pages> {
         // Another thread may have extended the file with a write that is not yet reported.
         let resized = if size == self.len { END } else { size.min(self.len) / PAGE };

@@ -1,4 +1,4 @@
-//! The regular files that the model knows, by device and inode.
+//! The regular files that the power-loss model tracks, by device and inode.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
@@ -31,7 +31,7 @@ pub(super) struct Files {
     open: HashMap<Id, Contents>,
     /// Files that could not be opened, with the error.
     failed: HashMap<Id, String>,
-    /// The number of files that were left by the last `forget_deleted`.
+    /// Number of files that remained after the last `forget_deleted`.
     kept: usize,
 }
 
@@ -64,7 +64,7 @@ impl Files {
         self.open.values_mut()
     }
 
-    /// Returns the reason why a file is unmodelled, if it is.
+    /// Returns the reason why the model cannot account for a file, or `None` if it can.
     pub(super) fn audit(&self, id: Id) -> Option<String> {
         match (self.failed.get(&id), self.open.get(&id)) {
             (Some(error), _) => Some(error.clone()),
@@ -77,8 +77,8 @@ impl Files {
         self.failed.clear();
     }
 
-    /// Whether enough files were added to make `forget_deleted` worth its cost.
-    pub(super) fn is_crowded(&self) -> bool {
+    /// Returns `true` if enough files were added to make `forget_deleted` worth its cost.
+    pub(super) fn needs_pruning(&self) -> bool {
         self.open.len() > self.kept * 2 + 64
     }
 
@@ -97,8 +97,8 @@ pub(super) fn open(path: &Path, id: Id) -> io::Result<File> {
     if Id::of(&file.metadata()?) == id { Ok(file) } else { Err(io::ErrorKind::NotFound.into()) }
 }
 
-/// Doubles the soft limit once half of it is used. It is not simply set to the hard limit, because
-/// nodes inherit it, and some programs size tables by it.
+/// Doubles the soft limit on open files once half of it is used. It is not raised to the hard limit
+/// at once, because nodes inherit it and some size their tables by it.
 fn raise_descriptor_limit(newest: &File) {
     let Rlimit { current: Some(current), maximum } = getrlimit(Resource::Nofile) else { return };
     if u64::from(newest.as_raw_fd().unsigned_abs()) >= current / 2 {
@@ -108,7 +108,7 @@ fn raise_descriptor_limit(newest: &File) {
     }
 }
 
-/// Returns a path that opens `file` again, whatever its name is now.
+/// Returns a path that reopens `file`, even if it has been renamed or deleted.
 pub(super) fn path_of(file: &File) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()))
 }

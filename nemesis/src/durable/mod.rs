@@ -1,7 +1,7 @@
 //! A model of what a disk would hold after a power loss. It needs no privileges.
 //!
-//! A [`DurableCopy`] keeps the durable state of a directory in memory. The caller reports the writes
-//! and syncs of a node. Directory operations need no report: they are found by listing the
+//! A [`DurableCopy`] keeps the durable state of a directory in memory. The caller reports the
+//! writes and syncs of a node. Directory operations need no report: they are found by listing the
 //! directories that changed. [`DurableCopy::lose_power`] then rewrites the real directory.
 //!
 //! The model follows ext4 with `data=ordered`, and loses less where it cannot be exact:
@@ -41,13 +41,13 @@ use names::{Entry, Listing, Names};
 /// The effect of a power loss. Paths are relative to the root.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Loss {
-    /// One line for each file that lost data and each name that was reverted.
+    /// One line for each file that lost data and each directory entry that was reverted.
     pub dropped: Vec<String>,
     /// One line for each file that failed the audit. If there is any, nothing was dropped.
     pub unmodelled: Vec<String>,
 }
 
-/// What survives of the changes that were not synced.
+/// The unsynced changes that survive a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     /// Neither directory operations nor data.
@@ -68,12 +68,14 @@ pub(crate) struct DurableCopy {
     names: Names,
     /// Files whose size was set since the last commit.
     resized: HashSet<Id>,
-    /// The last commit saw no consistent listing, so names must not be reverted to it.
+    /// Whether the last commit failed to get a consistent listing. If so, directory entries must
+    /// not be reverted to it.
     names_uncertain: bool,
 }
 
 impl DurableCopy {
-    /// Takes everything under `root` as durable. `root` may be empty or missing.
+    /// Creates a copy that treats everything under `root` as durable. `root` may be empty or
+    /// missing.
     pub(crate) fn new(root: &Path) -> io::Result<Self> {
         let mut copy = DurableCopy {
             files: Files::default(),
@@ -106,7 +108,7 @@ impl DurableCopy {
         self.changed_from(file, 0);
     }
 
-    /// Reports a shared writable mapping. It counts until the node is killed.
+    /// Reports a shared writable mapping, which is assumed to last until the node is killed.
     pub(crate) fn mapped(&mut self, file: &Path) {
         if let Ok(Some((_, contents))) = self.find(file) {
             contents.map();
@@ -189,7 +191,7 @@ impl DurableCopy {
         dropped.extend(self.names.revert(&current, target, &self.files)?);
         dropped.sort();
 
-        // Load the files that were created again, and those outside the root.
+        // Load the files that were recreated, and those outside the root.
         self.commit();
         self.forget_unused();
         self.files.iter_mut().for_each(Contents::sync);
@@ -215,7 +217,7 @@ impl DurableCopy {
         if !metadata.is_file() {
             return Ok(None);
         }
-        if self.files.is_crowded() {
+        if self.files.needs_pruning() {
             self.forget_unused();
         }
         let id = self.files.track(file, &metadata)?;
@@ -232,7 +234,7 @@ impl DurableCopy {
         }
     }
 
-    /// Commits the journal: names and explicitly set sizes become durable.
+    /// Models a journal commit: directory entries and explicitly set sizes become durable.
     fn commit(&mut self) {
         let scan = self.names.scan(&mut self.files);
         self.names_uncertain = !scan.as_ref().is_ok_and(|scan| scan.consistent);

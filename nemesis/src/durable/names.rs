@@ -1,4 +1,4 @@
-//! The directory tree as of the last scan, and the way back to an earlier listing.
+//! Tracks the directory tree by scanning it, and reverts it to an earlier listing.
 
 use std::collections::{BTreeMap, HashMap, HashSet, hash_map};
 use std::ffi::OsString;
@@ -11,8 +11,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use super::at;
 use super::files::{Files, Id, copy_attributes, open, path_of};
 
-/// The most passes over a tree that keeps changing.
-const PASSES: usize = 6;
+/// Maximum number of passes over a tree that keeps changing.
+const MAX_PASSES: usize = 6;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Entry {
@@ -29,9 +29,9 @@ pub(super) type Listing = BTreeMap<PathBuf, Entry>;
 #[derive(Debug, Default)]
 pub(super) struct Scan {
     pub(super) changed: bool,
-    /// The last pass found no change, so no concurrent rename was seen only in part.
+    /// Whether the last pass found no change, so that no concurrent rename was seen half done.
     pub(super) consistent: bool,
-    /// Files that took the name of another file.
+    /// Files that replaced another file under the same name.
     pub(super) replacements: Vec<Id>,
 }
 
@@ -40,7 +40,8 @@ struct Directory {
     handle: File,
     entries: BTreeMap<OsString, Entry>,
     subdirectories: Vec<Id>,
-    /// The change time that `entries` belongs to, if any later change must alter it.
+    /// The directory's ctime when `entries` was read. `None` if it was too recent to reveal later
+    /// changes.
     listed: Option<Duration>,
 }
 
@@ -60,7 +61,7 @@ impl Names {
     /// `fstat`.
     pub(super) fn scan(&mut self, files: &mut Files) -> io::Result<Scan> {
         let mut scan = Scan::default();
-        for _ in 0..PASSES {
+        for _ in 0..MAX_PASSES {
             match self.pass(files, &mut scan.replacements) {
                 Ok(false) => return Ok(Scan { consistent: true, ..scan }),
                 Ok(true) => {}
@@ -100,7 +101,7 @@ impl Names {
         Ok(id)
     }
 
-    /// Lists one directory again if it may have changed. Returns whether it had.
+    /// Lists a directory again if it may have changed. Returns whether its entries changed.
     fn refresh(
         &mut self,
         id: Id,
@@ -167,7 +168,8 @@ impl Names {
         listing
     }
 
-    /// Closes the directories that are no longer in the tree. Returns everything that is in it.
+    /// Closes the directories that have left the tree. Returns the ids of all files and directories
+    /// still in it.
     pub(super) fn forget_unreachable(&mut self) -> HashSet<Id> {
         let (mut pending, mut reachable) = (Vec::from_iter(self.root), HashSet::new());
         while let Some(id) = pending.pop() {
@@ -186,20 +188,20 @@ impl Names {
         reachable
     }
 
-    /// Changes the real tree from `current` to `target`. Files that come back get their durable
-    /// bytes. Returns a line for each name that changed.
+    /// Changes the real tree from `current` to `target`. Restored files get their durable contents.
+    /// Returns a line for each entry that changed.
     pub(super) fn revert(
         &self,
         current: &Listing,
         target: &Listing,
         files: &Files,
     ) -> io::Result<Vec<String>> {
-        let stays = |path: &PathBuf| match (current.get(path), target.get(path)) {
+        let is_unchanged = |path: &PathBuf| match (current.get(path), target.get(path)) {
             (Some(Entry::Directory(_)), Some(Entry::Directory(_))) => true,
             (now, then) => now == then,
         };
         let mut lines = Vec::new();
-        for (path, entry) in current.iter().rev().filter(|(path, _)| !stays(path)) {
+        for (path, entry) in current.iter().rev().filter(|(path, _)| !is_unchanged(path)) {
             let real = self.path.join(path);
             match entry {
                 Entry::Special if !target.contains_key(path) => continue,
@@ -212,9 +214,9 @@ impl Names {
             }
         }
 
-        // An existing name of each file, so that hard links stay links.
+        // One existing path for each file, used to restore hard links as links.
         let mut linked = HashMap::new();
-        for (path, entry) in target.iter().filter(|(path, _)| stays(path)) {
+        for (path, entry) in target.iter().filter(|(path, _)| is_unchanged(path)) {
             if let Entry::File(id) = entry {
                 linked.insert(*id, self.path.join(path));
             }
@@ -223,7 +225,7 @@ impl Names {
         if self.root.is_none() && !target.is_empty() {
             fs::create_dir_all(&self.path).map_err(at(&self.path))?;
         }
-        for (path, entry) in target.iter().filter(|(path, _)| !stays(path)) {
+        for (path, entry) in target.iter().filter(|(path, _)| !is_unchanged(path)) {
             let real = self.path.join(path);
             match entry {
                 Entry::Special => continue,
@@ -242,7 +244,7 @@ impl Names {
             let change = if current.contains_key(path) { "replacement" } else { "removal" };
             lines.push(format!("{}: unsynced {change} undone", path.display()));
         }
-        // Modes come last, because they may forbid adding entries.
+        // Set permissions last, because they may forbid adding entries.
         for (id, real) in created.iter().rev() {
             copy_attributes(&self.directories[id].handle, &File::open(real)?).map_err(at(real))?;
         }

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use super::*;
 
-/// A directory, its durable copy, and operations that report themselves as a supervisor would.
+/// A directory and its durable copy, with file operations that are reported as a supervisor would
+/// report them.
 struct Disk {
     _parent: tempfile::TempDir,
     root: PathBuf,
@@ -133,7 +134,7 @@ fn an_unsynced_rename_is_lost_for_some_seeds_and_a_synced_one_for_none() {
 }
 
 #[test]
-fn a_change_is_found_in_a_directory_that_was_quiet() {
+fn a_change_in_a_previously_idle_directory_is_detected() {
     let mut disk = Disk::with(&[("sub/a", b"1")]);
     std::thread::sleep(std::time::Duration::from_millis(150));
     disk.sync(".");
@@ -173,7 +174,7 @@ fn truncation_and_preallocation_are_durable_with_any_later_sync() {
 }
 
 #[test]
-fn a_removed_tree_comes_back_with_modes_and_links() {
+fn a_removed_tree_is_restored_with_modes_and_links() {
     let mut disk = Disk::with(&[("sub/a", b"data"), ("kept", b"kept")]);
     let root = disk.root.clone();
     fs::create_dir(root.join("sub/empty")).unwrap();

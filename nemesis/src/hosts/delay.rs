@@ -1,9 +1,9 @@
-//! Delays packets in a queue of the kernel until this process releases them.
+//! Delays packets by holding them in a kernel queue until this process releases them.
 //!
-//! A rule of iptables in the sender's host puts every packet of a slow link into an `NFQUEUE`. A
-//! thread of this process releases them in order when their time has come. That needs neither a
-//! packet scheduler (netem is often missing) nor root outside a sandbox. If the thread ends,
-//! packets pass at once (`--queue-bypass`).
+//! An iptables rule in the sender's host sends every packet of a delayed link to an `NFQUEUE`. A
+//! worker thread releases the packets in order when they are due. This needs neither netem, which
+//! is often missing, nor root outside a sandbox. If the thread exits, packets pass without delay
+//! (`--queue-bypass`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -17,201 +17,207 @@ use nfq::{Message, Queue, Verdict};
 
 use super::network::Network;
 use super::switch::Link;
-use super::tool::{Call, IPTABLES};
+use super::tool::{IPTABLES, ToolCommand};
 use super::{CONTROL, HostsError};
 
-/// How often the queues are read. Packets are late by this much at most.
+/// Interval at which the queues are polled, which bounds the extra delay.
 const TICK: Duration = Duration::from_millis(1);
-/// The number of packets that can wait on a link. More are lost, as by a full buffer.
-const ROOM: u32 = 4096;
-/// The number of bytes that are read of a packet: only its length is needed.
-const GLANCE: u16 = 20;
+/// Maximum number of queued packets per link. Further packets are dropped, as by a full buffer.
+const MAX_QUEUED_PACKETS: u32 = 4096;
+/// Number of bytes copied from each packet. Only its length is needed.
+const COPY_BYTES: u16 = 20;
 
-/// The slow links of a network, and the thread that delays their packets.
+/// The delayed links of a network, and the worker thread that releases their packets.
 #[derive(Debug)]
 pub(super) struct Delays {
     network: Network,
-    desk: Option<(Sender<Order>, JoinHandle<()>)>,
-    /// The bytes delayed on each link since all were last released.
+    worker: Option<(Sender<Command>, JoinHandle<()>)>,
+    /// Number of bytes delayed on each link since the last release.
     held: BTreeMap<Link, Arc<AtomicU64>>,
-    /// The links whose packets go to a queue now.
-    ruled: BTreeSet<Link>,
+    /// Links that currently have an `NFQUEUE` rule.
+    links_with_rule: BTreeSet<Link>,
 }
 
-/// A command for the thread.
-enum Order {
-    /// Packets of this link come from this queue.
-    Open(Link, Box<Slow>),
-    /// Packets wait this long, or until all are released if there is no time.
-    Wait(Link, Option<Duration>),
-    /// All packets are released, and none waits any more.
+/// A command for the worker thread.
+enum Command {
+    /// Registers the queue of a link.
+    Open(Link, Box<DelayQueue>),
+    /// Sets the delay of a link. `None` holds packets until the next release.
+    SetDelay(Link, Option<Duration>),
+    /// Releases all packets and stops delaying new ones.
     Release,
 }
 
 impl Delays {
-    /// No link is slow yet.
     pub(super) fn new(network: Network) -> Self {
-        let (held, ruled) = (BTreeMap::new(), BTreeSet::new());
-        Delays { network, desk: None, held, ruled }
+        let (held, links_with_rule) = (BTreeMap::new(), BTreeSet::new());
+        Delays { network, worker: None, held, links_with_rule }
     }
 
-    /// Delays the packets of these links from now on: by a time, or until all are released.
+    /// Delays packets on `links` by `delay`, or until the next release if `delay` is `None`.
     pub(super) async fn hold(
         &mut self,
         links: impl Iterator<Item = Link>,
-        long: Option<Duration>,
+        delay: Option<Duration>,
     ) -> Result<(), HostsError> {
         for link in links {
             if !self.held.contains_key(&link) {
-                let slow = Slow::open(self.network, link)?;
-                self.held.insert(link, Arc::clone(&slow.held));
-                self.order(Order::Open(link, Box::new(slow)))?;
+                let delayed = DelayQueue::open(self.network, link)?;
+                self.held.insert(link, Arc::clone(&delayed.held));
+                self.send(Command::Open(link, Box::new(delayed)))?;
             }
-            self.order(Order::Wait(link, long))?;
-            if !self.ruled.contains(&link) {
-                self.ruled.insert(link);
-                Spot::of(self.network, link).rule()?.wait().await?;
+            self.send(Command::SetDelay(link, delay))?;
+            if !self.links_with_rule.contains(&link) {
+                self.links_with_rule.insert(link);
+                RuleLocation::of(self.network, link).rule()?.wait().await?;
             }
         }
         Ok(())
     }
 
-    /// Releases all packets and ends the delays.
+    /// Releases all queued packets and removes all delays.
     pub(super) async fn release(&mut self) -> Result<(), HostsError> {
         let mut result = Ok(());
-        // The packets are released even if the rules cannot be removed.
-        if self.desk.is_some() {
-            result = self.order(Order::Release);
+        // Release the packets first, in case the rules cannot be removed.
+        if self.worker.is_some() {
+            result = self.send(Command::Release);
         }
         for held in self.held.values() {
             held.store(0, Ordering::Relaxed);
         }
-        while let Some(link) = self.ruled.pop_first() {
-            let spot = Spot::of(self.network, link);
+        while let Some(link) = self.links_with_rule.pop_first() {
+            let location = RuleLocation::of(self.network, link);
             let flushed =
-                Call::within(&spot.host, IPTABLES, ["-w", "-F", spot.chain])?.wait().await;
+                ToolCommand::within(&location.host, IPTABLES, ["-w", "-F", location.chain])?
+                    .wait()
+                    .await;
             result = result.and(flushed.map(drop));
         }
-        // Packets were still queued until the rules were gone. TCP does not resend one that waits in its own host, so its
-        // connection would stall for ever.
-        if self.desk.is_some() {
-            result = result.and(self.order(Order::Release));
+        // Release again, because packets kept being queued until the rules were removed. TCP does
+        // not retransmit a packet that is still queued on its own host, so the connection would
+        // stall forever.
+        if self.worker.is_some() {
+            result = result.and(self.send(Command::Release));
         }
         result
     }
 
-    /// The bytes delayed on a link since all were last released.
+    /// Returns the number of bytes delayed on `link` since the last release.
     pub(super) fn held(&self, link: Link) -> u64 {
         self.held.get(&link).map_or(0, |held| held.load(Ordering::Relaxed))
     }
 
-    fn order(&mut self, order: Order) -> Result<(), HostsError> {
-        let failed = |said: String| HostsError::failed("the thread that delays packets", said);
-        if self.desk.is_none() {
+    fn send(&mut self, command: Command) -> Result<(), HostsError> {
+        let failed =
+            |message: String| HostsError::failed("the thread that delays packets", message);
+        if self.worker.is_none() {
             let (sender, receiver) = channel();
             let thread = Builder::new().name("delay".to_owned()).spawn(move || serve(&receiver));
-            self.desk = Some((sender, thread.map_err(|error| failed(error.to_string()))?));
+            self.worker = Some((sender, thread.map_err(|error| failed(error.to_string()))?));
         }
-        match &self.desk {
-            Some((orders, _)) if orders.send(order).is_ok() => Ok(()),
-            _ => Err(failed("it has ended".to_owned())),
+        match &self.worker {
+            Some((commands, _)) if commands.send(command).is_ok() => Ok(()),
+            _ => Err(failed("it has exited".to_owned())),
         }
     }
 }
 
 impl Drop for Delays {
-    /// Ends the thread, which closes its queues: an open one keeps its namespace alive.
+    /// Stops the worker thread, which closes its queues. An open queue would keep its namespace
+    /// alive.
     fn drop(&mut self) {
-        if let Some((orders, thread)) = self.desk.take() {
-            // The thread ends when its channel is closed.
-            drop(orders);
+        if let Some((commands, thread)) = self.worker.take() {
+            // The thread exits when its channel is closed.
+            drop(commands);
             let _ = thread.join();
         }
     }
 }
 
-/// Where the packets of a link are queued: when they leave the sender's host. Those of the control
-/// side, which has no such namespace, are queued when they arrive.
-struct Spot {
+/// The host and chain in which a link's packets are queued. This is the sender's `OUTPUT` chain, or
+/// the receiver's `INPUT` chain for packets from the control side, which has no namespace of its
+/// own.
+struct RuleLocation {
     host: String,
     chain: &'static str,
-    side: &'static str,
+    address_flag: &'static str,
     peer: String,
     queue: u16,
 }
 
-impl Spot {
+impl RuleLocation {
     fn of(network: Network, (from, to): Link) -> Self {
-        let (host, chain, side, peer, queue) = match from {
+        let (host, chain, address_flag, peer, queue) = match from {
             CONTROL => (to, "INPUT", "-s", from, from.0 + 256),
             _ => (from, "OUTPUT", "-d", to, to.0),
         };
         let peer = network.address(peer).to_string();
-        Spot { host: network.host(host), chain, side, peer, queue }
+        RuleLocation { host: network.host(host), chain, address_flag, peer, queue }
     }
 
-    /// The arguments that add the rule for the queue.
-    fn rule(&self) -> Result<Call, HostsError> {
+    /// Returns the `iptables` command that adds the queueing rule.
+    fn rule(&self) -> Result<ToolCommand, HostsError> {
         let queue = self.queue.to_string();
-        let rule = ["-A", self.chain, self.side, &self.peer, "-j", "NFQUEUE"];
+        let rule = ["-A", self.chain, self.address_flag, &self.peer, "-j", "NFQUEUE"];
         let rule = rule.into_iter().chain(["--queue-num", &queue, "--queue-bypass"]);
-        Call::within(&self.host, IPTABLES, ["-w"].into_iter().chain(rule))
+        ToolCommand::within(&self.host, IPTABLES, ["-w"].into_iter().chain(rule))
     }
 }
 
-/// The queue of a link, and the packets that wait in it.
-struct Slow {
+/// The kernel queue of one link, and the packets held in it.
+struct DelayQueue {
     queue: Queue,
     held: Arc<AtomicU64>,
-    /// Whether packets wait now, and for how long if not until they are released.
-    waits: Option<Option<Duration>>,
-    /// Packets in order of arrival, each with its time. The time is `None` until it is known.
+    /// The current delay. `None` means no delay, and `Some(None)` means until the next release.
+    delay: Option<Option<Duration>>,
+    /// Held packets in arrival order, each with its due time, or `None` to wait for the next
+    /// release.
     waiting: VecDeque<(Option<Instant>, Message)>,
 }
 
-impl Slow {
+impl DelayQueue {
     fn open(network: Network, link: Link) -> Result<Self, HostsError> {
-        let spot = Spot::of(network, link);
-        let number = spot.queue;
-        let queue = Network::within(&spot.host, move || {
+        let location = RuleLocation::of(network, link);
+        let number = location.queue;
+        let queue = Network::within(&location.host, move || {
             let mut queue = Queue::open()?;
             queue.bind(number)?;
-            queue.set_copy_range(number, GLANCE)?;
-            queue.set_queue_max_len(number, ROOM)?;
+            queue.set_copy_range(number, COPY_BYTES)?;
+            queue.set_queue_max_len(number, MAX_QUEUED_PACKETS)?;
             queue.set_nonblocking(true);
             Ok::<_, io::Error>(queue)
         })?;
-        let refused = |error: io::Error| {
-            let said = format!("{error}; the kernel needs NETFILTER_NETLINK_QUEUE");
-            HostsError::failed("opening a queue of packets", said)
+        let open_error = |error: io::Error| {
+            let message = format!("{error}; the kernel needs NETFILTER_NETLINK_QUEUE");
+            HostsError::failed("opening a packet queue", message)
         };
-        let queue = queue.map_err(refused)?;
-        Ok(Slow { queue, held: Arc::default(), waits: None, waiting: VecDeque::new() })
+        let queue = queue.map_err(open_error)?;
+        Ok(DelayQueue { queue, held: Arc::default(), delay: None, waiting: VecDeque::new() })
     }
 
-    /// Reads new packets and releases those whose time has come. Errors are ignored: a packet that
-    /// is lost is sent again.
-    fn turn(&mut self) {
+    /// Receives new packets and releases those that are due. Errors are ignored, because the sender
+    /// retransmits lost packets.
+    fn poll(&mut self) {
         while let Ok(message) = self.queue.recv() {
             let now = Instant::now();
-            let due = match self.waits {
+            let due = match self.delay {
                 None => Some(now),
-                Some(long) => {
+                Some(delay) => {
                     let length = message.get_original_len() as u64;
                     self.held.fetch_add(length, Ordering::Relaxed);
-                    long.map(|long| now + long)
+                    delay.map(|delay| now + delay)
                 }
             };
             self.waiting.push_back((due, message));
         }
         let now = Instant::now();
         while self.waiting.front().is_some_and(|(due, _)| due.is_some_and(|due| due <= now)) {
-            self.pass();
+            self.release_oldest();
         }
     }
 
-    /// Releases the first packet.
-    fn pass(&mut self) {
+    /// Releases the oldest packet.
+    fn release_oldest(&mut self) {
         if let Some((_, mut message)) = self.waiting.pop_front() {
             message.set_verdict(Verdict::Accept);
             let _ = self.queue.verdict(message);
@@ -219,38 +225,39 @@ impl Slow {
     }
 }
 
-/// The loop of the thread, until its channel is closed.
-fn serve(orders: &Receiver<Order>) {
-    let mut links: BTreeMap<Link, Slow> = BTreeMap::new();
+/// Runs the worker thread until its channel is closed.
+fn serve(commands: &Receiver<Command>) {
+    let mut links: BTreeMap<Link, DelayQueue> = BTreeMap::new();
     loop {
-        let active = links.values().any(|slow| slow.waits.is_some() || !slow.waiting.is_empty());
-        let order = match active {
-            true => orders.recv_timeout(TICK),
-            false => orders.recv().map_err(|_| RecvTimeoutError::Disconnected),
+        let active =
+            links.values().any(|delayed| delayed.delay.is_some() || !delayed.waiting.is_empty());
+        let command = match active {
+            true => commands.recv_timeout(TICK),
+            false => commands.recv().map_err(|_| RecvTimeoutError::Disconnected),
         };
-        match order {
-            Ok(Order::Open(link, slow)) => {
-                links.insert(link, *slow);
+        match command {
+            Ok(Command::Open(link, delayed)) => {
+                links.insert(link, *delayed);
             }
-            Ok(Order::Wait(link, long)) => {
-                if let Some(slow) = links.get_mut(&link) {
-                    slow.waits = Some(long);
+            Ok(Command::SetDelay(link, delay)) => {
+                if let Some(delayed) = links.get_mut(&link) {
+                    delayed.delay = Some(delay);
                 }
             }
-            Ok(Order::Release) => {
-                for slow in links.values_mut() {
-                    slow.waits = None;
-                    slow.turn();
-                    while !slow.waiting.is_empty() {
-                        slow.pass();
+            Ok(Command::Release) => {
+                for delayed in links.values_mut() {
+                    delayed.delay = None;
+                    delayed.poll();
+                    while !delayed.waiting.is_empty() {
+                        delayed.release_oldest();
                     }
                 }
             }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
-        for slow in links.values_mut() {
-            slow.turn();
+        for delayed in links.values_mut() {
+            delayed.poll();
         }
     }
 }

@@ -1,22 +1,21 @@
-//! Limits bandwidth by token buckets at the switch's ports.
+//! Limits bandwidth with token buckets on the switch's ports.
 //!
-//! The receiver's port has a hierarchical token bucket (`htb(8)`) with a bucket for each sender
-//! whose link is limited. Packets above the rate wait in the port's queue, as in a router's, and
-//! are lost when it is full.
+//! The receiver's port has a hierarchical token bucket (`htb(8)`) with one class per limited
+//! sender. As in a router, packets above the rate are queued, and dropped when the queue is full.
 
 use std::collections::BTreeMap;
 
 use super::HostsError;
 use super::network::Network;
 use super::switch::Link;
-use super::tool::{Call, TC};
+use super::tool::{TC, ToolCommand};
 use crate::link_fault::Rate;
 use crate::nodes::Node;
 
-/// The limited links and their rates.
+/// The rate of each limited link.
 pub(super) type Limits = BTreeMap<Link, Rate>;
 
-/// Limits these links. `limits` has the limits so far.
+/// Limits `links` to `rate`, and records the change in `limits`.
 pub(super) async fn limit(
     network: Network,
     limits: &mut Limits,
@@ -41,40 +40,49 @@ pub(super) async fn limit(
             );
         }
     }
-    Call::within(&network.switch(), TC, ["-batch", "-"])?.fed(batch).wait().await.map(drop)
+    ToolCommand::within(&network.switch(), TC, ["-batch", "-"])?
+        .with_input(batch)
+        .wait()
+        .await
+        .map(drop)
 }
 
-/// Removes all limits. Links without one are no error.
-pub(super) async fn open(network: Network, limits: &Limits) -> Result<(), HostsError> {
-    let off = |port| format!("qdisc replace dev {port} root noqueue\n");
-    let batch: String = ports(network, limits).into_values().map(off).collect();
-    Call::within(&network.switch(), TC, ["-batch", "-"])?.fed(batch).wait().await.map(drop)
+/// Removes all bandwidth limits.
+pub(super) async fn clear(network: Network, limits: &Limits) -> Result<(), HostsError> {
+    let remove_qdisc = |port| format!("qdisc replace dev {port} root noqueue\n");
+    let batch: String = ports(network, limits).into_values().map(remove_qdisc).collect();
+    ToolCommand::within(&network.switch(), TC, ["-batch", "-"])?
+        .with_input(batch)
+        .wait()
+        .await
+        .map(drop)
 }
 
-/// The bytes that each limited link has carried, of links that had to delay something.
-pub(super) async fn carried(
+/// Returns the number of bytes sent on each limited link that exceeded its rate.
+pub(super) async fn throttled_bytes(
     network: Network,
     limits: &Limits,
 ) -> Result<BTreeMap<Link, u64>, HostsError> {
-    let mut carried = BTreeMap::new();
+    let mut throttled_bytes = BTreeMap::new();
     for (to, port) in ports(network, limits) {
         let arguments = ["-s", "class", "show", "dev", &port];
-        let shown = Call::within(&network.switch(), TC, arguments)?.wait().await?;
-        carried.extend(overrun(&shown).map(|(from, bytes)| ((from, to), bytes)));
+        let output = ToolCommand::within(&network.switch(), TC, arguments)?.wait().await?;
+        throttled_bytes
+            .extend(parse_throttled_classes(&output).map(|(from, bytes)| ((from, to), bytes)));
     }
-    Ok(carried)
+    Ok(throttled_bytes)
 }
 
-/// The ports with a limited link.
+/// Returns the switch port of each node that is the receiver of a limited link.
 fn ports(network: Network, limits: &Limits) -> BTreeMap<Node, String> {
     limits.keys().map(|(_, to)| (*to, network.port(*to))).collect()
 }
 
-/// Reads which classes had to delay something, and what they carried. The text is like `class htb
-/// 1:2 root …\n Sent 20840 bytes 20 pkt (dropped 0, overlimits 19 requeues 0)`: `tc` has no JSON
-/// for these.
-fn overrun(shown: &str) -> impl Iterator<Item = (Node, u64)> {
-    shown.split("class htb 1:").filter_map(|class| {
+/// Returns the sender and byte count of each class that exceeded its rate. `tc` has no JSON output
+/// for classes, so this parses text such as `class htb 1:2 root …\n Sent 20840 bytes 20 pkt
+/// (dropped 0, overlimits 19 requeues 0)`.
+fn parse_throttled_classes(output: &str) -> impl Iterator<Item = (Node, u64)> {
+    output.split("class htb 1:").filter_map(|class| {
         let mut words = class.split([' ', '\n']);
         let from = u16::from_str_radix(words.next()?, 16).ok()?;
         let mut number = |word| words.by_ref().skip_while(|w| *w != word).nth(1)?.parse().ok();

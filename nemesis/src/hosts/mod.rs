@@ -1,23 +1,23 @@
-//! Hosts: a network of its own for each node, to test systems whose peers cannot be pointed at
-//! proxies.
+//! Virtual hosts: a network namespace for each node, for testing systems that cannot be configured
+//! to reach their peers through proxies.
 //!
-//! Each node has a network namespace with an address and a cable (`veth`) to a switch. Its
-//! processes can be any program and need not know. Faults of links affect packets: a rule of
-//! nftables at the switch loses them, a queue of the kernel delays them, a token bucket limits
-//! them, or a reset refuses them. Each directed link has its own faults and counters.
+//! Each namespace has an IP address and a `veth` link to a virtual switch, so any binary runs in it
+//! unmodified. Link faults act on packets: an nftables rule on the switch drops them, a kernel
+//! queue delays them, a token bucket limits their rate, or a TCP reset rejects them. Each directed
+//! link has its own faults and counters.
 //!
-//! Jepsen does this to whole machines with iptables and tc. docs/foreign.md says what an ordinary
-//! user can do inside a [`sandbox`]. Root needs no sandbox; [`remove`] then removes what a killed
-//! process left.
+//! Jepsen does the same to whole machines with iptables and tc. docs/foreign.md describes what an
+//! unprivileged user can do inside a [`sandbox`]. Root needs no sandbox, and can call [`remove`] to
+//! clean up after a killed harness.
 
 mod confinement;
 mod delay;
+mod half_open;
 mod limit;
 mod names;
 mod network;
 mod reset;
 mod sandbox;
-mod strand;
 mod switch;
 mod tool;
 
@@ -51,77 +51,78 @@ pub use confinement::Confinement;
 pub use names::publish_names;
 pub use sandbox::{sandbox, sandbox_of_root};
 
-/// The end of links that clients and the harness are on. No schedule can name it.
+/// The pseudo-node for the control side of the network, where the clients and the harness run.
+/// Schedules cannot name it.
 pub const CONTROL: Node = Node(254);
 
-/// An error of hosts.
+/// An error from creating, changing or removing virtual hosts.
 #[derive(Debug, thiserror::Error)]
 pub enum HostsError {
-    /// A program is not installed.
+    /// A required tool is not installed.
     #[error(
         "`{program}` is not installed: it is in the package {package} (`apt-get install {package}`)"
     )]
     Missing {
-        /// The program.
+        /// The name of the tool.
         program: &'static str,
-        /// Its package.
+        /// The package that provides the tool.
         package: &'static str,
     },
-    /// A program or the system failed.
+    /// An external command or system call failed.
     #[error("`{command}` failed: {said}")]
     Failed {
-        /// The command.
+        /// The command line, or a description of the operation.
         command: String,
-        /// Its output.
+        /// The error output or message.
         said: String,
     },
-    /// All names and networks are in use.
+    /// All subnets are in use.
     #[error(
-        "every network from 10.77.0.0/24 to 10.77.249.0/24 is taken: `rashomon heal` removes what killed runs left"
+        "all subnets from 10.77.0.0/24 to 10.77.249.0/24 are in use: run `rashomon heal` to clean up after killed runs"
     )]
     Crowded,
-    /// There are addresses for fewer nodes only.
-    #[error("there is no address for {0}: hosts can be made for n1 to n250")]
+    /// The node's number is outside the range that has IP addresses.
+    #[error("no IP address for {0}: virtual hosts support only n1 to n250")]
     Beyond(Node),
-    /// There is no such host.
-    #[error("there is no host of {0}")]
+    /// The node has no host.
+    #[error("unknown node {0}: it has no virtual host")]
     Unknown(Node),
-    /// Hosts never have this name.
-    #[error("`{0}` is not a name of hosts: these are `rashomon` and a number")]
+    /// The name does not have the form returned by [`Hosts::name`].
+    #[error("invalid network name `{0}`: expected `rashomon` followed by a number")]
     NotOurs(String),
-    /// The disk of a host fails in another way than it should.
+    /// An operation on a host's disk failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The journal cannot be written.
+    /// The clean-up journal cannot be written.
     #[error(transparent)]
     JournalEntry(#[from] JournalError),
 }
 
 impl HostsError {
-    fn failed(command: &str, said: String) -> Self {
-        HostsError::Failed { command: command.to_owned(), said }
+    fn failed(command: &str, message: String) -> Self {
+        HostsError::Failed { command: command.to_owned(), said: message }
     }
 
-    /// Whether the output of a failed program has these words.
-    fn says(&self, words: &str) -> bool {
-        matches!(self, HostsError::Failed { said, .. } if said.contains(words))
+    /// Returns `true` if this is a failed command whose output contains `text`.
+    fn output_contains(&self, text: &str) -> bool {
+        matches!(self, HostsError::Failed { said, .. } if said.contains(text))
     }
 }
 
-/// What a link has carried and lost, in IP packets.
+/// Counters of the IP packets that a link has delivered and dropped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Traffic {
-    /// Packets that arrived since the hosts were made.
+    /// Number of packets delivered since the hosts were created.
     pub packets: u64,
-    /// Their bytes.
+    /// Total size of the delivered packets.
     pub bytes: u64,
-    /// Packets that were lost by a fault since the network was last healed.
+    /// Number of packets dropped by a fault since the network was last healed.
     pub lost_packets: u64,
-    /// Their bytes.
+    /// Total size of the dropped packets.
     pub lost_bytes: u64,
 }
 
-/// The faults of links at the moment.
+/// The currently active link faults.
 #[derive(Debug, Default)]
 struct LinkFaults {
     cut: BTreeSet<Link>,
@@ -129,33 +130,33 @@ struct LinkFaults {
     slow: BTreeSet<Link>,
     limits: Limits,
     reset: BTreeSet<Link>,
-    /// The number of connections on each link that became half-open.
-    stranded: BTreeMap<Link, u64>,
+    /// Number of connections made half-open on each link.
+    half_open: BTreeMap<Link, u64>,
 }
 
 impl LinkFaults {
     fn links(&self) -> BTreeSet<Link> {
         let sets = [&self.cut, &self.slow, &self.reset].into_iter().flatten();
         let keys = sets.chain(self.lossy.keys()).chain(self.limits.keys());
-        keys.chain(self.stranded.keys()).copied().collect()
+        keys.chain(self.half_open.keys()).copied().collect()
     }
 }
 
-/// The hosts of some nodes, connected by a switch. Dropping this kills every process in them and
-/// removes them.
+/// A virtual host for each node, connected by a switch. Dropping this kills every process on the
+/// hosts and removes them.
 #[derive(Debug)]
 pub struct Hosts {
     network: Network,
     nodes: BTreeSet<Node>,
     delays: Delays,
     link_faults: LinkFaults,
-    /// The disks of nodes that can lose power.
+    /// Dedicated disks of the nodes that have one, for disk faults.
     disks: BTreeMap<Node, Disk>,
     supervisors: BTreeMap<Node, Supervisor>,
     entry: Option<JournalEntry>,
 }
 
-/// The disk of a host.
+/// A host's dedicated disk and its fault state.
 #[derive(Debug)]
 struct Disk {
     volume: Volume,
@@ -164,8 +165,8 @@ struct Disk {
 }
 
 impl Disk {
-    /// Makes room if it is not to be full, and can be reached.
-    fn make_room(&mut self) -> Result<(), HostsError> {
+    /// Frees the disk's space, unless a full-disk fault is active or the disk has no power.
+    fn free_space_if_healed(&mut self) -> Result<(), HostsError> {
         if self.has_power && !self.is_full {
             self.volume.clear()?;
         }
@@ -173,44 +174,44 @@ impl Disk {
     }
 }
 
-/// Kills every process in the hosts of this name and removes the hosts. For those of a killed
-/// harness, [`Hosts::name`] said the name. Missing parts are no error.
+/// Kills every process on the hosts called `name` (see [`Hosts::name`]) and removes the hosts. Use
+/// this to clean up after a killed harness. Resources that are already gone are ignored.
 ///
 /// # Errors
-/// When the name is not one of hosts, or when a part cannot be removed. The other parts are
+/// Fails if `name` is invalid or a resource cannot be removed. The remaining resources are still
 /// removed.
 pub fn remove(name: &str) -> Result<(), HostsError> {
     Network::named(name).ok_or_else(|| HostsError::NotOurs(name.to_owned()))?.remove()
 }
 
 fn check_addresses(nodes: &BTreeSet<Node>) -> Result<(), HostsError> {
-    match nodes.iter().find(|node| !(1..=Network::LARGEST).contains(&node.0)) {
+    match nodes.iter().find(|node| !(1..=Network::MAX_NODE).contains(&node.0)) {
         Some(node) => Err(HostsError::Beyond(*node)),
         None => Ok(()),
     }
 }
 
-/// The inode of the switch's namespace, for hosts of this name.
-pub(crate) fn switch_of(name: &str) -> Option<u64> {
+/// Returns the inode of the switch's namespace for the hosts called `name`.
+pub(crate) fn switch_inode(name: &str) -> Option<u64> {
     let file = Network::file(&Network::named(name)?.switch());
     std::fs::metadata(file).ok().map(|file| std::os::unix::fs::MetadataExt::ino(&file))
 }
 
 impl Hosts {
-    /// Makes a host for each node. Needs root, which can be that of a [`sandbox`]. Must be called
-    /// within a tokio runtime.
+    /// Creates a host for each node. Needs root, either real or inside a [`sandbox`]. Must be
+    /// called within a tokio runtime.
     ///
     /// # Errors
-    /// When a program is missing or fails. Then nothing is left.
+    /// Fails if a tool is missing or fails. Nothing is left behind after an error.
     pub async fn open(nodes: impl IntoIterator<Item = Node>) -> Result<Self, HostsError> {
         Self::open_under(nodes, &CleanupJournal::none()).await
     }
 
-    /// Makes a host for each node and writes the hosts into the journal, so that
+    /// Creates a host for each node and records the hosts in `journal`, so that
     /// [`heal`](crate::heal) can remove them if this process is killed.
     ///
     /// # Errors
-    /// As [`Hosts::open`], or when the journal cannot be written.
+    /// Fails like [`Hosts::open`], or if the journal cannot be written.
     pub async fn open_under(
         nodes: impl IntoIterator<Item = Node>,
         journal: &CleanupJournal,
@@ -218,58 +219,61 @@ impl Hosts {
         let nodes: BTreeSet<Node> = nodes.into_iter().collect();
         check_addresses(&nodes)?;
         let network = Network::claim().await?;
-        // From here on, dropping this removes what was made.
+        // From here on, `Drop` cleans up after an error.
         let (delays, link_faults) = (Delays::new(network), LinkFaults::default());
         let (disks, supervisors) = (BTreeMap::new(), BTreeMap::new());
         let mut hosts =
             Hosts { network, nodes, delays, link_faults, disks, supervisors, entry: None };
-        // The name is known only now. Until here there is only an empty namespace.
+        // The journal entry needs the name, which is known only after the claim. Up to this point
+        // only an empty namespace exists.
         let name = network.name();
-        if let Some(switch) = switch_of(&name) {
+        if let Some(switch) = switch_inode(&name) {
             hosts.entry = Some(journal.take(Holding::Hosts { name, switch })?);
         }
-        network.build().await?;
-        network.plug(&hosts.nodes).await?;
+        network.create_switch().await?;
+        network.add_hosts(&hosts.nodes).await?;
         switch::set_up(network, &hosts.links()).await?;
         Ok(hosts)
     }
 
-    /// Makes a host for one more node.
+    /// Creates a host for an additional node.
     ///
     /// # Errors
-    /// When there is no address for it, or a program fails.
+    /// Fails if the node's number has no IP address, or if a tool fails.
     pub async fn add(&mut self, node: Node) -> Result<(), HostsError> {
         let new = BTreeSet::from([node]);
         check_addresses(&new)?;
         if !self.nodes.insert(node) {
             return Ok(());
         }
-        self.network.plug(&new).await?;
+        self.network.add_hosts(&new).await?;
         let links = self.links().into_iter().filter(|(from, to)| [from, to].contains(&&node));
         switch::add(self.network, &links.collect::<Vec<_>>()).await
     }
 
-    /// Gives a node a disk of its own for its data, so that it can lose power.
+    /// Attaches `volume` as the node's dedicated data disk, which enables disk faults such as power
+    /// loss.
     pub fn equip(&mut self, node: Node, volume: Volume) {
         self.disks.insert(node, Disk { volume, has_power: true, is_full: false });
     }
 
-    /// Syncs everything that nodes have written to disks of their own.
+    /// Syncs all dedicated disks.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if a disk cannot be synced.
     pub fn sync_disks(&self) -> Result<(), HostsError> {
         self.disks.values().try_for_each(|disk| Ok(disk.volume.sync()?))
     }
 
-    /// Cuts the power of a node: its processes end, and its disk loses what was not synced. Returns whether it has
-    /// such a disk, or a supervisor that models one.
+    /// Simulates a power loss: kills the node's processes and discards its unsynced data. Returns
+    /// `false` and does nothing if the node has neither a dedicated disk nor a supervisor that
+    /// models one.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if the processes cannot be killed or the data cannot be discarded.
     pub fn cut_power(&mut self, node: Node) -> Result<bool, HostsError> {
         if let Some(supervisor) = self.supervisors.get(&node).filter(|it| it.can_lose_power()) {
-            network::end(&self.network.host(node))?;
+            network::kill_all(&self.network.host(node))?;
             let failed = |error: std::io::Error| {
                 HostsError::failed(&format!("the power loss of {node}"), error.to_string())
             };
@@ -277,35 +281,36 @@ impl Hosts {
         }
         let path = self.namespace(node);
         let Some(disk) = self.disks.get_mut(&node) else { return Ok(false) };
-        // The processes are killed first, so that none can report the I/O errors that follow to a client.
-        let opening = |error: std::io::Error| {
+        // The processes are killed first, so that none can report the I/O errors that follow to a
+        // client.
+        let open_error = |error: std::io::Error| {
             HostsError::failed(&format!("opening {}", path.display()), error.to_string())
         };
-        Namespace::open(&path).map_err(opening)?.kill();
+        Namespace::open(&path).map_err(open_error)?.kill();
         disk.volume.cut_power()?;
         disk.has_power = false;
-        network::end(&self.network.host(node))?;
+        network::kill_all(&self.network.host(node))?;
         Ok(true)
     }
 
-    /// Mounts the disk of a node again whose power was cut.
+    /// Remounts the node's disk after a power loss.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if the disk cannot be remounted.
     pub fn restore_power(&mut self, node: Node) -> Result<(), HostsError> {
         if let Some(disk) = self.disks.get_mut(&node).filter(|disk| !disk.has_power) {
             disk.volume.restore_power()?;
             disk.has_power = true;
-            // It may have been full, and cleared meanwhile.
-            disk.make_room()?;
+            // A full-disk fault may have been healed while the power was off.
+            disk.free_space_if_healed()?;
         }
         Ok(())
     }
 
-    /// Fills the disk of a node. Returns whether it has one.
+    /// Fills the node's dedicated disk. Returns `false` if it has none.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if the disk cannot be written.
     pub fn fill_disk(&mut self, node: Node) -> Result<bool, HostsError> {
         let Some(disk) = self.disks.get_mut(&node) else { return Ok(false) };
         disk.is_full = true;
@@ -313,44 +318,45 @@ impl Hosts {
         Ok(true)
     }
 
-    /// Makes room on all disks again.
+    /// Heals the full-disk fault on all disks.
     ///
     /// # Errors
-    /// When the system refuses.
+    /// Fails if the space cannot be freed.
     pub fn clear_disks(&mut self) -> Result<(), HostsError> {
         self.disks.values_mut().try_for_each(|disk| {
             disk.is_full = false;
-            disk.make_room()
+            disk.free_space_if_healed()
         })
     }
 
-    /// Makes room on the disk of one node, if it has one.
+    /// Heals the full-disk fault of one node, if it has a dedicated disk.
     pub(crate) fn clear_disk(&mut self, node: Node) -> Result<(), HostsError> {
         let Some(disk) = self.disks.get_mut(&node) else { return Ok(()) };
         disk.is_full = false;
-        disk.make_room()
+        disk.free_space_if_healed()
     }
 
-    /// The name for [`remove`]. Outside of a sandbox, the names inside mean nothing.
+    /// Returns the name to pass to [`remove`]. A name from inside a sandbox is meaningless outside
+    /// it.
     pub fn name(&self) -> String {
         self.network.name()
     }
 
-    /// Returns the file of the network namespace of a node's host.
+    /// Returns the path of the node's network namespace file.
     pub(crate) fn namespace(&self, node: Node) -> PathBuf {
         Network::file(&self.network.host(node))
     }
 
-    /// The address of a node's host. Clients can reach it from outside.
+    /// Returns the IP address of the node's host, which clients can reach from the control side.
     pub fn address(&self, node: Node) -> Ipv4Addr {
         self.network.address(node)
     }
 
-    /// Changes a command so that it starts on a node's host. The new process is the program itself,
-    /// so signals reach it.
+    /// Wraps `launch` so that it runs on the node's host. The wrapper executes the binary in place,
+    /// so signals reach the binary directly.
     ///
     /// # Errors
-    /// When there is no such host.
+    /// Fails if the node has no host.
     pub fn launch(&self, node: Node, launch: Launch) -> Result<Launch, HostsError> {
         if !self.nodes.contains(&node) {
             return Err(HostsError::Unknown(node));
@@ -372,10 +378,12 @@ impl Hosts {
         &self.supervisors
     }
 
-    /// Starts a node on its host. With a `confinement` it cannot write anywhere else, also after a restart.
+    /// Starts a node on its host. If `confinement` is given, it restricts where the node can write,
+    /// also after restarts.
     ///
     /// # Errors
-    /// When there is no such host, the node cannot be confined or supervised, or its program cannot be run.
+    /// Fails if the node has no host or cannot be confined or supervised, or if its binary cannot
+    /// be run.
     pub fn start(
         &self,
         node: Node,
@@ -392,7 +400,7 @@ impl Hosts {
     /// Starts a node on its host, unable to write outside `confinement`, and without a supervisor.
     ///
     /// # Errors
-    /// When there is no such host, the node cannot be confined, or its program cannot be run.
+    /// Fails if the node has no host or cannot be confined, or if its binary cannot be run.
     #[deprecated(note = "use `Hosts::start`")]
     pub fn start_confined(
         &self,
@@ -404,11 +412,11 @@ impl Hosts {
         NodeProcess::start_in(node, launch, Environment { host, supervisor: None })
     }
 
-    /// Runs a function on a thread in the network of a node's host. Sockets that it opens stay in
-    /// that network.
+    /// Calls `run` on a thread inside the node's network namespace. Sockets opened there stay in
+    /// that namespace.
     ///
     /// # Errors
-    /// When there is no such host, or when it cannot be entered.
+    /// Fails if the node has no host or the namespace cannot be entered.
     pub fn within<T: Send>(
         &self,
         node: Node,
@@ -420,22 +428,23 @@ impl Hosts {
         Network::within(&self.network.host(node), run)
     }
 
-    /// Begins a fault of these links. Earlier faults of other kinds stay; one of the same kind is
-    /// replaced.
+    /// Injects `link_fault` on the links in `grudge`. It replaces an active fault of the same kind,
+    /// and faults of other kinds stay active.
     ///
-    /// - *Cut*: every packet is lost. Connections stay open and continue when the network is healed, unless a
-    ///   program gave them up.
-    /// - *Hold*: packets wait until the network is healed and then arrive in order, up to 4096 for each link.
-    /// - *Slow*: each packet takes exactly this much longer. They stay in order.
-    /// - *Lose*: each packet is lost with this probability.
-    /// - *Limit*: packets above the rate wait at the receiver's port, and are lost when its queue is full.
-    /// - *Reset*: the next packet is answered by a reset.
-    /// - *Strand*: connections between the two nodes are closed at the receiver's end only. Their packets are
-    ///   lost from then on.
+    /// - *Cut*: every packet is dropped. Connections stay open and resume after healing, unless an
+    ///   endpoint has given up.
+    /// - *Hold*: up to 4096 packets per link are queued, and delivered in order after healing.
+    /// - *Slow*: each packet is delayed by exactly the given time, without reordering.
+    /// - *Lose*: each packet is dropped with the given probability.
+    /// - *Limit*: packets above the rate are queued at the receiver's port, and dropped when the
+    ///   queue is full.
+    /// - *Reset*: the next packet is rejected with a TCP reset.
+    /// - *Strand*: open connections become half-open. They are closed at the receiver only, and
+    ///   their packets are dropped from then on.
     ///
     /// # Errors
-    /// When there is no such link: then nothing is done. When a program fails: then [`Hosts::heal`]
-    /// undoes what was done.
+    /// Fails without any change if a link is unknown. If a tool fails, [`Hosts::heal`] undoes the
+    /// partial change.
     pub async fn strike(
         &mut self,
         link_fault: LinkFault,
@@ -474,86 +483,88 @@ impl Hosts {
             }
             LinkFault::Strand => {
                 for link in links {
-                    let severed = strand::strand(network, link).await?;
-                    *link_faults.stranded.entry(link).or_default() += severed;
+                    let severed = half_open::inject(network, link).await?;
+                    *link_faults.half_open.entry(link).or_default() += severed;
                 }
                 Ok(())
             }
         }
     }
 
-    /// What was lost, delayed or refused on each link with a fault, since the fault began.
+    /// Returns the traffic dropped, delayed or rejected on each faulty link since its fault was
+    /// injected.
     ///
     /// # Errors
-    /// When the counters cannot be read.
+    /// Fails if the counters cannot be read.
     pub async fn bites(&self) -> Result<Vec<Bite>, HostsError> {
-        let LinkFaults { limits, reset, stranded, .. } = &self.link_faults;
+        let LinkFaults { limits, reset, half_open, .. } = &self.link_faults;
         let lost = switch::read(self.network).await?;
-        let carried = limit::carried(self.network, limits).await?;
-        let refused = reset::refused(self.network, reset).await?;
-        let bite = |link: Link| {
-            let lost = Set::TROUBLES.map(|set| lost.get(&(set, link)));
-            let counts = [carried.get(&link), refused.get(&link)].into_iter().flatten().copied();
-            let counts = counts.chain(lost.into_iter().flatten().map(|tally| tally.bytes));
+        let throttled = limit::throttled_bytes(self.network, limits).await?;
+        let rejected = reset::rejected_bytes(self.network, reset).await?;
+        let impact = |link: Link| {
+            let lost = Set::FAULTS.map(|set| lost.get(&(set, link)));
+            let counts = [throttled.get(&link), rejected.get(&link)].into_iter().flatten().copied();
+            let counts = counts.chain(lost.into_iter().flatten().map(|dropped| dropped.bytes));
             Bite {
                 from: link.0,
                 to: link.1,
-                severed: stranded.get(&link).copied().unwrap_or_default(),
+                severed: half_open.get(&link).copied().unwrap_or_default(),
                 connections: 0,
                 bytes: counts.sum::<u64>() + self.delays.held(link),
             }
         };
-        Ok(self.link_faults.links().into_iter().map(bite).collect())
+        Ok(self.link_faults.links().into_iter().map(impact).collect())
     }
 
-    /// Ends all faults of links and releases packets that wait. Returns what was lost, delayed or
-    /// refused on each link.
+    /// Heals all link faults and releases queued packets. Returns the traffic dropped, delayed or
+    /// rejected on each link.
     ///
     /// # Errors
-    /// The first error of a link that cannot be healed or counted. The others are healed.
+    /// Returns the first error from healing a link or reading its counters. The other links are
+    /// still healed.
     pub async fn heal(&mut self) -> Result<Vec<Bite>, HostsError> {
         let link_faults = self.link_faults.links();
         if link_faults.is_empty() {
             return Ok(Vec::new());
         }
-        let bites = self.bites().await;
-        let mut result = switch::open(self.network).await;
+        let impacts = self.bites().await;
+        let mut result = switch::clear(self.network).await;
         if result.is_ok() {
             self.link_faults.cut.clear();
             self.link_faults.lossy.clear();
-            self.link_faults.stranded.clear();
+            self.link_faults.half_open.clear();
         }
         result = result.and(self.delays.release().await.map(|()| self.link_faults.slow.clear()));
-        let limits = limit::open(self.network, &self.link_faults.limits).await;
+        let limits = limit::clear(self.network, &self.link_faults.limits).await;
         result = result.and(limits.map(|()| self.link_faults.limits.clear()));
-        let resets = reset::open(self.network, &self.link_faults.reset).await;
+        let resets = reset::clear(self.network, &self.link_faults.reset).await;
         result = result.and(resets.map(|()| self.link_faults.reset.clear()));
-        result.and(bites)
+        result.and(impacts)
     }
 
-    /// What a link has carried and lost.
+    /// Returns the packet counters of the link from `from` to `to`.
     ///
     /// # Errors
-    /// When there is no such link, or when the counters cannot be read.
+    /// Fails if the link is unknown or the counters cannot be read.
     pub async fn traffic(&self, from: Node, to: Node) -> Result<Traffic, HostsError> {
         self.check(&Grudge::from_iter([(from, to)]))?;
-        let counted = switch::read(self.network).await?;
-        let of = |set| counted.get(&(set, (from, to))).copied().unwrap_or_default();
+        let counters = switch::read(self.network).await?;
+        let of = |set| counters.get(&(set, (from, to))).copied().unwrap_or_default();
         let passed = of(Set::Links);
-        let lost = Set::TROUBLES.map(of);
+        let lost = Set::FAULTS.map(of);
         Ok(Traffic {
             packets: passed.packets,
             bytes: passed.bytes,
-            lost_packets: lost.iter().map(|tally| tally.packets).sum(),
-            lost_bytes: lost.iter().map(|tally| tally.bytes).sum(),
+            lost_packets: lost.iter().map(|dropped| dropped.packets).sum(),
+            lost_bytes: lost.iter().map(|dropped| dropped.bytes).sum(),
         })
     }
 
-    /// Every directed link, including those of the control side.
+    /// Returns every directed link, including those to and from the control side.
     fn links(&self) -> Vec<Link> {
-        let ends: Vec<Node> = self.nodes.iter().copied().chain([CONTROL]).collect();
-        let to = |from: Node| ends.iter().map(move |to| (from, *to)).filter(|(a, b)| a != b);
-        ends.iter().flat_map(|from| to(*from)).collect()
+        let endpoints: Vec<Node> = self.nodes.iter().copied().chain([CONTROL]).collect();
+        let to = |from: Node| endpoints.iter().map(move |to| (from, *to)).filter(|(a, b)| a != b);
+        endpoints.iter().flat_map(|from| to(*from)).collect()
     }
 
     fn check(&self, grudge: &Grudge) -> Result<(), HostsError> {
@@ -569,7 +580,7 @@ impl Drop for Hosts {
     fn drop(&mut self) {
         // Open queues keep their namespaces alive.
         self.delays = Delays::new(self.network);
-        // A destructor cannot return an error: `rashomon heal` removes the rest.
+        // `drop` cannot return an error, so keep the journal entry for `rashomon heal`.
         if let (Err(_), Some(entry)) = (self.network.remove(), self.entry.take()) {
             entry.keep();
         }

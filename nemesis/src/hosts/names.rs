@@ -6,18 +6,19 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
 const HOSTS: &str = "/etc/hosts";
-/// The sandbox's copy of it.
+/// The sandbox's private copy of `/etc/hosts`.
 const COPY: &str = "/run/hosts";
 
-/// Makes each name resolve to its address, for all processes of the sandbox. Call it before the nodes start.
+/// Makes each name resolve to its address for all processes in the sandbox. Call this before the
+/// nodes start.
 ///
 /// # Errors
-/// Outside a sandbox, and when the machine has no `/etc/hosts`.
+/// Fails outside a sandbox, or if the machine has no `/etc/hosts`.
 pub fn publish_names(names: impl IntoIterator<Item = (IpAddr, String)>) -> io::Result<()> {
     static IS_COVERED: Mutex<bool> = Mutex::new(false);
     let mut is_covered = IS_COVERED.lock().unwrap_or_else(PoisonError::into_inner);
     if !*is_covered {
-        // Elsewhere root would cover the machine's own file.
+        // Outside a sandbox, root would mount over the machine's real `/etc/hosts`.
         if !super::sandbox::is_inside() {
             return Err(io::Error::other("host names work only inside a sandbox"));
         }

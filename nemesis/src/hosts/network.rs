@@ -1,8 +1,9 @@
-//! The network: a namespace for each host, one for the switch that connects them, and names by
-//! which all of it can be found and removed.
+//! The virtual network: one namespace per host and one for the switch, named so that they can be
+//! found and removed later.
 //!
-//! Everything is inside these namespaces, except for one end of one cable. The bridge and its rules
-//! belong to the switch. So the firewall of the machine is not changed, even by root.
+//! Everything lives inside these namespaces except one end of the control `veth` pair. The bridge
+//! and its rules are in the switch's namespace, so the machine's firewall is never changed, even
+//! when running as root.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,75 +16,76 @@ use std::time::Duration;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::net::TcpStream;
 
-use super::tool::{Call, IP};
+use super::tool::{IP, ToolCommand};
 use super::{CONTROL, HostsError};
 use crate::namespace::Namespace;
 use crate::nodes::Node;
 
-/// The directory where `ip netns` keeps its names.
-const NAMES: &str = "/run/netns";
-/// The beginning of every name; a number follows.
+/// The directory in which `ip netns` keeps named namespaces.
+const NETNS_DIRECTORY: &str = "/run/netns";
+/// Prefix of every network name, followed by the network's number.
 const PREFIX: &str = "rashomon";
 
-/// The names and addresses of one network. A machine can have 250 of them at a time.
+/// The names and addresses of one virtual network. A machine can have up to 250 at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Network {
     number: u8,
 }
 
 impl Network {
-    /// The highest number of a node with an address.
-    pub(super) const LARGEST: u16 = 250;
+    /// The highest node number that has an IP address.
+    pub(super) const MAX_NODE: u16 = 250;
 
-    /// The network of this name.
+    /// Parses a name returned by [`Network::name`].
     pub(super) fn named(name: &str) -> Option<Self> {
         let number = name.strip_prefix(PREFIX)?.parse().ok()?;
         let network = Network { number };
         (network.name() == name).then_some(network)
     }
 
-    /// The name, with which all other names begin.
+    /// Returns the network's name, which is also the prefix of its namespaces.
     pub(super) fn name(self) -> String {
         format!("{PREFIX}{}", self.number)
     }
 
-    /// The namespace of the switch.
+    /// Returns the name of the switch's namespace.
     pub(super) fn switch(self) -> String {
         format!("{}-switch", self.name())
     }
 
-    /// The namespace of a host.
+    /// Returns the name of the node's namespace.
     pub(super) fn host(self, node: Node) -> String {
         format!("{}-{node}", self.name())
     }
 
-    /// The address of a host.
+    /// Returns the node's IP address.
     pub(super) fn address(self, node: Node) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, self.number, u8::try_from(node.0).unwrap_or(u8::MAX))
     }
 
-    /// The address of clients and the harness, as seen from the hosts.
+    /// Returns the IP address of the clients and the harness, as seen from the hosts.
     pub(super) fn control(self) -> Ipv4Addr {
         self.address(CONTROL)
     }
 
-    /// The host at an address of this network.
+    /// Returns the node that has `address` in this network.
     pub(super) fn node(self, address: Ipv4Addr) -> Option<Node> {
         let node = Node(u16::from(address.octets()[3]));
         (self.address(node) == address).then_some(node)
     }
 
-    /// The port of the switch for a host's cable.
+    /// Returns the name of the switch port that connects to `node`.
     pub(super) fn port(self, node: Node) -> String {
         if node == CONTROL { "control".to_owned() } else { node.to_string() }
     }
 
-    /// Runs a function on a thread in one of the namespaces. Sockets that it opens stay there.
+    /// Calls `run` on a thread inside `namespace`. Sockets opened there stay in that namespace.
     pub(super) fn within<T: Send>(
         namespace: &str,
         run: impl FnOnce() -> T + Send,
     ) -> Result<T, HostsError> {
-        let failed = |said: String| HostsError::failed(&format!("entering {namespace}"), said);
+        let failed =
+            |message: String| HostsError::failed(&format!("entering {namespace}"), message);
         let file = fs::File::open(Self::file(namespace)).map_err(|e| failed(e.to_string()))?;
         let kind = Some(LinkNameSpaceType::Network);
         let entered = std::thread::scope(|scope| {
@@ -92,38 +94,39 @@ impl Network {
             thread.join()
         });
         match entered {
-            Ok(ran) => ran.map_err(|error| failed(error.to_string())),
+            Ok(result) => result.map_err(|error| failed(error.to_string())),
             Err(panic) => std::panic::resume_unwind(panic),
         }
     }
 
-    /// The file of a namespace.
+    /// Returns the path of a namespace's file.
     pub(super) fn file(namespace: &str) -> PathBuf {
-        [NAMES, namespace].iter().collect()
+        [NETNS_DIRECTORY, namespace].iter().collect()
     }
 
-    /// Takes the first free network. Making the switch's namespace claims it, because only one
-    /// process can.
+    /// Claims the first free network by creating its switch namespace, which only one process can
+    /// do.
     pub(super) async fn claim() -> Result<Self, HostsError> {
-        for number in 0..Self::LARGEST as u8 {
+        for number in 0..Self::MAX_NODE as u8 {
             let network = Network { number };
             if Self::file(&network.switch()).exists() || !network.is_unrouted().await? {
                 continue;
             }
-            match Call::new(IP, ["netns", "add", &network.switch()])?.wait().await {
+            match ToolCommand::new(IP, ["netns", "add", &network.switch()])?.wait().await {
                 Ok(_) => return Ok(network),
-                Err(error) if !error.says("File exists") => return Err(error),
+                Err(error) if !error.output_contains("File exists") => return Err(error),
                 Err(_) => {}
             }
         }
         Err(HostsError::Crowded)
     }
 
-    /// Whether no route leads to its addresses, except for the default route.
+    /// Returns `true` if no route other than the default route overlaps this subnet.
     async fn is_unrouted(self) -> Result<bool, HostsError> {
         let addresses = format!("10.77.{}.0/24", self.number);
         for which in ["root", "match"] {
-            let routes = Call::new(IP, ["-4", "route", "show", which, &addresses])?.wait().await?;
+            let routes =
+                ToolCommand::new(IP, ["-4", "route", "show", which, &addresses])?.wait().await?;
             if routes.lines().any(|route| !route.starts_with("default")) {
                 return Ok(false);
             }
@@ -131,53 +134,62 @@ impl Network {
         Ok(true)
     }
 
-    /// Makes the cable from this namespace to the switch.
-    pub(super) async fn build(self) -> Result<(), HostsError> {
+    /// Creates the bridge, and a `veth` pair that connects the current namespace to it.
+    pub(super) async fn create_switch(self) -> Result<(), HostsError> {
         let (name, switch) = (self.name(), self.switch());
-        let here = format!(
+        let local_commands = format!(
             "link add {name} type veth peer name control netns {switch}\n\
              addr add {}/24 dev {name}\n\
              link set {name} up\n",
             self.control(),
         );
-        Call::new(IP, ["-batch", "-"])?.fed(here).wait().await?;
-        let there = "link add bridge0 type bridge\nlink set bridge0 up\n\
+        ToolCommand::new(IP, ["-batch", "-"])?.with_input(local_commands).wait().await?;
+        let switch_commands = "link add bridge0 type bridge\nlink set bridge0 up\n\
                      link set control master bridge0 up\n";
-        Call::new(IP, ["-n", &switch, "-batch", "-"])?.fed(there.to_owned()).wait().await?;
+        ToolCommand::new(IP, ["-n", &switch, "-batch", "-"])?
+            .with_input(switch_commands.to_owned())
+            .wait()
+            .await?;
         Ok(())
     }
 
-    /// Makes hosts, and the cables from them to the switch.
-    pub(super) async fn plug(self, nodes: &BTreeSet<Node>) -> Result<(), HostsError> {
+    /// Creates a namespace for each node and connects it to the switch with a `veth` pair.
+    pub(super) async fn add_hosts(self, nodes: &BTreeSet<Node>) -> Result<(), HostsError> {
         let switch = self.switch();
-        let here: String =
+        let local_commands: String =
             nodes.iter().map(|node| format!("netns add {}\n", self.host(*node))).collect();
-        Call::new(IP, ["-batch", "-"])?.fed(here).wait().await?;
-        let mut there = String::new();
+        ToolCommand::new(IP, ["-batch", "-"])?.with_input(local_commands).wait().await?;
+        let mut switch_commands = String::new();
         for node in nodes {
-            there += &format!(
+            switch_commands += &format!(
                 "link add {node} type veth peer name eth0 netns {}\n\
                  link set {node} master bridge0 up\n",
                 self.host(*node),
             );
         }
-        Call::new(IP, ["-n", &switch, "-batch", "-"])?.fed(there).wait().await?;
+        ToolCommand::new(IP, ["-n", &switch, "-batch", "-"])?
+            .with_input(switch_commands)
+            .wait()
+            .await?;
         for node in nodes {
-            let inside = format!(
+            let host_commands = format!(
                 "link set lo up\naddr add {}/24 dev eth0\nlink set eth0 up\n",
                 self.address(*node),
             );
-            Call::new(IP, ["-n", &self.host(*node), "-batch", "-"])?.fed(inside).wait().await?;
+            ToolCommand::new(IP, ["-n", &self.host(*node), "-batch", "-"])?
+                .with_input(host_commands)
+                .wait()
+                .await?;
         }
         for node in nodes {
-            self.reach(*node).await?;
+            self.wait_until_reachable(*node).await?;
         }
         Ok(())
     }
 
-    /// Waits until a host answers, if only by refusing the connection: a new cable takes a moment
-    /// to work.
-    async fn reach(self, node: Node) -> Result<(), HostsError> {
+    /// Waits until the node's host responds, even if only with "connection refused". A new `veth`
+    /// link takes a moment to come up.
+    async fn wait_until_reachable(self, node: Node) -> Result<(), HostsError> {
         let address = (self.address(node), 1);
         for _ in 0..100 {
             let connecting = TcpStream::connect(address);
@@ -189,40 +201,42 @@ impl Network {
                 Err(_) => {}
             }
         }
-        let said = format!("{} does not answer", self.address(node));
-        Err(HostsError::failed(&format!("reaching the host of {node}"), said))
+        let message = format!("{} does not respond", self.address(node));
+        Err(HostsError::failed(&format!("reaching the host of {node}"), message))
     }
 
-    /// Kills every process in its namespaces and removes everything with its name. Missing parts
-    /// are no error.
+    /// Kills every process in the network's namespaces, and removes the namespaces and the control
+    /// link. Resources that are already gone are ignored.
     pub(super) fn remove(self) -> Result<(), HostsError> {
         let name = self.name();
-        let ours = format!("{name}-");
-        let mut namespaces: Vec<String> = fs::read_dir(NAMES)
+        let prefix = format!("{name}-");
+        let mut namespaces: Vec<String> = fs::read_dir(NETNS_DIRECTORY)
             .into_iter()
             .flatten()
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
-            .filter(|namespace| namespace.starts_with(&ours))
+            .filter(|namespace| namespace.starts_with(&prefix))
             .collect();
-        // The switch is last, because it claims the name.
+        // Remove the switch last, because its namespace reserves the network's name.
         namespaces.sort_by_key(|namespace| (*namespace == self.switch(), namespace.clone()));
-        let link = Call::new(IP, ["link", "del", &name])?.run();
+        let link = ToolCommand::new(IP, ["link", "del", &name])?.run();
         let mut result = match link {
-            Err(error) if !error.says("Cannot find device") => Err(error),
+            Err(error) if !error.output_contains("Cannot find device") => Err(error),
             _ => Ok(()),
         };
         for namespace in namespaces {
-            let ended = end(&namespace);
-            let deleted = Call::new(IP, ["netns", "del", &namespace])?.run().map(drop);
-            result = result.and(ended).and(deleted);
+            let killed = kill_all(&namespace);
+            let deleted = ToolCommand::new(IP, ["netns", "del", &namespace])?.run().map(drop);
+            result = result.and(killed).and(deleted);
         }
         result
     }
 }
 
-/// Kills every process in a namespace until there is none: processes may start others meanwhile.
-pub(super) fn end(namespace: &str) -> Result<(), HostsError> {
-    let failed = |said| HostsError::failed(&format!("killing the processes of {namespace}"), said);
+/// Kills all processes in `namespace`, repeating until none is left because they may fork in the
+/// meantime.
+pub(super) fn kill_all(namespace: &str) -> Result<(), HostsError> {
+    let failed =
+        |message| HostsError::failed(&format!("killing the processes of {namespace}"), message);
     let processes = match Namespace::open(&Network::file(namespace)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         opened => opened.map_err(|error| failed(error.to_string()))?,
@@ -233,5 +247,5 @@ pub(super) fn end(namespace: &str) -> Result<(), HostsError> {
         }
         std::thread::sleep(Duration::from_millis(10));
     }
-    Err(failed("some do not end by SIGKILL".to_owned()))
+    Err(failed("some processes are still running after SIGKILL".to_owned()))
 }

@@ -1,9 +1,9 @@
-//! The sandbox: a user, network, mount, IPC and process namespace around everything.
+//! The sandbox: user, network, mount, IPC and PID namespaces around a whole run.
 //!
-//! Inside, an ordinary user can make namespaces, bridges and rules, and sees none of the machine's
-//! own. The sandbox ends with its first process, and all other processes, links and rules in it end
-//! with it. So nothing has to be cleaned up, and parallel runs are separate. Containers without
-//! root are made the same way (`user_namespaces(7)`).
+//! Inside it, an unprivileged user can create namespaces, bridges and firewall rules, and cannot
+//! see those of the machine. When the sandbox's first process exits, all its other processes, links
+//! and rules disappear, so no clean-up is needed and parallel runs are isolated. Rootless
+//! containers work the same way (`user_namespaces(7)`).
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -12,50 +12,54 @@ use std::process::Command;
 use super::HostsError;
 use super::tool::{IP, UNSHARE};
 
-/// What the first process does. `ip netns` keeps its names in a directory that only root can write to. It gives every
-/// process mounts of its own; what is unmounted below a shared one is gone from all of them.
+/// The script that runs as PID 1 in the sandbox.
 ///
-/// The program is a child of the shell, which goes on as the first process. Whose parent is killed becomes a child of
-/// the first process, and stays a zombie until that one asks for it. A shell does; the program would not.
+/// `/run` gets a tmpfs because `ip netns` needs a writable `/run/netns`. The mount is shared
+/// because `ip netns exec` gives each process its own mount namespace, and unmounts must propagate
+/// to all of them.
 ///
-/// The route applies to the networks of runs that have ended. Without it a connection to them fails at once, and a client
-/// library that then retries without yielding, as ZooKeeper's does, blocks the runtime for all later runs.
-const FURNISH: &str = r#"mount -t tmpfs tmpfs /run && mount --make-shared /run && mkdir /run/netns && "$0" link set lo up && "$0" route add 10.77.0.0/16 dev lo table default && "$@"; exit $?"#;
+/// The shell stays PID 1 and runs the binary as its child. Orphans are reparented to PID 1 and
+/// remain zombies until it reaps them, which a shell does and the binary would not.
+///
+/// The route covers the subnets of finished runs. Without it, connections to them fail immediately,
+/// and a client library that retries without yielding, such as ZooKeeper's, blocks the runtime for
+/// all later runs.
+const INIT_SCRIPT: &str = r#"mount -t tmpfs tmpfs /run && mount --make-shared /run && mkdir /run/netns && "$0" link set lo up && "$0" route add 10.77.0.0/16 dev lo table default && "$@"; exit $?"#;
 
-/// A command that runs a program in a new sandbox. [`Hosts`](super::Hosts) can
-/// be opened there without root. When the program ends, all other processes in the sandbox are
-/// killed. When the command is killed, the program is, too.
+/// Returns a command that runs `program` in a new sandbox, where [`Hosts`](super::Hosts) can be
+/// opened without root. When `program` exits, all other processes in the sandbox are killed.
+/// Killing the command kills `program` too.
 ///
-/// The network outside cannot be seen. Files are the same, except for an empty `/run`. The program
-/// runs as root, but its files belong to the caller.
+/// The outside network is unreachable. The file system is shared, except for an empty `/run`.
+/// `program` runs as root inside the sandbox, but the files that it creates belong to the caller.
 ///
 /// # Errors
-/// When a program that this needs is not installed.
+/// Fails if a required tool is not installed.
 pub fn sandbox(program: &Path) -> Result<Command, HostsError> {
-    enter(&["--user", "--map-root-user"], program)
+    unshare_command(&["--user", "--map-root-user"], program)
 }
 
-/// A sandbox for root, who stays root of the whole machine: to try what only root can do, without
-/// leaving anything on the machine.
+/// Like [`sandbox`], but without a user namespace, so that root keeps its real privileges. Use this
+/// for faults that need root, without leaving anything behind on the machine.
 ///
 /// # Errors
-/// When a program that this needs is not installed.
+/// Fails if a required tool is not installed.
 pub fn sandbox_of_root(program: &Path) -> Result<Command, HostsError> {
-    enter(&[], program)
+    unshare_command(&[], program)
 }
 
-/// Whether this process runs in a sandbox.
+/// Returns `true` if this process runs in a sandbox.
 pub(super) fn is_inside() -> bool {
-    std::fs::read_to_string("/proc/1/cmdline").is_ok_and(|words| words.contains(FURNISH))
+    std::fs::read_to_string("/proc/1/cmdline").is_ok_and(|cmdline| cmdline.contains(INIT_SCRIPT))
 }
 
-fn enter(user: &[&str], program: &Path) -> Result<Command, HostsError> {
+fn unshare_command(user_options: &[&str], program: &Path) -> Result<Command, HostsError> {
     let mut command = Command::new(UNSHARE.find()?);
     command
-        .args(user)
+        .args(user_options)
         .args(["--net", "--mount", "--ipc", "--pid", "--fork"])
         .args(["--mount-proc", "--propagation", "private", "--kill-child"])
-        .args([OsStr::new("sh"), OsStr::new("-c"), OsStr::new(FURNISH)])
+        .args([OsStr::new("sh"), OsStr::new("-c"), OsStr::new(INIT_SCRIPT)])
         .arg(IP.find()?)
         .arg(program);
     Ok(command)

@@ -1,8 +1,8 @@
-//! The rules of the switch: which packets are lost, and what is counted.
+//! The switch's nftables rules, which drop and count packets.
 //!
-//! The bridge has one table of nftables, which never changes. Faults are elements of its sets. Each
-//! element is a directed link `source . destination` with a counter of its own. So the losses of
-//! every link are known, and any partition begins or ends in one transaction.
+//! The bridge has one table with fixed rules, and faults are elements of its sets. Each element is
+//! a directed link, `source . destination`, with its own counter. This gives a loss count per link,
+//! and lets any partition be injected or healed in one transaction.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
@@ -10,52 +10,52 @@ use std::net::SocketAddrV4;
 use serde_json::Value;
 
 use super::HostsError;
+use super::half_open::Connection;
 use super::network::Network;
-use super::strand::Connection;
-use super::tool::{Call, NFT};
+use super::tool::{NFT, ToolCommand};
 use crate::node_fault::Percent;
 use crate::nodes::Node;
 
 /// A directed link.
 pub(super) type Link = (Node, Node);
 
-/// The sets of the table.
+/// The named sets in the nftables table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Set {
-    /// Links that lose all packets.
+    /// Links that drop all packets.
     Cut,
-    /// Links that lose some packets.
+    /// Links that drop a percentage of packets.
     Lossy,
-    /// Half-open connections, which lose all packets.
-    Stranded,
-    /// All links, with what passed.
+    /// Half-open connections, whose packets are all dropped.
+    HalfOpen,
+    /// All links. Its counters record delivered packets.
     Links,
 }
 
 impl Set {
-    const ALL: [Set; 4] = [Set::Cut, Set::Lossy, Set::Stranded, Set::Links];
-    /// The sets of faults.
-    pub(super) const TROUBLES: [Set; 3] = [Set::Cut, Set::Lossy, Set::Stranded];
+    const ALL: [Set; 4] = [Set::Cut, Set::Lossy, Set::HalfOpen, Set::Links];
+    /// The sets that drop packets.
+    pub(super) const FAULTS: [Set; 3] = [Set::Cut, Set::Lossy, Set::HalfOpen];
 
     fn name(self) -> &'static str {
         match self {
             Set::Cut => "cut",
             Set::Lossy => "lossy",
-            Set::Stranded => "stranded",
+            Set::HalfOpen => "stranded",
             Set::Links => "links",
         }
     }
 }
 
-/// The counters of a link.
+/// Packet and byte counts of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Tally {
+pub(super) struct PacketCounts {
     pub(super) packets: u64,
     pub(super) bytes: u64,
 }
 
-/// Makes the table. A lossy link loses the packets whose random number from 0 to 99 is in the range
-/// of its element. Only IPv4 is allowed, so that everything is counted.
+/// Creates the table. Each packet gets a random number from 0 to 99, and a lossy link drops it if
+/// the number is in the link's range. IPv6 is blocked so that all traffic is counted.
 pub(super) async fn set_up(network: Network, links: &[Link]) -> Result<(), HostsError> {
     let links: Vec<String> = links.iter().map(|link| pair(network, *link)).collect();
     let elements = match &*links.join(", ") {
@@ -86,13 +86,13 @@ pub(super) async fn set_up(network: Network, links: &[Link]) -> Result<(), Hosts
     nft(network, table).await
 }
 
-/// Counts what passes on these links, too.
+/// Adds `links` to the set that counts delivered packets.
 pub(super) async fn add(network: Network, links: &[Link]) -> Result<(), HostsError> {
     let links: Vec<String> = links.iter().map(|link| pair(network, *link)).collect();
     nft(network, format!("add element bridge rashomon links {{ {} }}\n", links.join(", "))).await
 }
 
-/// Cuts these links.
+/// Drops all packets on `links`.
 pub(super) async fn cut(
     network: Network,
     links: impl Iterator<Item = Link>,
@@ -104,13 +104,14 @@ pub(super) async fn cut(
     nft(network, format!("add element bridge rashomon cut {{ {} }}\n", elements.join(", "))).await
 }
 
-/// Makes links lose this percentage of packets. `links` has their percentages so far.
+/// Makes links drop `share` of their packets. `links` pairs each link with its current loss rate,
+/// if any.
 pub(super) async fn lose(
     network: Network,
     links: impl Iterator<Item = (Link, Option<Percent>)>,
     share: Percent,
 ) -> Result<(), HostsError> {
-    // More than all packets cannot be lost.
+    // Cap the loss rate at 100%.
     let element =
         |link, share: Percent| format!("{} . 0-{}", pair(network, link), share.get().min(100) - 1);
     let mut changes = String::new();
@@ -128,8 +129,11 @@ pub(super) async fn lose(
     nft(network, changes).await
 }
 
-/// Loses all packets of these connections, in both directions.
-pub(super) async fn strand(network: Network, connections: &[Connection]) -> Result<(), HostsError> {
+/// Drops all packets of `connections`, in both directions.
+pub(super) async fn drop_connections(
+    network: Network,
+    connections: &[Connection],
+) -> Result<(), HostsError> {
     if connections.is_empty() {
         return Ok(());
     }
@@ -142,41 +146,46 @@ pub(super) async fn strand(network: Network, connections: &[Connection]) -> Resu
     nft(network, format!("add element bridge rashomon stranded {{ {elements} }}\n")).await
 }
 
-/// Ends all losses.
-pub(super) async fn open(network: Network) -> Result<(), HostsError> {
+/// Stops dropping packets on all links.
+pub(super) async fn clear(network: Network) -> Result<(), HostsError> {
     let flush = |set: Set| format!("flush set bridge rashomon {}\n", set.name());
-    nft(network, Set::TROUBLES.map(flush).concat()).await
+    nft(network, Set::FAULTS.map(flush).concat()).await
 }
 
-/// The counters of all elements, by set and link.
-pub(super) async fn read(network: Network) -> Result<BTreeMap<(Set, Link), Tally>, HostsError> {
+/// Reads the counters of all elements, by set and link.
+pub(super) async fn read(
+    network: Network,
+) -> Result<BTreeMap<(Set, Link), PacketCounts>, HostsError> {
     let arguments = ["-j", "list", "table", "bridge", "rashomon"];
-    let listed = Call::within(&network.switch(), NFT, arguments)?.wait().await?;
-    let unread = |error: serde_json::Error| HostsError::failed("nft -j list", error.to_string());
-    let listed: Value = serde_json::from_str(&listed).map_err(unread)?;
-    let mut tallies = BTreeMap::new();
+    let listed = ToolCommand::within(&network.switch(), NFT, arguments)?.wait().await?;
+    let parse_error =
+        |error: serde_json::Error| HostsError::failed("nft -j list", error.to_string());
+    let listed: Value = serde_json::from_str(&listed).map_err(parse_error)?;
+    let mut totals = BTreeMap::new();
     for set in listed["nftables"].as_array().into_iter().flatten().map(|item| &item["set"]) {
         let Some(which) = Set::ALL.into_iter().find(|known| set["name"] == known.name()) else {
             continue;
         };
         for element in set["elem"].as_array().into_iter().flatten().map(|item| &item["elem"]) {
-            if let Some((link, tally)) = counted(network, element) {
-                let of_link: &mut Tally = tallies.entry((which, link)).or_default();
-                of_link.packets += tally.packets;
-                of_link.bytes += tally.bytes;
+            if let Some((link, counts)) = parse_element(network, element) {
+                let total: &mut PacketCounts = totals.entry((which, link)).or_default();
+                total.packets += counts.packets;
+                total.bytes += counts.bytes;
             }
         }
     }
-    Ok(tallies)
+    Ok(totals)
 }
 
-/// Reads the link and the counter of an element. Parts that are not addresses are ports or numbers.
-fn counted(network: Network, element: &Value) -> Option<(Link, Tally)> {
+/// Parses the link and counter of a set element. Fields that are not addresses (ports and ranges)
+/// are skipped.
+fn parse_element(network: Network, element: &Value) -> Option<(Link, PacketCounts)> {
     let parts = element["val"]["concat"].as_array()?;
     let mut ends = parts.iter().filter_map(|part| network.node(part.as_str()?.parse().ok()?));
     let counter = &element["counter"];
-    let tally = Tally { packets: counter["packets"].as_u64()?, bytes: counter["bytes"].as_u64()? };
-    Some(((ends.next()?, ends.next()?), tally))
+    let counts =
+        PacketCounts { packets: counter["packets"].as_u64()?, bytes: counter["bytes"].as_u64()? };
+    Some(((ends.next()?, ends.next()?), counts))
 }
 
 fn pair(network: Network, (from, to): Link) -> String {
@@ -184,5 +193,9 @@ fn pair(network: Network, (from, to): Link) -> String {
 }
 
 async fn nft(network: Network, script: String) -> Result<(), HostsError> {
-    Call::within(&network.switch(), NFT, ["-f", "-"])?.fed(script).wait().await.map(drop)
+    ToolCommand::within(&network.switch(), NFT, ["-f", "-"])?
+        .with_input(script)
+        .wait()
+        .await
+        .map(drop)
 }

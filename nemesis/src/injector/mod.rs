@@ -1,9 +1,9 @@
-//! Carries out actions on real processes, and undoes everything again.
+//! Executes actions on real processes, and heals the resulting faults.
 //!
-//! Undoing does not depend on the broken process: a link is healed inside this process, and a
-//! restart starts a new process from its command line.
+//! Healing never depends on the faulty process: links are healed inside the harness, and a restart
+//! spawns a new process from the original command line.
 
-mod condition;
+mod active_faults;
 mod outcome;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,56 +29,57 @@ use crate::node_fault::{KeptFaults, NodeFault, Part};
 use crate::nodes::{Cluster, Node};
 use crate::process::{NodeProcess, ProcessError};
 use crate::shutdown::Shutdown;
-use condition::{Condition, Cure, tell};
+use active_faults::{ActiveFaults, HealResult, inject_node_fault};
 
 pub use outcome::Outcome;
 
-/// How long a node may take to end after it was asked to.
-const GRACE: Duration = Duration::from_secs(3);
+/// Time that a node gets to shut down gracefully before it is killed.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 
-/// Why an action failed.
+/// An error from executing an action.
 #[derive(Debug, thiserror::Error)]
 pub enum InjectError {
-    /// An error of a link.
+    /// A link proxy error.
     #[error(transparent)]
     Link(#[from] LinkError),
-    /// An error of a host.
+    /// A virtual host error.
     #[cfg(target_os = "linux")]
     #[error(transparent)]
     Host(#[from] HostsError),
-    /// An error of a process.
+    /// A node process error.
     #[error(transparent)]
     Process(#[from] ProcessError),
-    /// An error of files.
+    /// An I/O error while applying a file fault.
     #[error("{node}: cannot {} its data: {source}", file_fault.name())]
     Files {
         /// The node.
         node: Node,
         /// The fault.
         file_fault: FileFault,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// The node has no process.
-    #[error("there is no process of {0}")]
+    #[error("unknown node {0}: it has no process")]
     Unknown(Node),
-    /// An error with the clock of an external program.
+    /// An error from changing the clock of an external process.
     #[cfg(target_os = "linux")]
     #[error(transparent)]
     Clock(#[from] ClockError),
-    /// External programs cannot have this fault.
-    #[error("the fault `{}` is not supported for external programs: docs/foreign.md has those that are", .0.name())]
+    /// The node fault is not supported for external processes.
+    #[error("the fault `{}` is not supported for external systems: see docs/foreign.md for the supported faults", .0.name())]
     Deaf(NodeFault),
-    /// The disk of an external program cannot lose what was not synced.
-    #[error("the fault `{}` is not possible here: docs/foreign.md says which programs can lose power", .0.name())]
+    /// Power loss is not supported, because the node's disk cannot discard unsynced data.
+    #[error("the fault `{}` is not supported here: see docs/foreign.md for the systems that support power loss", .0.name())]
     Unheard(Shutdown),
-    /// This is a command to the cluster, not a fault of processes or links.
-    #[error("`{0}` is a command to the cluster, not a fault of processes or links")]
+    /// The action is a membership change or leadership transfer, which the injector cannot execute.
+    #[error("`{0}` is a membership or leadership change, not a process or link fault")]
     Order(Action),
 }
 
 impl InjectError {
-    /// Whether the program or this platform cannot have the fault at all, so that a run can go on without it.
+    /// Returns `true` if the system under test or the platform does not support the fault, in which
+    /// case the run can skip it.
     pub fn is_unsupported(&self) -> bool {
         match self {
             InjectError::Deaf(_) | InjectError::Unheard(_) => true,
@@ -94,32 +95,32 @@ impl InjectError {
     }
 }
 
-/// The network and the processes of a cluster. Dropping this kills every process and closes every
-/// port.
+/// Injects and heals faults in a cluster whose network and processes it owns. Dropping it kills
+/// every process and closes every port.
 #[derive(Debug)]
 pub struct Injector<W = Links> {
     network: W,
     processes: BTreeMap<Node, NodeProcess>,
-    /// Nodes that an action stopped and that were not restarted yet.
+    /// Nodes that an action has stopped and that have not been restarted.
     down: BTreeSet<Node>,
-    /// The lasting faults of each node, for its next process.
-    conditions: BTreeMap<Node, Condition>,
-    /// Nodes that were removed from the cluster. Some still run.
+    /// The active faults of each node.
+    active_faults: BTreeMap<Node, ActiveFaults>,
+    /// Nodes that were removed from the cluster. Some may still be running.
     gone: BTreeSet<Node>,
     /// Nodes with corrupt files.
-    spoilt: BTreeSet<Node>,
+    corrupted: BTreeSet<Node>,
     file_choice: FileChoice,
-    /// The source of random choices: which bit is flipped, and which unsynced data is lost.
+    /// Generator for random choices, such as which bit to flip and which unsynced data to lose.
     rng: ChaCha8Rng,
 }
 
 impl Injector {
-    /// The links, with their counters.
+    /// Returns the link proxies.
     pub fn links(&self) -> &Links {
         &self.network
     }
 
-    /// The links, to add more.
+    /// Returns the link proxies mutably, for example to add a node.
     pub fn links_mut(&mut self) -> &mut Links {
         &mut self.network
     }
@@ -127,27 +128,27 @@ impl Injector {
 
 #[cfg(target_os = "linux")]
 impl Injector<Hosts> {
-    /// The hosts, with the counters of their links.
+    /// Returns the virtual hosts.
     pub fn hosts(&self) -> &Hosts {
         &self.network
     }
 
-    /// The hosts, to add more.
+    /// Returns the virtual hosts mutably, for example to add a node.
     pub fn hosts_mut(&mut self) -> &mut Hosts {
         &mut self.network
     }
 }
 
 impl<W: Network> Injector<W> {
-    /// Takes over the network and the processes of a cluster.
+    /// Creates an injector that owns `network` and `processes`.
     pub fn new(network: W, processes: impl IntoIterator<Item = NodeProcess>) -> Self {
         let mut injector = Injector {
             network,
             processes: BTreeMap::new(),
             down: BTreeSet::new(),
-            conditions: BTreeMap::new(),
+            active_faults: BTreeMap::new(),
             gone: BTreeSet::new(),
-            spoilt: BTreeSet::new(),
+            corrupted: BTreeSet::new(),
             file_choice: FileChoice::Largest,
             rng: ChaCha8Rng::seed_from_u64(0),
         };
@@ -155,23 +156,24 @@ impl<W: Network> Injector<W> {
         injector
     }
 
-    /// Sets the seed of random choices: which bit is flipped, and which unsynced data is lost.
+    /// Sets the seed for random choices, such as which bit to flip and which unsynced data to lose.
     pub fn seeded(self, seed: u64) -> Self {
         Injector { rng: ChaCha8Rng::seed_from_u64(seed), ..self }
     }
 
     /// Makes `flip` and `truncate` choose among all files of a node instead of taking the largest.
-    /// Files whose paths differ only in numbers are of one kind, and each kind is equally likely.
+    /// Files whose paths differ only in numbers form a group. A group is picked first: half of the
+    /// time uniformly, otherwise weighted by size.
     pub fn damaging_any_file(self) -> Self {
         Injector { file_choice: FileChoice::ByKind, ..self }
     }
 
-    /// Whether the files of a node are corrupt, so that it may refuse to start.
+    /// Returns `true` if a fault has corrupted the node's files, so that it may fail to start.
     pub fn is_spoilt(&self, node: Node) -> bool {
-        self.spoilt.contains(&node)
+        self.corrupted.contains(&node)
     }
 
-    /// The state of the cluster for resolving a fault. The caller knows the leader.
+    /// Returns the cluster state against which faults are resolved. The caller supplies the leader.
     pub fn cluster(&self, leader: Option<Node>) -> Cluster {
         Cluster {
             nodes: self.processes.keys().copied().filter(|it| !self.gone.contains(it)).collect(),
@@ -181,20 +183,21 @@ impl<W: Network> Injector<W> {
         }
     }
 
-    /// The paused nodes.
+    /// Returns the paused nodes.
     pub fn paused(&self) -> impl Iterator<Item = Node> {
-        let paused = self.conditions.iter().filter(|(_, condition)| condition.paused.is_some());
+        let paused = self.active_faults.iter().filter(|(_, active)| active.paused.is_some());
         paused.map(|(node, _)| *node)
     }
 
-    /// Adds the process of a node that is to become a member.
+    /// Takes ownership of the process of a node that is joining the cluster.
     pub fn join(&mut self, mut process: NodeProcess) {
         let namespace = self.network.namespace(process.node());
         process.set_namespace(namespace.and_then(|path| Namespace::open(&path).ok()));
         self.processes.insert(process.node(), process);
     }
 
-    /// Records that a node is to leave the cluster, or to stay. Its process goes on.
+    /// Marks `node` as removed from the cluster, or clears that mark if `leaves` is false. Its
+    /// process keeps running.
     pub fn is_to_leave(&mut self, node: Node, leaves: bool) {
         if leaves {
             self.gone.insert(node);
@@ -203,25 +206,25 @@ impl<W: Network> Injector<W> {
         }
     }
 
-    /// Stops the process of a node that has left the cluster.
+    /// Kills the process of a node that has been removed from the cluster.
     pub fn retire(&mut self, node: Node) {
         if self.gone.contains(&node) {
             // Dropping the process kills it.
             self.processes.remove(&node);
-            self.conditions.remove(&node);
+            self.active_faults.remove(&node);
             self.down.remove(&node);
         }
     }
 
-    /// The nodes that have a process, whether it runs or not, and whether they are members or not.
+    /// Returns all nodes that have a process, including stopped nodes and removed members.
     pub fn nodes(&self) -> BTreeSet<Node> {
         self.processes.keys().copied().collect()
     }
 
-    /// Tells a running node the address of a new one.
+    /// Sends the address of the node `new` to `node`, if `node` is running.
     ///
     /// # Errors
-    /// When the node is running but cannot be told.
+    /// Fails if the node is running but the command cannot be written.
     pub async fn introduce(
         &mut self,
         node: Node,
@@ -234,21 +237,21 @@ impl<W: Network> Injector<W> {
         Ok(())
     }
 
-    /// The processes that run, by their ids.
+    /// Returns the process id of each running node.
     pub fn pids(&self) -> Vec<(Node, u32)> {
         let pid = |(node, process): (&Node, &NodeProcess)| Some((*node, process.pid()?));
         self.processes.iter().filter_map(pid).collect()
     }
 
-    /// The process id of a node, if it is running.
+    /// Returns the node's process id, if it is running.
     pub fn pid(&self, node: Node) -> Option<u32> {
         self.processes.get(&node).and_then(NodeProcess::pid)
     }
 
-    /// Carries out an action. Returns what really happened.
+    /// Executes `action` and returns its observed outcome.
     ///
     /// # Errors
-    /// When a part of it fails. What was done before is undone by [`Injector::mend`].
+    /// Fails if any part of the action fails. [`Injector::mend`] undoes the parts that succeeded.
     pub async fn apply(&mut self, action: &Action) -> Result<Outcome, InjectError> {
         self.apply_keeping(action, &KeptFaults::default()).await
     }
@@ -256,7 +259,7 @@ impl<W: Network> Injector<W> {
     /// Like [`Injector::apply`], but an [`Action::Cure`] leaves the faults in `kept` active.
     ///
     /// # Errors
-    /// As [`Injector::apply`].
+    /// See [`Injector::apply`].
     pub async fn apply_keeping(
         &mut self,
         action: &Action,
@@ -266,7 +269,9 @@ impl<W: Network> Injector<W> {
         match action {
             Action::Link(link_fault, grudge) => self.network.strike(*link_fault, grudge).await?,
             Action::Heal => outcome.healed = self.network.heal().await?,
-            Action::Shutdown(shutdown, nodes) => outcome.ended = self.end(*shutdown, nodes).await?,
+            Action::Shutdown(shutdown, nodes) => {
+                outcome.ended = self.shut_down(*shutdown, nodes).await?
+            }
             Action::Restart(nodes) => {
                 for node in nodes {
                     self.restart(*node).await?;
@@ -274,11 +279,11 @@ impl<W: Network> Injector<W> {
                 }
             }
             Action::Node(node_fault, nodes) => {
-                outcome.ailing = self.afflict(*node_fault, nodes).await?;
+                outcome.ailing = self.inject_on_nodes(*node_fault, nodes).await?;
             }
-            Action::Cure(part) => self.cure(*part, kept, &mut outcome).await?,
+            Action::Cure(part) => self.heal_part(*part, kept, &mut outcome).await?,
             Action::File(file_fault, nodes) => {
-                outcome.damaged = self.damage(*file_fault, nodes)?;
+                outcome.damaged = self.apply_file_fault(*file_fault, nodes)?;
             }
             Action::Add(_) | Action::Remove(_) | Action::Retire(_) | Action::Transfer(_) => {
                 return Err(InjectError::Order(action.clone()));
@@ -287,8 +292,8 @@ impl<W: Network> Injector<W> {
         Ok(outcome)
     }
 
-    /// Undoes every fault: heals all links and restarts all stopped nodes. It continues after
-    /// errors and returns them.
+    /// Heals all link, process, clock and disk faults, and restarts all stopped nodes. Continues
+    /// after errors and returns them all.
     pub async fn mend(&mut self) -> (Outcome, Vec<InjectError>) {
         let mut outcome = Outcome::default();
         let mut errors = Vec::new();
@@ -297,7 +302,7 @@ impl<W: Network> Injector<W> {
             Err(error) => errors.push(error),
         }
         for part in Part::ALL {
-            errors.extend(self.cure(part, &KeptFaults::default(), &mut outcome).await.err());
+            errors.extend(self.heal_part(part, &KeptFaults::default(), &mut outcome).await.err());
         }
         for node in self.down.clone() {
             match self.restart(node).await {
@@ -308,10 +313,10 @@ impl<W: Network> Injector<W> {
         (outcome, errors)
     }
 
-    /// The nodes that ended by themselves, and how.
+    /// Returns the nodes that exited without being shut down by a fault, with their exit status.
     ///
     /// # Errors
-    /// When the system does not tell whether a process has ended.
+    /// Fails if the status of a process cannot be queried.
     pub fn crashed(&mut self) -> Result<Vec<(Node, ExitStatus)>, InjectError> {
         let mut crashed = Vec::new();
         for (node, process) in &mut self.processes {
@@ -322,16 +327,18 @@ impl<W: Network> Injector<W> {
         Ok(crashed)
     }
 
-    /// Returns the exits since the last call that no `kill`, `stop` or `unplug` caused. Does not block.
+    /// Returns the exits since the last call that no `kill`, `stop` or `unplug` caused. Does not
+    /// block.
     ///
-    /// Call this before every action, because a restart discards the status of the previous process.
+    /// Call this before every action, because a restart discards the status of the previous
+    /// process.
     pub fn take_exits(&self) -> Vec<(Node, ExitStatus)> {
         let exit = |process: &NodeProcess| Some((process.node(), process.take_unrequested_exit()?));
         self.processes.values().filter_map(exit).collect()
     }
 
-    /// Asks every process to end, kills the others after `grace`, and closes every port. Returns
-    /// when all are gone, with the errors of those that had to be killed.
+    /// Shuts down every process, killing those still running after `grace`, and closes every port.
+    /// Returns once all have exited, with the errors that occurred while stopping them.
     pub async fn stop(self, grace: Duration) -> Vec<InjectError> {
         let stops = self.processes.into_values().map(|mut process| {
             tokio::spawn(async move { stop::<W>(&mut process, grace).await.err() })
@@ -344,8 +351,8 @@ impl<W: Network> Injector<W> {
         errors
     }
 
-    /// Stops these nodes at the same time, if they are running.
-    async fn end(
+    /// Shuts down the running nodes among `nodes` concurrently, and returns them.
+    async fn shut_down(
         &mut self,
         shutdown: Shutdown,
         nodes: &BTreeSet<Node>,
@@ -356,26 +363,26 @@ impl<W: Network> Injector<W> {
             if process.exited()?.is_none() {
                 match shutdown {
                     Shutdown::Kill => process.start_kill()?,
-                    Shutdown::Stop => ask_to_end::<W>(process).await?,
+                    Shutdown::Stop => request_shutdown::<W>(process).await?,
                     Shutdown::Unplug if !W::HEARD => {
                         self.network.cut_power(*node)?;
                         process.start_kill()?;
                     }
                     Shutdown::Unplug => {
-                        // A paused node gets the command before it continues.
+                        // Send the command first, so that it is waiting when a paused node resumes.
                         process.tell(&format!("unplug {}", self.rng.random::<u64>())).await?;
                         process.free().await?;
                     }
                 }
                 process.set_exit_requested(true);
-                self.conditions.entry(*node).or_default().paused = None;
+                self.active_faults.entry(*node).or_default().paused = None;
                 self.down.insert(*node);
                 ended.push(*node);
             }
         }
         for node in &ended {
             if let Some(process) = self.processes.get_mut(node) {
-                let status = process.wait_or_kill(GRACE).await?;
+                let status = process.wait_or_kill(SHUTDOWN_GRACE).await?;
                 if shutdown == Shutdown::Kill {
                     process.wait_for_others().await;
                 }
@@ -393,54 +400,54 @@ impl<W: Network> Injector<W> {
         self.network.restore_power(node)?;
         process.restart().await?;
         self.down.remove(&node);
-        let condition = self.conditions.entry(node).or_default();
-        // The limit on memory ended with the old process.
-        (condition.paused, condition.squeezed) = (None, false);
-        condition.apply_to::<W>(process).await
+        let active = self.active_faults.entry(node).or_default();
+        // The pause and the memory limit ended with the old process.
+        (active.paused, active.memory_limited) = (None, false);
+        active.apply_to::<W>(process).await
     }
 
-    /// Begins a fault of these nodes, if they are running. Returns those that were.
-    async fn afflict(
+    /// Injects a fault on the running nodes among `nodes`, and returns them.
+    async fn inject_on_nodes(
         &mut self,
         node_fault: NodeFault,
         nodes: &BTreeSet<Node>,
     ) -> Result<Vec<Node>, InjectError> {
-        let mut ailing = Vec::new();
+        let mut affected = Vec::new();
         for node in nodes {
             let process = self.processes.get_mut(node).ok_or(InjectError::Unknown(*node))?;
-            let condition = self.conditions.entry(*node).or_default();
-            let runs = match node_fault {
+            let active = self.active_faults.entry(*node).or_default();
+            let is_running = match node_fault {
                 NodeFault::Fill if !W::HEARD => {
-                    // It may end at once because of that.
-                    let runs = process.exited()?.is_none();
+                    // Check first, because the node may exit as soon as the disk is full.
+                    let is_running = process.exited()?.is_none();
                     self.network.fill_disk(*node)?;
-                    runs
+                    is_running
                 }
-                // Throttling would continue the process. It begins when the pause ends.
-                NodeFault::Throttle(_) if condition.paused.is_some() => process.exited()?.is_none(),
-                _ => tell::<W>(process, node_fault, self.rng.random()).await?,
+                // Throttling would resume the process, so it is deferred until the pause is healed.
+                NodeFault::Throttle(_) if active.paused.is_some() => process.exited()?.is_none(),
+                _ => inject_node_fault::<W>(process, node_fault, self.rng.random()).await?,
             };
             match node_fault {
-                _ if !runs => continue,
-                NodeFault::Pause => condition.paused = Some(Instant::now()),
-                NodeFault::Throttle(share) => condition.throttle = Some(share),
-                NodeFault::Squeeze => condition.squeezed = true,
+                _ if !is_running => continue,
+                NodeFault::Pause => active.paused = Some(Instant::now()),
+                NodeFault::Throttle(share) => active.throttle = Some(share),
+                NodeFault::Squeeze => active.memory_limited = true,
                 NodeFault::Leap(by) => {
-                    condition.leapt += by;
-                    condition.leaps = true;
+                    active.clock_offset += by;
+                    active.has_jumped = true;
                 }
-                NodeFault::Drift(_) | NodeFault::Strobe(_) => condition.pace = node_fault,
-                NodeFault::Stall(by) => condition.stall = by,
-                NodeFault::Fill => condition.full = true,
-                NodeFault::Balk => condition.balks = true,
+                NodeFault::Drift(_) | NodeFault::Strobe(_) => active.clock_rate = node_fault,
+                NodeFault::Stall(by) => active.sync_delay = by,
+                NodeFault::Fill => active.disk_full = true,
+                NodeFault::Balk => active.fsync_fails = true,
             }
-            ailing.push(*node);
+            affected.push(*node);
         }
-        Ok(ailing)
+        Ok(affected)
     }
 
-    /// Damages the files of these nodes, if they are down.
-    fn damage(
+    /// Applies a file fault to the stopped nodes among `nodes`.
+    fn apply_file_fault(
         &mut self,
         file_fault: FileFault,
         nodes: &BTreeSet<Node>,
@@ -453,27 +460,27 @@ impl<W: Network> Injector<W> {
             }
             let directory = &process.launch().data;
             let failed = |source| InjectError::Files { node: *node, file_fault, source };
-            let done = file_fault.strike(directory, self.file_choice, &mut self.rng);
-            let Some(done) = done.map_err(failed)? else {
+            let description = file_fault.apply(directory, self.file_choice, &mut self.rng);
+            let Some(description) = description.map_err(failed)? else {
                 continue;
             };
             match file_fault {
                 FileFault::Flip | FileFault::Truncate => {
-                    self.spoilt.insert(*node);
+                    self.corrupted.insert(*node);
                 }
                 FileFault::Rollback => {
-                    self.spoilt.remove(node);
+                    self.corrupted.remove(node);
                 }
                 FileFault::Save => {}
             }
-            damaged.push((*node, done));
+            damaged.push((*node, description));
         }
         Ok(damaged)
     }
 
-    /// Ends the faults of a part of every node, except `kept`. Nodes that stopped because of such a fault are
-    /// restarted.
-    async fn cure(
+    /// Heals the faults of `part` on every node, except those in `kept`. Restarts nodes that exited
+    /// because of such a fault.
+    async fn heal_part(
         &mut self,
         part: Part,
         kept: &KeptFaults,
@@ -486,20 +493,21 @@ impl<W: Network> Injector<W> {
                 self.network.clear_disk(*node)?;
             }
         }
-        for (node, condition) in &mut self.conditions {
+        for (node, active) in &mut self.active_faults {
             let Some(process) = self.processes.get_mut(node) else { continue };
-            match condition.cure::<W>(part, kept, process, self.down.contains(node)).await? {
-                Cure::Nothing => {}
-                Cure::Well(what) => outcome.cured.push((*node, what)),
-                Cure::Started => outcome.restarted.push(*node),
+            match active.heal::<W>(part, kept, process, self.down.contains(node)).await? {
+                HealResult::NotActive => {}
+                HealResult::Healed(description) => outcome.cured.push((*node, description)),
+                HealResult::Restarted => outcome.restarted.push(*node),
             }
         }
         Ok(())
     }
 }
 
-/// Asks a process to end, in the way that its kind understands, and does not wait.
-async fn ask_to_end<W: Network>(process: &mut NodeProcess) -> Result<(), ProcessError> {
+/// Requests a graceful shutdown without waiting: closes standard input, and also sends SIGTERM to
+/// an external process.
+async fn request_shutdown<W: Network>(process: &mut NodeProcess) -> Result<(), ProcessError> {
     process.start_stop().await?;
     if !W::HEARD {
         process.terminate()?;
@@ -508,6 +516,6 @@ async fn ask_to_end<W: Network>(process: &mut NodeProcess) -> Result<(), Process
 }
 
 async fn stop<W: Network>(process: &mut NodeProcess, grace: Duration) -> Result<(), ProcessError> {
-    ask_to_end::<W>(process).await?;
+    request_shutdown::<W>(process).await?;
     process.wait_or_kill(grace).await.map(drop)
 }

@@ -1,4 +1,4 @@
-//! What came of an action, for histories and for people.
+//! The observed outcome of an action, as recorded in histories and shown to users.
 
 use std::fmt;
 
@@ -9,49 +9,49 @@ use crate::link::Bite;
 use crate::node_fault::Part;
 use crate::nodes::Node;
 
-/// What really happened when an action was carried out.
+/// The observed outcome of executing an action.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Outcome {
-    /// The action. `None` if everything was undone at once.
+    /// The action, or `None` if all faults were healed at once.
     pub action: Option<Action>,
-    /// The links that were healed, each with what was lost or delayed on it.
+    /// The healed links, each with the traffic that its fault dropped or delayed.
     pub healed: Vec<Bite>,
     /// The nodes that were running and were stopped.
     pub ended: Vec<Node>,
     /// The nodes that were restarted.
     pub restarted: Vec<Node>,
-    /// The nodes that got a fault of their process, clock or disk.
+    /// The nodes on which a process, clock or disk fault was injected.
     pub ailing: Vec<Node>,
-    /// The nodes whose faults ended, each with a description.
+    /// The nodes whose faults were healed, each with a description.
     pub cured: Vec<(Node, String)>,
-    /// The nodes whose files were damaged, each with a description.
+    /// The nodes to which a file fault was applied, each with a description.
     pub damaged: Vec<(Node, String)>,
-    /// The nodes that cannot start any more because of damaged files.
+    /// The nodes that cannot start because their files are corrupt.
     pub lost: Vec<Node>,
 }
 
 impl Outcome {
-    /// The outcome of an action before more is known.
+    /// Creates an outcome for `action` with no effects recorded yet.
     pub fn of(action: &Action) -> Self {
         Outcome { action: Some(action.clone()), ..Outcome::default() }
     }
 
-    /// The number of healed links that had lost or delayed something.
+    /// Returns the number of healed links whose fault dropped or delayed traffic.
     pub fn bitten(&self) -> usize {
-        self.healed.iter().filter(|bite| bite.bit()).count()
+        self.healed.iter().filter(|impact| impact.bit()).count()
     }
 
     fn healed_links(&self) -> String {
         let links = match (self.bitten(), self.healed.len()) {
             (0, _) => "no link".to_owned(),
             (1, 1) => "the link".to_owned(),
-            (bitten, all) if bitten == all => format!("all {all} links"),
-            (bitten, all) => format!("{bitten} of {all} links"),
+            (affected, all) if affected == all => format!("all {all} links"),
+            (affected, all) => format!("{affected} of {all} links"),
         };
         format!("network healed; {links} had lost or delayed messages")
     }
 
-    /// The text for an action that changed no node and no link.
+    /// Describes an outcome in which no node or link is listed as affected.
     fn without_effect(&self) -> String {
         let sentence = match &self.action {
             None => "there was nothing to undo",
@@ -62,7 +62,7 @@ impl Outcome {
             Some(Action::Cure(Part::Clock)) => "no clock was wrong",
             Some(Action::Cure(Part::Disk)) => "no disk was slow, full or failing",
             Some(Action::File(..)) => "no node that is down had files for that",
-            // Changes of links and members are not listed in the other fields.
+            // The other fields do not record link faults or membership changes.
             Some(action) => {
                 let (asked, action) = (action.fault(), action.clone());
                 return Resolved { asked, action, leader: None, stand_in: None }.sentence();
@@ -72,8 +72,8 @@ impl Outcome {
     }
 }
 
-/// One part for neighbours with the same description: `n1, n2: writes as usual`.
-fn alike(nodes: &[(Node, String)]) -> impl Iterator<Item = String> {
+/// Merges consecutive nodes that have the same description: `n1, n2: writes as usual`.
+fn group_by_description(nodes: &[(Node, String)]) -> impl Iterator<Item = String> {
     nodes.chunk_by(|(_, one), (_, other)| one == other).map(|chunk| {
         let names: Vec<String> = chunk.iter().map(|(node, _)| node.to_string()).collect();
         format!("{}: {}", names.join(", "), chunk[0].1)
@@ -81,7 +81,7 @@ fn alike(nodes: &[(Node, String)]) -> impl Iterator<Item = String> {
 }
 
 impl fmt::Display for Outcome {
-    /// What happened, for people. Never empty.
+    /// Describes the outcome. The text is never empty.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names =
             |nodes: &[Node]| nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ");
@@ -90,11 +90,11 @@ impl fmt::Display for Outcome {
             parts.push(self.healed_links());
         }
         if !self.ended.is_empty() {
-            let how = match &self.action {
-                Some(Action::Shutdown(shutdown, _)) => shutdown.past(),
+            let verb = match &self.action {
+                Some(Action::Shutdown(shutdown, _)) => shutdown.past_tense(),
                 _ => "ended",
             };
-            parts.push(format!("{} {how}", names(&self.ended)));
+            parts.push(format!("{} {verb}", names(&self.ended)));
         }
         if !self.ailing.is_empty() {
             parts.push(match &self.action {
@@ -105,9 +105,9 @@ impl fmt::Display for Outcome {
         if !self.restarted.is_empty() {
             parts.push(format!("{} restarted", names(&self.restarted)));
         }
-        parts.extend(alike(&self.damaged));
+        parts.extend(group_by_description(&self.damaged));
         parts.extend(self.lost.iter().map(|node| format!("{node} is damaged and does not start")));
-        parts.extend(alike(&self.cured));
+        parts.extend(group_by_description(&self.cured));
         if parts.is_empty() {
             parts.push(self.without_effect());
         }

@@ -1,4 +1,4 @@
-//! Cleans up after a killed harness, by its journal.
+//! Cleans up after a killed harness, using its journal.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,58 +7,59 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Head, Holding, Identity, Line, MARK, VERSION, identity};
+use super::{Header, Holding, Identity, Line, MARK, VERSION, identity};
 
-/// Why cleaning up failed.
+/// An error from cleaning up after a killed harness.
 #[derive(Debug, thiserror::Error)]
 pub enum HealError {
     /// The journal cannot be read.
     #[error("cannot read the clean-up journal {}: {source}", path.display())]
     Read {
-        /// The journal.
+        /// The path of the journal.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The journal has a wrong line. Nothing was undone, because the line may have named something
-    /// else.
-    #[error("{}:{line}: {why}; nothing was cleaned up: correct the line, or look for what is left and delete the file", path.display())]
+    /// The journal has an invalid line. Nothing was cleaned up, because a corrupt entry could refer
+    /// to an unrelated resource.
+    #[error("{}:{line}: {why}; nothing was cleaned up: correct the line, or clean up manually and delete the file", path.display())]
     Malformed {
-        /// The journal.
+        /// The path of the journal.
         path: PathBuf,
-        /// The line, from 1.
+        /// The 1-based line number.
         line: usize,
-        /// What is wrong with it.
+        /// A description of the problem.
         why: String,
     },
-    /// The harness is still running and will clean up by itself.
-    #[error("the run of {} still goes on, as process {pid}: stop that first, by Ctrl-C or SIGTERM", path.display())]
+    /// The harness is still running and will do its own clean-up.
+    #[error("the run that owns {} is still running as process {pid}: stop it first with Ctrl-C or SIGTERM", path.display())]
     Alive {
-        /// The journal.
+        /// The path of the journal.
         path: PathBuf,
         /// The process id of the harness.
         pid: u32,
     },
-    /// Something could not be undone.
-    #[error("cannot undo what {} says: {what}", path.display())]
+    /// Some resources could not be cleaned up.
+    #[error("cannot clean up everything listed in {}: {what}", path.display())]
     Left {
-        /// The journal. It is kept.
+        /// The path of the journal, which is kept.
         path: PathBuf,
-        /// What is left, and why.
+        /// The remaining resources, each with the reason.
         what: String,
     },
 }
 
-/// How long killed processes may take to end, and file systems to be free after that.
-const LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for killed processes to exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(10);
 
-/// Undoes what a killed harness left, by its journal. Returns a line for everything that was done.
-/// The journal is removed. Without a journal there is nothing to do.
+/// Cleans up the resources recorded in the journal at `path`, then removes the journal. Returns one
+/// line per action taken. Does nothing if the journal does not exist.
 ///
 /// # Errors
-/// When the journal cannot be read or has a wrong line, when the harness is still running, or when
-/// something cannot be undone. In the last case everything else is undone, and the journal is kept.
+/// Fails if the journal is unreadable or invalid, if the harness is still running, or if a resource
+/// cannot be cleaned up. In the last case the other resources are still cleaned up and the journal
+/// is kept.
 pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
     let read = |source| HealError::Read { path: path.to_owned(), source };
     let text = match fs::read_to_string(path) {
@@ -66,69 +67,76 @@ pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(read(error)),
     };
-    let Some((head, holdings)) = parse(path, &text)? else { return Ok(Vec::new()) };
-    // After a restart of the machine only files are left.
-    let mut done = Vec::new();
-    if head.boot == identity::boot() {
-        if head.harness.lives() {
-            return Err(HealError::Alive { path: path.to_owned(), pid: head.harness.pid });
+    let Some((header, holdings)) = parse(path, &text)? else { return Ok(Vec::new()) };
+    // If the machine has rebooted since, the processes, mounts and hosts are already gone.
+    let mut actions = Vec::new();
+    if header.boot == identity::boot() {
+        if header.harness.lives() {
+            return Err(HealError::Alive { path: path.to_owned(), pid: header.harness.pid });
         }
-        let mut left = Vec::new();
+        let mut failures = Vec::new();
         let mark = std::path::absolute(path).map_err(read)?;
-        undo(&holdings, &mark, &mut done, &mut left);
-        if !left.is_empty() {
-            return Err(HealError::Left { path: path.to_owned(), what: left.join("; ") });
+        clean_up(&holdings, &mark, &mut actions, &mut failures);
+        if !failures.is_empty() {
+            return Err(HealError::Left { path: path.to_owned(), what: failures.join("; ") });
         }
     }
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(read(error)),
-        _ => Ok(done),
+        _ => Ok(actions),
     }
 }
 
-/// What the harness held when it ended, the latest first. `None` if it ended before it could hold
-/// anything.
-fn parse(path: &Path, text: &str) -> Result<Option<(Head, Vec<Holding>)>, HealError> {
+/// Returns the header and the resources that were never released, newest first. Returns `None` if
+/// the header is incomplete, in which case no resource was created.
+fn parse(path: &Path, text: &str) -> Result<Option<(Header, Vec<Holding>)>, HealError> {
     let malformed =
         |line: usize, why: String| HealError::Malformed { path: path.to_owned(), line, why };
-    // An incomplete last line was being written when the harness was killed. What it names was not
-    // made yet.
+    // Ignore an incomplete last line: the harness was killed while writing it, before creating the
+    // resource.
     let Some(end) = text.rfind('\n') else { return Ok(None) };
     let mut lines = text[..end].split('\n').zip(1..);
-    let (first, _) = lines.next().expect("there is a whole line");
-    let head: Head = serde_json::from_str(first)
-        .map_err(|error| malformed(1, said(&error, "the first line of a journal")))?;
-    if head.version != VERSION {
-        let why = format!("version {} of the journal is not supported", head.version);
+    let (first, _) = lines.next().expect("`split` yields at least one line");
+    let header: Header = serde_json::from_str(first)
+        .map_err(|error| malformed(1, describe_invalid(&error, "journal header")))?;
+    if header.version != VERSION {
+        let why = format!("version {} of the journal is not supported", header.version);
         return Err(malformed(1, why));
     }
     let mut open = BTreeMap::new();
     for (line, number) in lines {
         let read = serde_json::from_str(line);
-        match read.map_err(|error| malformed(number, said(&error, "a lease")))? {
+        match read.map_err(|error| malformed(number, describe_invalid(&error, "journal entry")))? {
             Line::Took { took, holding } => {
                 if open.insert(took, holding).is_some() {
-                    return Err(malformed(number, format!("lease {took} was taken before")));
+                    return Err(malformed(number, format!("duplicate entry {took}")));
                 }
             }
             Line::GaveBack { gave_back } => {
                 let held = open.remove(&gave_back);
-                held.ok_or_else(|| malformed(number, format!("lease {gave_back} was not taken")))?;
+                held.ok_or_else(|| {
+                    malformed(number, format!("release of unknown entry {gave_back}"))
+                })?;
             }
         }
     }
-    Ok(Some((head, open.into_values().rev().collect())))
+    Ok(Some((header, open.into_values().rev().collect())))
 }
 
-fn said(error: &serde_json::Error, what: &str) -> String {
-    format!("this is not {what} ({error})")
+fn describe_invalid(error: &serde_json::Error, what: &str) -> String {
+    format!("invalid {what} ({error})")
 }
 
-/// Ends processes first, because they keep mounts and hosts busy. But before that frozen file
-/// systems are continued: a process that waits for one does not even end by SIGKILL.
-fn undo(holdings: &[Holding], mark: &Path, done: &mut Vec<String>, left: &mut Vec<String>) {
-    // Repeated while a process does not end: a command that was still running may have frozen the
-    // file system again.
+/// Kills the processes, then removes the mounts and hosts that they kept busy. Frozen file systems
+/// are thawed first, because a process blocked on one does not exit even on SIGKILL.
+fn clean_up(
+    holdings: &[Holding],
+    mark: &Path,
+    actions: &mut Vec<String>,
+    failures: &mut Vec<String>,
+) {
+    // Called again while waiting for a process, because a command that was still running may have
+    // frozen the file system again.
     let thaw = || {
         for holding in holdings {
             if let Holding::Mount { at, .. } = holding {
@@ -139,29 +147,31 @@ fn undo(holdings: &[Holding], mark: &Path, done: &mut Vec<String>, left: &mut Ve
     thaw();
     for holding in holdings {
         if let Holding::Process { of, identity } = holding {
-            note(end(*identity, of, thaw), done, left);
+            record(kill_and_wait(*identity, of, thaw), actions, failures);
         }
     }
-    // They may have started others meanwhile.
+    // Repeat, because the processes may have spawned others in the meantime.
     let began = Instant::now();
     loop {
-        let marked = marked(mark);
+        let marked = marked_processes(mark);
         if marked.is_empty() {
             break;
         }
-        if began.elapsed() > LIMIT {
-            left.push("its processes start others again and again".into());
+        if began.elapsed() > EXIT_TIMEOUT {
+            failures.push("the run's processes keep spawning new ones".into());
             break;
         }
         for (identity, name) in marked {
-            note(end(identity, &name, thaw), done, left);
+            record(kill_and_wait(identity, &name, thaw), actions, failures);
         }
     }
     thaw();
     for holding in holdings {
         match holding {
-            Holding::Mount { at, image } => note(disk::release(at, image), done, left),
-            Holding::Hosts { name, switch } => note(remove_hosts(name, *switch), done, left),
+            Holding::Mount { at, image } => record(disk::release(at, image), actions, failures),
+            Holding::Hosts { name, switch } => {
+                record(remove_hosts(name, *switch), actions, failures)
+            }
             Holding::Process { .. } => {}
         }
     }
@@ -169,7 +179,7 @@ fn undo(holdings: &[Holding], mark: &Path, done: &mut Vec<String>, left: &mut Ve
 
 #[cfg(target_os = "linux")]
 fn remove_hosts(name: &str, switch: u64) -> Result<Vec<String>, String> {
-    if crate::hosts::switch_of(name) != Some(switch) {
+    if crate::hosts::switch_inode(name) != Some(switch) {
         return Ok(Vec::new());
     }
     let removed = crate::hosts::remove(name);
@@ -178,44 +188,48 @@ fn remove_hosts(name: &str, switch: u64) -> Result<Vec<String>, String> {
 
 #[cfg(not(target_os = "linux"))]
 fn remove_hosts(name: &str, _: u64) -> Result<Vec<String>, String> {
-    Err(format!("the hosts {name} were made on another system"))
+    Err(format!("the hosts {name} were created on another operating system"))
 }
 
-fn note(undone: Result<Vec<String>, String>, done: &mut Vec<String>, left: &mut Vec<String>) {
-    match undone {
-        Ok(what) => done.extend(what),
-        Err(why) => left.push(why),
+fn record(
+    result: Result<Vec<String>, String>,
+    actions: &mut Vec<String>,
+    failures: &mut Vec<String>,
+) {
+    match result {
+        Ok(what) => actions.extend(what),
+        Err(why) => failures.push(why),
     }
 }
 
 /// Kills a process and waits until it is gone.
-fn end(identity: Identity, of: &str, thaw: impl Fn()) -> Result<Vec<String>, String> {
+fn kill_and_wait(identity: Identity, of: &str, thaw: impl Fn()) -> Result<Vec<String>, String> {
     let pid = identity.pid;
     if identity.began.is_none() {
         return Ok(vec![format!(
-            "this system does not tell whether process {pid} still belongs to {of}: check by `ps -p {pid}`"
+            "cannot verify on this platform that process {pid} still belongs to {of}: check with `ps -p {pid}`"
         )]);
     }
-    let stood = if identity.stands_still() { ", which was paused" } else { "" };
+    let paused_note = if identity.is_stopped() { ", which was paused" } else { "" };
     let killed = identity.kill();
-    if !killed.map_err(|error| format!("process {pid} of {of} cannot be ended: {error}"))? {
+    if !killed.map_err(|error| format!("cannot kill process {pid} of {of}: {error}"))? {
         return Ok(Vec::new());
     }
     let began = Instant::now();
     while identity.lives() {
-        if began.elapsed() > LIMIT {
-            return Err(format!("process {pid} of {of} does not end, though it was killed"));
+        if began.elapsed() > EXIT_TIMEOUT {
+            return Err(format!("process {pid} of {of} is still running after SIGKILL"));
         }
         thread::sleep(POLL);
         thaw();
     }
-    Ok(vec![format!("ended process {pid} of {of}{stood}")])
+    Ok(vec![format!("ended process {pid} of {of}{paused_note}")])
 }
 
-/// The running processes with this journal in their environment, and their names. Child processes
-/// inherit it.
+/// Returns the running processes whose environment names the journal `file`, with their command
+/// names. Child processes inherit the variable.
 #[cfg(target_os = "linux")]
-fn marked(file: &Path) -> Vec<(Identity, String)> {
+fn marked_processes(file: &Path) -> Vec<(Identity, String)> {
     let Ok(processes) = procfs::process::all_processes() else { return Vec::new() };
     let has_mark = |process: &procfs::process::Process| {
         let environment = process.environ().unwrap_or_default();
@@ -230,14 +244,14 @@ fn marked(file: &Path) -> Vec<(Identity, String)> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn marked(_: &Path) -> Vec<(Identity, String)> {
+fn marked_processes(_: &Path) -> Vec<(Identity, String)> {
     Vec::new()
 }
 
 #[cfg(target_os = "linux")]
 use crate::disk;
 
-/// Other systems have no such mounts.
+/// Stubs for platforms without volumes.
 #[cfg(not(target_os = "linux"))]
 mod disk {
     use std::path::Path;
@@ -254,64 +268,64 @@ mod tests {
     use super::super::CleanupJournal;
     use super::*;
 
-    const HEAD: &str = r#"{"leases":1,"boot":null,"harness":{"pid":1,"began":null}}"#;
+    const HEADER: &str = r#"{"leases":1,"boot":null,"harness":{"pid":1,"began":null}}"#;
 
-    fn healed(text: &str) -> (Result<Vec<String>, HealError>, bool) {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("leases.jsonl");
-        fs::write(&path, text).expect("it can be written");
+    fn heal_journal(text: &str) -> (Result<Vec<String>, HealError>, bool) {
+        let directory = tempfile::tempdir().expect("create a temporary directory");
+        let path = directory.path().join("leases.jsonl");
+        fs::write(&path, text).expect("write the journal");
         (heal(&path), path.exists())
     }
 
     #[test]
-    fn a_file_that_makes_no_sense_is_refused_with_its_line_and_left() {
+    fn an_invalid_journal_is_rejected_with_its_line_number_and_kept() {
         let took = r#"{"took":1,"mount":{"at":"/a","image":"/b"}}"#;
         for (text, line) in [
             ("{}\n".to_owned(), 1),
-            (HEAD.replace("\"leases\":1", "\"leases\":2") + "\n", 1),
-            (format!("{HEAD}\n{{\"took\":1}}\n"), 2),
-            (format!("{HEAD}\n{took}\n\n"), 3),
-            (format!("{HEAD}\n{took}\n{took}\n"), 3),
-            (format!("{HEAD}\n{took}\n{{\"gave_back\":2}}\n"), 3),
+            (HEADER.replace("\"leases\":1", "\"leases\":2") + "\n", 1),
+            (format!("{HEADER}\n{{\"took\":1}}\n"), 2),
+            (format!("{HEADER}\n{took}\n\n"), 3),
+            (format!("{HEADER}\n{took}\n{took}\n"), 3),
+            (format!("{HEADER}\n{took}\n{{\"gave_back\":2}}\n"), 3),
         ] {
-            let (healed, is_there) = healed(&text);
-            let error = healed.expect_err(&text);
+            let (result, journal_exists) = heal_journal(&text);
+            let error = result.expect_err(&text);
             let expected = format!("leases.jsonl:{line}: ");
             assert!(error.to_string().contains(&expected), "{error}");
-            assert!(is_there);
+            assert!(journal_exists);
         }
     }
 
     #[test]
-    fn a_harness_that_was_killed_while_it_wrote_had_not_done_it() {
-        for text in ["", &HEAD[..9], HEAD] {
-            let (healed, is_there) = healed(text);
-            assert!(healed.expect("there is nothing to do").is_empty() && is_there, "{text}");
+    fn an_incomplete_last_line_is_ignored() {
+        for text in ["", &HEADER[..9], HEADER] {
+            let (result, journal_exists) = heal_journal(text);
+            assert!(result.expect("heal succeeds").is_empty() && journal_exists, "{text}");
         }
-        let (healed, is_there) = healed(&format!("{HEAD}\n{{\"took\":1,\"mou"));
-        assert!(healed.expect("there is nothing to do").is_empty() && !is_there);
+        let (result, journal_exists) = heal_journal(&format!("{HEADER}\n{{\"took\":1,\"mou"));
+        assert!(result.expect("heal succeeds").is_empty() && !journal_exists);
     }
 
     #[test]
-    fn a_harness_that_lives_undoes_everything_itself() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("leases.jsonl");
-        let journal = CleanupJournal::begin(&path).expect("it can be written");
-        // Where the system does not tell whether a process is the same, the journal is not
-        // protected.
+    fn the_journal_of_a_running_harness_is_rejected() {
+        let directory = tempfile::tempdir().expect("create a temporary directory");
+        let path = directory.path().join("leases.jsonl");
+        let journal = CleanupJournal::begin(&path).expect("write the journal");
+        // Other platforms cannot verify a process's identity, so they cannot detect a running
+        // harness.
         if cfg!(target_os = "linux") {
-            let error = heal(&path).expect_err("we are still here");
+            let error = heal(&path).expect_err("the harness is still running");
             assert!(matches!(error, HealError::Alive { pid, .. } if pid == std::process::id()));
         }
         drop(journal);
-        assert!(heal(&path).expect("there is none").is_empty());
+        assert!(heal(&path).expect("a missing journal is not an error").is_empty());
     }
 
     #[test]
-    fn what_was_held_before_the_machine_was_started_anew_is_gone() {
-        let other = HEAD.replace("null,\"harness\"", "\"another\",\"harness\"");
+    fn resources_from_before_a_reboot_are_skipped() {
+        let other = HEADER.replace("null,\"harness\"", "\"another\",\"harness\"");
         let took = r#"{"took":1,"mount":{"at":"/no/such/place","image":"/no/such/file"}}"#;
-        let (healed, is_there) = healed(&format!("{other}\n{took}\n"));
-        assert!(healed.expect("there is nothing to do").is_empty() && !is_there);
+        let (result, journal_exists) = heal_journal(&format!("{other}\n{took}\n"));
+        assert!(result.expect("heal succeeds").is_empty() && !journal_exists);
     }
 }

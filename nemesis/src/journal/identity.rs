@@ -1,39 +1,38 @@
-//! Identifies a process by more than its id: ids are used again, and cleaning up must not kill
-//! another process.
+//! Identifies a process by its id and start time. Ids are reused, and clean-up must not kill an
+//! unrelated process.
 
 use std::io;
 
 use serde::{Deserialize, Serialize};
 
-/// A process. It is unique until the machine restarts.
+/// The id and start time of a process, which together are unique until the machine reboots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// The process id.
     pub pid: u32,
-    /// The time of its start, in clock ticks since the machine's. `None` if the system does not
-    /// tell.
+    /// The start time in clock ticks since boot, or `None` if it is unavailable.
     pub began: Option<u64>,
 }
 
 impl Identity {
-    /// This process.
+    /// Returns the identity of the current process.
     pub fn own() -> Self {
         Self::of(std::process::id())
     }
 
-    /// The process that has this id now.
+    /// Returns the identity of the process that currently has the id `pid`.
     pub fn of(pid: u32) -> Self {
         Identity { pid, began: system::stat(pid).map(|(began, _)| began) }
     }
 
-    /// Whether the process is running. False for another process with the same id, and where the
-    /// system does not tell.
+    /// Returns `true` if the process is running. Returns `false` if its id has been reused, or if
+    /// the platform cannot verify its identity.
     pub fn lives(self) -> bool {
         self.state().is_some_and(|state| !matches!(state, 'Z' | 'X'))
     }
 
-    /// Whether the process is stopped by a signal.
-    pub(super) fn stands_still(self) -> bool {
+    /// Returns `true` if the process is stopped by a signal.
+    pub(super) fn is_stopped(self) -> bool {
         self.state() == Some('T')
     }
 
@@ -42,16 +41,16 @@ impl Identity {
         (self.began == Some(began)).then_some(state)
     }
 
-    /// Kills the process by SIGKILL, if it is running. Returns whether it was.
+    /// Kills the process with SIGKILL. Returns `false` if it was not running.
     ///
     /// # Errors
-    /// When the signal cannot be sent.
+    /// Fails if the signal cannot be sent.
     pub fn kill(self) -> io::Result<bool> {
         system::kill(self)
     }
 }
 
-/// The kernel's name for the time since the machine was started.
+/// Returns the kernel's boot id, which changes at every reboot.
 pub(super) fn boot() -> Option<String> {
     let name = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(name.trim().to_owned())
@@ -66,7 +65,7 @@ mod system {
 
     use super::Identity;
 
-    /// The start time of the process with this id, and its state.
+    /// Returns the start time and state of process `pid`.
     pub(super) fn stat(pid: u32) -> Option<(u64, char)> {
         let stat = Process::new(i32::try_from(pid).ok()?).ok()?.stat().ok()?;
         Some((stat.starttime, stat.state))
@@ -75,8 +74,7 @@ mod system {
     pub(super) fn kill(identity: Identity) -> io::Result<bool> {
         let number = i32::try_from(identity.pid).ok().and_then(Pid::from_raw);
         let Some(number) = number else { return Ok(false) };
-        // The handle belongs to one process: its id could pass to another between a check and the
-        // signal.
+        // Use a pidfd, because the id could be reused between the check and the signal.
         let handle = match pidfd_open(number, PidfdFlags::empty()) {
             Ok(handle) => handle,
             Err(rustix::io::Errno::SRCH) => return Ok(false),
@@ -92,7 +90,7 @@ mod system {
     }
 }
 
-/// Other systems do not tell two processes with the same id apart, so none is killed.
+/// Other platforms cannot detect a reused process id, so nothing is killed there.
 #[cfg(not(target_os = "linux"))]
 mod system {
     use std::io;
@@ -115,18 +113,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_that_has_ended_or_has_anothers_number_is_not_touched() {
-        let mut child = Command::new("sleep").arg("600").spawn().expect("there is sleep");
+    fn an_exited_process_or_reused_id_is_not_killed() {
+        let mut child = Command::new("sleep").arg("600").spawn().expect("spawn sleep");
         let identity = Identity::of(child.id());
         let other = Identity { began: identity.began.map(|began| began + 1), ..identity };
         let unknown = Identity { began: None, ..identity };
-        for stranger in [other, unknown] {
-            assert!(!stranger.lives() && !stranger.kill().expect("nothing to do"));
+        for mismatch in [other, unknown] {
+            assert!(
+                !mismatch.lives()
+                    && !mismatch.kill().expect("killing a missing process is not an error")
+            );
         }
-        assert!(identity.lives(), "it is still there");
-        assert!(identity.kill().expect("it is ours"));
-        child.wait().expect("it ends");
-        assert!(!identity.lives() && !identity.kill().expect("nothing to do"));
+        assert!(identity.lives(), "the real process was not killed");
+        assert!(identity.kill().expect("kill the child"));
+        child.wait().expect("wait for the child");
+        assert!(
+            !identity.lives()
+                && !identity.kill().expect("killing a missing process is not an error")
+        );
         assert!(Identity::own().lives());
     }
 }

@@ -1,10 +1,11 @@
-//! The clean-up journal: everything that would outlive a killed harness is written down before it
-//! is made, so that [`heal`] can undo it.
+//! The clean-up journal, which records every resource that would outlive a killed harness so that
+//! [`heal`] can remove it.
 //!
-//! Destructors clean up on success, error and panic, but nothing runs after SIGKILL. So the journal
-//! works like the log of a database (Mohan et al., "ARIES", 1992). A lease is an entry for one
-//! thing. When the thing is gone, the lease is given back, and with the last lease the file is
-//! removed. So a file that exists always means something. Its format:
+//! Destructors clean up after success, errors and panics, but nothing runs after SIGKILL. The
+//! journal therefore works like a database's write-ahead log (Mohan et al., "ARIES", 1992). Each
+//! resource gets an entry before it is created, and the entry is released when the resource is
+//! gone. The file is removed once the journal is closed with all entries released, so a leftover
+//! file means that clean-up may be needed. The format is:
 //!
 //! ```text
 //! {"leases":1,"boot":"5a7c…","harness":{"pid":4711,"began":123456}}
@@ -13,12 +14,11 @@
 //! {"gave_back":1}
 //! ```
 //!
-//! `began` is the start time of a process, in the kernel's clock ticks since the machine's start
-//! (proc_pid_stat(5)). Together with `boot` it identifies a process, although ids are used again.
-//! Processes also have the path of the journal in their environment, as `RASHOMON_LEASES`, and
-//! their children inherit it. So processes are found that were started just when the harness was
-//! killed, and the children of servers. The file is not synced: when the machine goes down,
-//! processes, mounts and hosts are gone, too.
+//! `began` is the start time of a process in clock ticks since boot (proc_pid_stat(5)). Together
+//! with `boot`, it identifies a process even though ids are reused. Each process also has the
+//! journal's path in its environment as `RASHOMON_LEASES`, which its children inherit. This lets
+//! `heal` find a server's children, and processes spawned just as the harness was killed. The file
+//! is not synced, because processes, mounts and hosts do not survive a machine crash anyway.
 
 mod heal;
 mod identity;
@@ -34,39 +34,39 @@ use serde::{Deserialize, Serialize};
 pub use heal::{HealError, heal};
 pub use identity::Identity;
 
-/// The environment variable of every process that a harness starts. Its value is the path of the
-/// journal.
+/// The environment variable that marks every process started by a harness. Its value is the path of
+/// the journal.
 pub const MARK: &str = "RASHOMON_LEASES";
 
-/// Something that outlives the harness unless it is undone.
+/// A resource that outlives the harness unless it is cleaned up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Holding {
     /// A process, running or paused.
     Process {
-        /// Its name for people, such as `n1`.
+        /// A display name, such as `n1`.
         of: String,
-        /// The process.
+        /// The id and start time of the process.
         #[serde(flatten)]
         identity: Identity,
     },
-    /// A file system in a file, mounted through a loop device.
+    /// A file system image, mounted through a loop device.
     Mount {
-        /// The mount point, an absolute path.
+        /// The absolute path of the mount point.
         at: PathBuf,
-        /// The file with the file system, an absolute path.
+        /// The absolute path of the image file.
         image: PathBuf,
     },
-    /// Hosts, with their namespaces, bridge, cables and rules.
+    /// Virtual hosts, with their namespaces, bridge, `veth` pairs and firewall rules.
     Hosts {
-        /// The name for [`hosts::remove`](crate::hosts::remove).
+        /// The name to pass to [`hosts::remove`](crate::hosts::remove).
         name: String,
-        /// The inode of the switch's namespace, because names are used again.
+        /// The inode of the switch's namespace, which distinguishes networks that reuse a name.
         switch: u64,
     },
 }
 
-/// A line of a journal after the first.
+/// A journal line after the header: the creation or release of an entry.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Line {
@@ -82,18 +82,18 @@ enum Line {
 
 /// The first line of a journal.
 #[derive(Debug, Serialize, Deserialize)]
-struct Head {
+struct Header {
     /// The version of the format.
     #[serde(rename = "leases")]
     version: u32,
-    /// The kernel's name for the time since the machine was started.
+    /// The kernel's boot id, which changes at every reboot.
     boot: Option<String>,
     harness: Identity,
 }
 
 const VERSION: u32 = 1;
 
-/// A journal cannot be written.
+/// Error returned when the clean-up journal cannot be written.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write the clean-up journal {}: {source}", path.display())]
 pub struct JournalError {
@@ -101,104 +101,109 @@ pub struct JournalError {
     source: io::Error,
 }
 
-/// The journal of one harness. All clones write to the same file.
+/// The clean-up journal of one harness. All clones write to the same file.
 #[derive(Clone, Debug)]
-pub struct CleanupJournal(Option<Arc<Ledger>>);
+pub struct CleanupJournal(Option<Arc<SharedJournal>>);
 
 #[derive(Debug)]
-struct Ledger {
+struct SharedJournal {
     path: PathBuf,
-    book: Mutex<Book>,
+    file_state: Mutex<JournalFile>,
 }
 
 #[derive(Debug)]
-struct Book {
+struct JournalFile {
     file: File,
-    latest: u64,
-    /// The numbers of leases that were taken and not given back.
+    last_number: u64,
+    /// Numbers of the entries that have not been released.
     open: BTreeSet<u64>,
 }
 
 impl CleanupJournal {
-    /// Creates a journal. The file must not exist.
+    /// Creates a journal at `path`, which must not exist.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// Fails if the file cannot be created or written.
     pub fn begin(path: &Path) -> Result<Self, JournalError> {
         let failed = |source| JournalError { path: path.to_owned(), source };
         // `heal` may run in another directory.
         let path = &std::path::absolute(path).map_err(failed)?;
         let file = OpenOptions::new().create_new(true).append(true).open(path).map_err(failed)?;
-        let mut book = Book { file, latest: 0, open: BTreeSet::new() };
+        let mut file_state = JournalFile { file, last_number: 0, open: BTreeSet::new() };
         let harness = Identity::own();
-        let head = Head { version: VERSION, boot: identity::boot(), harness };
-        book.write(&head).map_err(failed)?;
-        Ok(CleanupJournal(Some(Arc::new(Ledger { path: path.clone(), book: Mutex::new(book) }))))
+        let header = Header { version: VERSION, boot: identity::boot(), harness };
+        file_state.write(&header).map_err(failed)?;
+        Ok(CleanupJournal(Some(Arc::new(SharedJournal {
+            path: path.clone(),
+            file_state: Mutex::new(file_state),
+        }))))
     }
 
-    /// Writes nothing. The caller is responsible for cleaning up.
+    /// Returns a journal that records nothing. The caller is responsible for cleaning up.
     pub fn none() -> Self {
         CleanupJournal(None)
     }
 
-    /// Writes an entry for something that is about to be made. The lease is to be dropped when the
-    /// thing is gone.
+    /// Records a resource that is about to be created. Drop the returned entry once the resource is
+    /// gone.
     ///
     /// # Errors
-    /// When the journal cannot be written. Then the thing must not be made.
+    /// Fails if the journal cannot be written. The resource must not be created in that case.
     pub fn take(&self, holding: Holding) -> Result<JournalEntry, JournalError> {
-        let Some(ledger) = &self.0 else {
+        let Some(shared) = &self.0 else {
             return Ok(JournalEntry { number: 0, journal: self.clone() });
         };
-        let mut book = ledger.book();
-        let number = book.latest + 1;
-        let written = book.write(&Line::Took { took: number, holding });
-        written.map_err(|source| JournalError { path: ledger.path.clone(), source })?;
-        book.latest = number;
-        book.open.insert(number);
+        let mut file_state = shared.lock();
+        let number = file_state.last_number + 1;
+        let written = file_state.write(&Line::Took { took: number, holding });
+        written.map_err(|source| JournalError { path: shared.path.clone(), source })?;
+        file_state.last_number = number;
+        file_state.open.insert(number);
         Ok(JournalEntry { number, journal: self.clone() })
     }
 
-    /// The environment variable for every process that is started.
+    /// Returns the name and value of the environment variable to set on every spawned process.
     pub fn mark(&self) -> Option<(&'static str, &Path)> {
-        self.0.as_ref().map(|ledger| (MARK, ledger.path.as_path()))
+        self.0.as_ref().map(|shared| (MARK, shared.path.as_path()))
     }
 }
 
-impl Ledger {
-    fn book(&self) -> MutexGuard<'_, Book> {
-        // A panic while it was locked leaves nothing incomplete.
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+impl SharedJournal {
+    fn lock(&self) -> MutexGuard<'_, JournalFile> {
+        // Poisoning is harmless: a panic under the lock cannot leave the state inconsistent.
+        self.file_state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Ledger {
+impl Drop for SharedJournal {
     fn drop(&mut self) {
-        if self.book().open.is_empty() {
-            // If it cannot be removed, its lines say that nothing is left.
+        if self.lock().open.is_empty() {
+            // A leftover file is harmless, because all its entries are marked as released.
             let _ = std::fs::remove_file(&self.path);
         }
     }
 }
 
-impl Book {
-    /// Writes a line at once, so that it is complete or missing, whenever the harness is killed.
+impl JournalFile {
+    /// Appends a line in a single write, so that it is either complete or absent if the harness is
+    /// killed.
     fn write(&mut self, line: &impl Serialize) -> io::Result<()> {
         let line = serde_json::to_string(line)? + "\n";
         self.file.write_all(line.as_bytes())
     }
 }
 
-/// An entry of the journal. Dropping it says that the thing is gone.
+/// An entry in the clean-up journal. Dropping it records that the resource is gone.
 #[derive(Debug)]
-#[must_use = "dropping a lease says that what it stands for is undone"]
+#[must_use = "dropping the entry records that its resource has been cleaned up"]
 pub struct JournalEntry {
     number: u64,
     journal: CleanupJournal,
 }
 
 impl JournalEntry {
-    /// Keeps the entry for `heal`, because the thing could not be undone.
+    /// Leaves the entry in the journal for `heal`. Call this if the resource could not be cleaned
+    /// up.
     pub fn keep(mut self) {
         self.journal = CleanupJournal::none();
     }
@@ -206,11 +211,11 @@ impl JournalEntry {
 
 impl Drop for JournalEntry {
     fn drop(&mut self) {
-        let Some(ledger) = &self.journal.0 else { return };
-        let mut book = ledger.book();
-        // If this fails, `heal` will find that the thing is gone.
-        let _ = book.write(&Line::GaveBack { gave_back: self.number });
-        book.open.remove(&self.number);
+        let Some(shared) = &self.journal.0 else { return };
+        let mut file_state = shared.lock();
+        // If this write fails, `heal` will simply find that the resource is gone.
+        let _ = file_state.write(&Line::GaveBack { gave_back: self.number });
+        file_state.open.remove(&self.number);
     }
 }
 
@@ -223,14 +228,14 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_is_in_the_file_before_it_is_had_and_the_file_goes_with_the_last() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("leases.jsonl");
-        let journal = CleanupJournal::begin(&path).expect("it can be written");
+    fn entries_are_written_immediately_and_the_file_is_removed_with_the_last() {
+        let directory = tempfile::tempdir().expect("create a temporary directory");
+        let path = directory.path().join("leases.jsonl");
+        let journal = CleanupJournal::begin(&path).expect("write the journal");
         assert_eq!(journal.mark(), Some((MARK, path.as_path())));
-        let text = || std::fs::read_to_string(&path).expect("it is there");
-        let first = journal.take(mount("/a")).expect("it can be written");
-        let kept = journal.take(mount("/b")).expect("it can be written");
+        let text = || std::fs::read_to_string(&path).expect("read the file");
+        let first = journal.take(mount("/a")).expect("write the journal");
+        let kept = journal.take(mount("/b")).expect("write the journal");
         drop(first);
         let lines: Vec<String> = text().lines().skip(1).map(str::to_owned).collect();
         assert_eq!(
@@ -241,28 +246,31 @@ mod tests {
                 r#"{"gave_back":1}"#,
             ]
         );
-        assert!(CleanupJournal::begin(&path).is_err(), "another harness has it");
+        assert!(
+            CleanupJournal::begin(&path).is_err(),
+            "an existing journal must not be overwritten"
+        );
         kept.keep();
         drop(journal);
-        assert!(path.exists(), "something is left");
+        assert!(path.exists(), "the file is kept while an entry is unreleased");
 
-        let path = folder.path().join("other.jsonl");
-        let journal = CleanupJournal::begin(&path).expect("it can be written");
-        let entry = journal.take(mount("/a")).expect("it can be written");
+        let path = directory.path().join("other.jsonl");
+        let journal = CleanupJournal::begin(&path).expect("write the journal");
+        let entry = journal.take(mount("/a")).expect("write the journal");
         drop(journal);
         assert!(path.exists());
         drop(entry);
-        assert!(!path.exists(), "nothing is left");
+        assert!(!path.exists(), "the file is removed with the last entry");
     }
 
     #[test]
-    fn a_line_is_read_as_it_was_written() {
+    fn lines_round_trip_through_json() {
         let identity = Identity { pid: 7, began: Some(9) };
         let holding = Holding::Process { of: "n1".into(), identity };
         let line = serde_json::to_string(&Line::Took { took: 3, holding: holding.clone() });
-        let line = line.expect("it has string keys only");
+        let line = line.expect("serialize the line");
         assert_eq!(line, r#"{"took":3,"process":{"of":"n1","pid":7,"began":9}}"#);
-        let read: Line = serde_json::from_str(&line).expect("it is a line");
+        let read: Line = serde_json::from_str(&line).expect("parse the line");
         assert!(matches!(read, Line::Took { took: 3, holding: read } if read == holding));
     }
 }

@@ -1,7 +1,8 @@
-//! The relay of a link: accepts the sender's connections and carries their bytes through the valve.
+//! The relay of one link, which accepts the sender's connections and forwards their bytes subject
+//! to the link's faults.
 //!
-//! One task for each link accepts connections, and one task for each connection carries both
-//! directions.
+//! Each link has one task that accepts connections, and each connection has one task that forwards
+//! both directions.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,59 +15,60 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::valve::{Drag, Mode, Passage, Position, Tap, count};
+use super::valve::{Impairments, LinkState, Mode, ValveHandle, WriteAttempt, count};
 use crate::node_fault::Percent;
 
-/// The size of a piece, for each direction of each connection.
-const BUFFER: usize = 16 * 1024;
+/// Maximum chunk size, per direction and connection.
+const CHUNK_SIZE: usize = 16 * 1024;
 
-/// How long to wait before accepting again when the system has no more descriptors.
-const BREATH: Duration = Duration::from_millis(10);
+/// Delay before retrying `accept` after an error, such as running out of file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// A link with limited bandwidth passes as many bytes at a time as it carries in this time, but at
-/// least one.
-const DROP: Duration = Duration::from_millis(20);
+/// A rate-limited link sends data in chunks that each take this long, with at least one byte per
+/// chunk.
+const PACING_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long a sender waits before it sends lost data again, twice as long each time. It is the
-/// least that Linux's TCP waits (`TCP_RTO_MIN`; RFC 6298, section 5.5).
-const RETRANSMISSION: Duration = Duration::from_millis(200);
+/// Initial retransmission timeout, doubled after each loss. This is the minimum in Linux
+/// (`TCP_RTO_MIN`; RFC 6298, section 5.5).
+const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How often it does so before the connection counts as broken. Real systems try longer, but runs
-/// are short.
-const RETRANSMISSIONS: u32 = 4;
+/// Number of retransmissions after which the connection is reset. Real TCP stacks try for longer,
+/// but test runs are short.
+const MAX_RETRANSMISSIONS: u32 = 4;
 
-/// How a connection ended without an error.
+/// The ways in which a connection can end without an error.
 #[derive(Debug)]
 enum End {
-    /// Both sides were done.
-    InOrder,
-    /// The connection became half-open by [`LinkFault::Strand`].
-    Stranded(Position),
+    /// Both sides closed the connection normally.
+    Closed,
+    /// [`LinkFault::Strand`](crate::LinkFault::Strand) made the connection half-open.
+    HalfOpen(LinkState),
 }
 
-/// What the connections of a link share.
+/// State shared by all connections of a link.
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
-    tap: Tap,
+    valve: ValveHandle,
     upstream: watch::Receiver<Option<SocketAddr>>,
 }
 
 impl Relay {
-    pub(super) fn new(tap: Tap, upstream: watch::Receiver<Option<SocketAddr>>) -> Self {
-        Relay { tap, upstream }
+    pub(super) fn new(valve: ValveHandle, upstream: watch::Receiver<Option<SocketAddr>>) -> Self {
+        Relay { valve, upstream }
     }
 
-    /// Serves the link until its valve is dropped, and then closes everything.
+    /// Accepts connections until the link's valve is dropped, then closes the listener and all
+    /// connections.
     pub(super) async fn serve(mut self, listener: TcpListener) {
         let mut connections = JoinSet::new();
         let relay = self.clone();
         loop {
             tokio::select! {
-                () = self.tap.gone() => break,
+                () = self.valve.dropped() => break,
                 Some(_) = connections.join_next() => {}
                 accepted = listener.accept() => match accepted {
-                    Ok((sender, _)) => drop(connections.spawn(relay.clone().carry(sender))),
-                    Err(_) => tokio::time::sleep(BREATH).await,
+                    Ok((sender, _)) => drop(connections.spawn(relay.clone().proxy(sender))),
+                    Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
                 },
             }
         }
@@ -74,23 +76,23 @@ impl Relay {
         connections.shutdown().await;
     }
 
-    /// Carries one connection to its end.
-    async fn carry(self, mut sender: TcpStream) {
-        let tap = self.tap.clone();
-        let was = tap.look();
-        if was.mode != Mode::Open {
-            count(&tap.tally.stopped_connections, 1);
+    /// Proxies one connection until it ends.
+    async fn proxy(self, mut sender: TcpStream) {
+        let valve = self.valve.clone();
+        let initial = valve.state();
+        if initial.mode != Mode::Open {
+            count(&valve.shared.stopped_connections, 1);
         }
-        if was.mode == Mode::Cut {
-            self.swallow(&mut sender, was).await;
+        if initial.mode == Mode::Cut {
+            self.discard_until_healed(&mut sender, initial).await;
             return reset(&sender);
         }
-        let ended = match self.unless_severed(was.cuts, self.connect()).await {
+        let ended = match self.until_cut(initial.cuts, self.connect()).await {
             Ok(mut receiver) => {
-                let pumps =
-                    self.unless_stranded(was, self.pump(&mut sender, &mut receiver, was.cuts));
-                let ended = self.unless_severed(was.cuts, pumps).await;
-                if !matches!(ended, Ok(End::InOrder)) {
+                let pumps = self
+                    .until_half_open(initial, self.pump(&mut sender, &mut receiver, initial.cuts));
+                let ended = self.until_cut(initial.cuts, pumps).await;
+                if !matches!(ended, Ok(End::Closed)) {
                     reset(&receiver);
                 }
                 ended
@@ -98,147 +100,154 @@ impl Relay {
             Err(error) => Err(error),
         };
         match ended {
-            Ok(End::InOrder) => return,
-            // The receiver sees the end of the connection; the sender does not.
-            Ok(End::Stranded(at)) => self.swallow(&mut sender, at).await,
+            Ok(End::Closed) => return,
+            // The receiver's end has been reset. Keep the sender's end open.
+            Ok(End::HalfOpen(at)) => self.discard_until_healed(&mut sender, at).await,
             Err(_) => {}
         }
-        // The link was cut, or the other end broke. In both cases this end breaks, too.
+        // The link was cut or the receiver's end failed, so reset the sender's end too.
         reset(&sender);
-        if tap.look().cuts != was.cuts {
-            count(&tap.tally.severed, 1);
-            count(&tap.tally.stopped_bytes, unread(&sender));
+        if valve.state().cuts != initial.cuts {
+            count(&valve.shared.severed, 1);
+            count(&valve.shared.stopped_bytes, drain(&sender));
         }
     }
 
-    /// Does the work until the connections of the link become half-open.
-    async fn unless_stranded(
+    /// Runs `work` until it completes or a fault makes the link's connections half-open.
+    async fn until_half_open(
         &self,
-        was: Position,
+        initial: LinkState,
         work: impl Future<Output = io::Result<()>>,
     ) -> io::Result<End> {
-        let mut tap = self.tap.clone();
+        let mut valve = self.valve.clone();
         tokio::select! {
-            () = tap.stranded(was) => Ok(End::Stranded(tap.look())),
-            done = work => done.map(|()| End::InOrder),
+            () = valve.made_half_open(initial) => Ok(End::HalfOpen(valve.state())),
+            done = work => done.map(|()| End::Closed),
         }
     }
 
-    /// Does the work until the link is cut once more than `cuts` times.
-    async fn unless_severed<T>(
+    /// Runs `work` until it completes or the link is cut again. `cuts` is the number of earlier
+    /// cuts.
+    async fn until_cut<T>(
         &self,
         cuts: u64,
         work: impl Future<Output = io::Result<T>>,
     ) -> io::Result<T> {
-        let mut tap = self.tap.clone();
+        let mut valve = self.valve.clone();
         tokio::select! {
-            // First, so that bytes which have arrived by the time of the cut count as stopped.
+            // Check for a cut first, so that bytes that have already arrived count as dropped.
             biased;
-            () = tap.severed(cuts) => Err(io::ErrorKind::ConnectionAborted.into()),
+            () = valve.cut_since(cuts) => Err(io::ErrorKind::ConnectionAborted.into()),
             done = work => done,
         }
     }
 
-    /// Reads all data of the sender until the link is healed, and answers nothing.
-    async fn swallow(&self, sender: &mut TcpStream, was: Position) {
-        let mut tap = self.tap.clone();
-        let mut buffer = vec![0; BUFFER];
-        let listening = async {
+    /// Reads and discards the sender's data until the link is healed.
+    async fn discard_until_healed(&self, sender: &mut TcpStream, initial: LinkState) {
+        let mut valve = self.valve.clone();
+        let mut buffer = vec![0; CHUNK_SIZE];
+        let discarding = async {
             while let Ok(bytes @ 1..) = sender.read(&mut buffer).await {
-                count(&self.tap.tally.stopped_bytes, bytes);
+                count(&self.valve.shared.stopped_bytes, bytes);
             }
         };
         tokio::select! {
-            () = tap.healed(was) => {}
-            () = listening => {}
+            () = valve.healed(initial) => {}
+            () = discarding => {}
         }
     }
 
-    /// Connects to the receiver, but not while the link is held.
+    /// Connects to the receiver, waiting first while the link is held.
     async fn connect(&self) -> io::Result<TcpStream> {
-        let mut tap = self.tap.clone();
-        tap.released().await.ok_or(io::ErrorKind::ConnectionAborted)?;
+        let mut valve = self.valve.clone();
+        valve.released().await.ok_or(io::ErrorKind::ConnectionAborted)?;
         let upstream = *self.upstream.borrow();
         let receiver = TcpStream::connect(upstream.ok_or(io::ErrorKind::NotConnected)?).await?;
-        count(&tap.tally.connections, 1);
+        count(&valve.shared.connections, 1);
         Ok(receiver)
     }
 
-    /// Carries both directions until both have ended.
+    /// Forwards data in both directions until both are closed.
     async fn pump(
         &self,
         sender: &mut TcpStream,
         receiver: &mut TcpStream,
         cuts: u64,
     ) -> io::Result<()> {
-        // Messages are small and must not wait for each other.
+        // Disable Nagle's algorithm, because messages are small and must not be delayed.
         sender.set_nodelay(true)?;
         receiver.set_nodelay(true)?;
         let (from_sender, to_sender) = sender.split();
         let (from_receiver, to_receiver) = receiver.split();
-        let tally = &self.tap.tally;
-        let pump = |passed, stopped| Pump { tap: self.tap.clone(), cuts, passed, stopped };
-        let there = pump(&tally.bytes, Some(&tally.stopped_bytes));
-        let back = pump(&tally.answered_bytes, None);
-        tokio::try_join!(there.run(from_sender, to_receiver), back.run(from_receiver, to_sender))?;
+        let shared = &self.valve.shared;
+        let pump = |passed, stopped| Pump { valve: self.valve.clone(), cuts, passed, stopped };
+        let forward = pump(&shared.bytes, Some(&shared.stopped_bytes));
+        let backward = pump(&shared.answered_bytes, None);
+        tokio::try_join!(
+            forward.run(from_sender, to_receiver),
+            backward.run(from_receiver, to_sender)
+        )?;
         Ok(())
     }
 }
 
-/// One direction of a connection.
+/// Forwards one direction of a connection.
 #[derive(Debug)]
 struct Pump<'a> {
-    tap: Tap,
-    /// How often the link had been cut when the connection began.
+    valve: ValveHandle,
+    /// The link's cut count when the connection was opened.
     cuts: u64,
     passed: &'a AtomicU64,
-    /// The counter of stopped bytes, in the direction of messages.
+    /// Counter of dropped or delayed bytes. Set only for the direction from sender to receiver.
     stopped: Option<&'a AtomicU64>,
 }
 
 impl Pump<'_> {
     async fn run(mut self, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>) -> io::Result<()> {
-        let mut buffer = vec![0; BUFFER];
+        let mut buffer = vec![0; CHUNK_SIZE];
         loop {
             let bytes = from.read(&mut buffer).await?;
             if bytes == 0 {
-                // The end of the stream is held like the data before it.
-                self.tap.released().await.ok_or(io::ErrorKind::ConnectionAborted)?;
+                // A hold delays the end of the stream just as it delays data.
+                self.valve.released().await.ok_or(io::ErrorKind::ConnectionAborted)?;
                 return to.shutdown().await;
             }
             self.write(&buffer[..bytes], &to).await?;
         }
     }
 
-    /// Delays a piece, sends it in small parts or breaks it off, as the link's faults say.
+    /// Writes one chunk, delaying, splitting or truncating it according to the link's faults.
     async fn write(&mut self, bytes: &[u8], to: &WriteHalf<'_>) -> io::Result<()> {
-        let drag = self.tap.look().drag;
-        let breaks_off = self.stopped.is_some() && self.tap.breaks_off();
-        let counted = breaks_off || drag != Drag::default();
+        let impairments = self.valve.state().impairments;
+        let must_reset = self.stopped.is_some() && self.valve.take_pending_reset();
+        let counted = must_reset || impairments != Impairments::default();
         if counted && let Some(stopped) = self.stopped {
             count(stopped, bytes.len());
         }
-        if breaks_off {
-            self.press(&bytes[..bytes.len() / 2], counted, to).await?;
-            count(&self.tap.tally.severed, 1);
+        if must_reset {
+            self.write_when_open(&bytes[..bytes.len() / 2], counted, to).await?;
+            count(&self.valve.shared.severed, 1);
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        if !drag.slow.is_zero() {
-            tokio::time::sleep(drag.slow.mul_f64(rand::random_range(0.5..1.5))).await;
+        if !impairments.slow.is_zero() {
+            tokio::time::sleep(impairments.slow.mul_f64(rand::random_range(0.5..1.5))).await;
         }
-        if let Some(chance) = drag.lose {
-            lose(chance).await?;
+        if let Some(chance) = impairments.lose {
+            simulate_loss(chance).await?;
         }
-        let Some(rate) = drag.limit else { return self.press(bytes, counted, to).await };
-        for drop in bytes.chunks(rate.bytes_within(DROP)) {
-            tokio::time::sleep_until(self.tap.take_turn(rate.time_of(drop.len()))).await;
-            self.press(drop, counted, to).await?;
+        let Some(rate) = impairments.limit else {
+            return self.write_when_open(bytes, counted, to).await;
+        };
+        for chunk in bytes.chunks(rate.bytes_within(PACING_INTERVAL)) {
+            tokio::time::sleep_until(self.valve.reserve(rate.time_of(chunk.len()))).await;
+            self.write_when_open(chunk, counted, to).await?;
         }
         Ok(())
     }
 
-    /// Writes as soon as the valve lets it. `counted` says that the bytes already count as stopped.
-    async fn press(
+    /// Writes `bytes` as soon as the link is open. `counted` is true if they have already been
+    /// added to `stopped`.
+    async fn write_when_open(
         &mut self,
         mut bytes: &[u8],
         mut counted: bool,
@@ -247,26 +256,26 @@ impl Pump<'_> {
         while !bytes.is_empty() {
             let write = || {
                 let written = to.try_write(bytes)?;
-                // Counted before the valve can close, so that the counters do not change after a
+                // Count while holding the valve's lock, so that the counters cannot change after a
                 // cut.
                 count(self.passed, written);
                 Ok(written)
             };
-            match self.tap.pass(self.cuts, write) {
-                Passage::Passed(Ok(written)) => bytes = &bytes[written..],
-                Passage::Passed(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {
+            match self.valve.try_write(self.cuts, write) {
+                WriteAttempt::Written(Ok(written)) => bytes = &bytes[written..],
+                WriteAttempt::Written(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {
                     to.writable().await?;
                 }
-                Passage::Passed(Err(error)) => return Err(error),
+                WriteAttempt::Written(Err(error)) => return Err(error),
                 closed => {
                     if let (Some(stopped), false) = (self.stopped, counted) {
                         count(stopped, bytes.len());
                         counted = true;
                     }
-                    if matches!(closed, Passage::Severed) {
+                    if matches!(closed, WriteAttempt::Cut) {
                         return Err(io::ErrorKind::ConnectionAborted.into());
                     }
-                    self.tap.released().await.ok_or(io::ErrorKind::ConnectionAborted)?;
+                    self.valve.released().await.ok_or(io::ErrorKind::ConnectionAborted)?;
                 }
             }
         }
@@ -274,26 +283,26 @@ impl Pump<'_> {
     }
 }
 
-/// Waits until a piece that may be lost has passed, as the sender's TCP would.
-async fn lose(chance: Percent) -> io::Result<()> {
-    for attempt in 0..RETRANSMISSIONS {
+/// Simulates packet loss by waiting for as long as TCP would take to retransmit the chunk.
+async fn simulate_loss(chance: Percent) -> io::Result<()> {
+    for attempt in 0..MAX_RETRANSMISSIONS {
         if rand::random_range(0..100) >= chance.get() {
             return Ok(());
         }
-        tokio::time::sleep(RETRANSMISSION * 2_u32.pow(attempt)).await;
+        tokio::time::sleep(RETRANSMISSION_TIMEOUT * 2_u32.pow(attempt)).await;
     }
     Err(io::ErrorKind::ConnectionReset.into())
 }
 
-/// Makes the connection end with a reset when it is dropped, as a broken one does.
+/// Makes dropping `stream` send a TCP reset.
 fn reset(stream: &TcpStream) {
-    // If this fails, the connection ends in order, which ends it as well.
+    // If this fails, the connection is closed normally instead.
     let _ = stream.set_zero_linger();
 }
 
-/// Reads the data that has arrived, and returns its length.
-fn unread(stream: &TcpStream) -> usize {
-    let mut buffer = [0; BUFFER];
+/// Discards the data that has already arrived, and returns its length.
+fn drain(stream: &TcpStream) -> usize {
+    let mut buffer = [0; CHUNK_SIZE];
     let mut total = 0;
     while let Ok(bytes @ 1..) = stream.try_read(&mut buffer) {
         total += bytes;

@@ -1,8 +1,9 @@
-//! The valve of a link: whether bytes may pass, and how many did or did not.
+//! The valve of a link, which holds its fault state and traffic counters and decides whether bytes
+//! may pass.
 //!
-//! A `tokio::sync::watch` channel is both the lock and the signal. A relay holds the channel's read
-//! lock while it writes, so that no byte passes once the valve is closed. Tasks that wait on the
-//! channel learn of every change.
+//! A `tokio::sync::watch` channel serves as both lock and signal. A relay holds the channel's read
+//! lock while it writes, so no byte passes once the link is cut or held. Tasks waiting on the
+//! channel are notified of every change.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -16,222 +17,228 @@ use tokio::time::Instant;
 use crate::link_fault::{LinkFault, Rate};
 use crate::node_fault::Percent;
 
-/// What a link does with data.
+/// Whether a link forwards, drops or holds data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// It passes the data on.
+    /// Data is forwarded.
     #[default]
     Open,
-    /// It loses the data.
+    /// Data is dropped.
     Cut,
-    /// It keeps the data waiting.
+    /// Data is held until the link is healed.
     Hold,
 }
 
-/// The state of the valve.
+/// The fault state of a link.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Position {
+pub(super) struct LinkState {
     pub(super) mode: Mode,
-    /// How often the link was cut. No connection survives a cut, however short.
+    /// Number of times the link has been cut. No connection survives a cut, however short.
     pub(super) cuts: u64,
-    /// How often the connections of the link became half-open.
-    strands: u64,
-    /// How often the link was healed.
+    /// Number of times the link's connections have been made half-open.
+    half_opens: u64,
+    /// Number of times the link has been healed.
     heals: u64,
-    /// Whether the link had any fault since it was healed.
-    troubled: bool,
-    pub(super) drag: Drag,
+    /// Whether any fault has been injected since the link was last healed.
+    has_fault: bool,
+    pub(super) impairments: Impairments,
 }
 
-/// What slows data down.
+/// The latency, loss and bandwidth faults of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Drag {
-    /// The delay of each piece.
+pub(super) struct Impairments {
+    /// Average delay added to each chunk.
     pub(super) slow: Duration,
-    /// The probability that a piece is lost and has to be sent again.
+    /// Probability that a chunk is lost and must be retransmitted.
     pub(super) lose: Option<Percent>,
-    /// The number of bytes that pass in a second.
+    /// Bandwidth limit.
     pub(super) limit: Option<Rate>,
 }
 
-/// What a link has carried and stopped.
+/// Counters of the traffic that a link has forwarded, dropped and delayed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counters {
-    /// Connections that reached the receiver.
+    /// Number of connections that reached the receiver.
     pub connections: u64,
-    /// Bytes from the sender to the receiver.
+    /// Number of bytes forwarded from the sender to the receiver.
     pub bytes: u64,
-    /// Bytes back on the same connections: acknowledgements.
+    /// Number of bytes forwarded back on the same connections, such as acknowledgements.
     pub answered_bytes: u64,
-    /// Connections that were reset by a cut, or in the middle of a message.
+    /// Number of connections reset by a cut or in the middle of a message.
     pub severed: u64,
-    /// Connection attempts while the link was cut or held.
+    /// Number of connection attempts while the link was cut or held.
     pub stopped_connections: u64,
-    /// Bytes from the sender that were lost by a cut or delayed by another fault. While a link is
-    /// held, most bytes stay with the sender, unread and uncounted.
+    /// Number of bytes from the sender that a cut dropped or another fault delayed. While a link is
+    /// held, most bytes stay with the sender and are not counted.
     pub stopped_bytes: u64,
 }
 
-/// The counters while they are counted.
+/// The atomic form of [`Counters`], plus other state that all connections of a link update.
 #[derive(Debug, Default)]
-pub(super) struct Tally {
+pub(super) struct SharedCounters {
     pub(super) connections: AtomicU64,
     pub(super) bytes: AtomicU64,
     pub(super) answered_bytes: AtomicU64,
     pub(super) severed: AtomicU64,
     pub(super) stopped_connections: AtomicU64,
     pub(super) stopped_bytes: AtomicU64,
-    /// Whether the next message is to be broken off.
-    break_off: AtomicBool,
-    /// The time until which the link is busy, because its bandwidth is limited.
-    taken: Mutex<Option<Instant>>,
+    /// Whether to reset the connection in the middle of the next message.
+    reset_pending: AtomicBool,
+    /// Time until which a rate-limited link is busy.
+    busy_until: Mutex<Option<Instant>>,
 }
 
-/// The side that opens and closes the valve.
+/// The controlling side of a link's state, which injects and heals faults.
 #[derive(Debug)]
 pub(super) struct Valve {
-    position: watch::Sender<Position>,
-    tally: Arc<Tally>,
+    state: watch::Sender<LinkState>,
+    shared: Arc<SharedCounters>,
 }
 
-/// The side that bytes pass through.
+/// The relay's read-only view of a [`Valve`].
 #[derive(Clone, Debug)]
-pub(super) struct Tap {
-    position: watch::Receiver<Position>,
-    pub(super) tally: Arc<Tally>,
+pub(super) struct ValveHandle {
+    state: watch::Receiver<LinkState>,
+    pub(super) shared: Arc<SharedCounters>,
 }
 
-/// The result of an attempt to pass bytes.
+/// The result of trying to write through a valve.
 #[derive(Debug)]
-pub(super) enum Passage {
-    /// The valve was open. This is the result of the write.
-    Passed(io::Result<usize>),
+pub(super) enum WriteAttempt {
+    /// The link was open. Contains the result of the write.
+    Written(io::Result<usize>),
     /// The link is held. Try again later.
     Held,
-    /// The link was cut since the connection began.
-    Severed,
+    /// The link has been cut since the connection was opened.
+    Cut,
 }
 
 impl Valve {
     pub(super) fn new() -> Self {
-        Valve { position: watch::Sender::default(), tally: Arc::default() }
+        Valve { state: watch::Sender::default(), shared: Arc::default() }
     }
 
-    pub(super) fn tap(&self) -> Tap {
-        Tap { position: self.position.subscribe(), tally: Arc::clone(&self.tally) }
+    pub(super) fn handle(&self) -> ValveHandle {
+        ValveHandle { state: self.state.subscribe(), shared: Arc::clone(&self.shared) }
     }
 
-    /// Whether the link has had no fault since it was healed.
-    pub(super) fn is_well(&self) -> bool {
-        !self.position.borrow().troubled
+    /// Returns `true` if no fault has been injected since the link was last healed.
+    pub(super) fn is_healthy(&self) -> bool {
+        !self.state.borrow().has_fault
     }
 
-    /// Begins a fault. A cut link stays cut when it is held.
-    pub(super) fn strike(&self, link_fault: LinkFault) {
-        self.position.send_modify(|position| {
-            position.troubled = true;
+    /// Injects a fault. Holding a cut link leaves it cut.
+    pub(super) fn inject(&self, link_fault: LinkFault) {
+        self.state.send_modify(|state| {
+            state.has_fault = true;
             match link_fault {
-                LinkFault::Cut if position.mode != Mode::Cut => {
-                    position.mode = Mode::Cut;
-                    position.cuts += 1;
+                LinkFault::Cut if state.mode != Mode::Cut => {
+                    state.mode = Mode::Cut;
+                    state.cuts += 1;
                 }
-                LinkFault::Hold if position.mode != Mode::Cut => position.mode = Mode::Hold,
+                LinkFault::Hold if state.mode != Mode::Cut => state.mode = Mode::Hold,
                 LinkFault::Cut | LinkFault::Hold => {}
-                LinkFault::Slow(by) => position.drag.slow = by,
-                LinkFault::Lose(chance) => position.drag.lose = Some(chance),
-                LinkFault::Limit(rate) => position.drag.limit = Some(rate),
-                LinkFault::Reset => self.tally.break_off.store(true, Relaxed),
-                LinkFault::Strand => position.strands += 1,
+                LinkFault::Slow(by) => state.impairments.slow = by,
+                LinkFault::Lose(chance) => state.impairments.lose = Some(chance),
+                LinkFault::Limit(rate) => state.impairments.limit = Some(rate),
+                LinkFault::Reset => self.shared.reset_pending.store(true, Relaxed),
+                LinkFault::Strand => state.half_opens += 1,
             }
         });
     }
 
-    /// Ends all faults.
-    pub(super) fn open(&self) {
-        self.position.send_modify(|position| {
-            self.tally.break_off.store(false, Relaxed);
-            position.mode = Mode::Open;
-            position.drag = Drag::default();
-            position.troubled = false;
-            position.heals += 1;
+    /// Heals all faults.
+    pub(super) fn heal(&self) {
+        self.state.send_modify(|state| {
+            self.shared.reset_pending.store(false, Relaxed);
+            state.mode = Mode::Open;
+            state.impairments = Impairments::default();
+            state.has_fault = false;
+            state.heals += 1;
         });
     }
 
     pub(super) fn counters(&self) -> Counters {
-        let tally = &*self.tally;
+        let shared = &*self.shared;
         Counters {
-            connections: tally.connections.load(Relaxed),
-            bytes: tally.bytes.load(Relaxed),
-            answered_bytes: tally.answered_bytes.load(Relaxed),
-            severed: tally.severed.load(Relaxed),
-            stopped_connections: tally.stopped_connections.load(Relaxed),
-            stopped_bytes: tally.stopped_bytes.load(Relaxed),
+            connections: shared.connections.load(Relaxed),
+            bytes: shared.bytes.load(Relaxed),
+            answered_bytes: shared.answered_bytes.load(Relaxed),
+            severed: shared.severed.load(Relaxed),
+            stopped_connections: shared.stopped_connections.load(Relaxed),
+            stopped_bytes: shared.stopped_bytes.load(Relaxed),
         }
     }
 }
 
-impl Tap {
-    /// The link's faults now.
-    pub(super) fn look(&self) -> Position {
-        *self.position.borrow()
+impl ValveHandle {
+    /// Returns the link's current fault state.
+    pub(super) fn state(&self) -> LinkState {
+        *self.state.borrow()
     }
 
-    /// Writes through the valve if the link is open and was not cut more than `cuts` times. `write`
-    /// must not block, because closing the valve waits for it.
-    pub(super) fn pass(&self, cuts: u64, write: impl FnOnce() -> io::Result<usize>) -> Passage {
-        let position = self.position.borrow();
-        match position.mode {
-            _ if position.cuts != cuts => Passage::Severed,
-            Mode::Cut => Passage::Severed,
-            Mode::Hold => Passage::Held,
-            Mode::Open => Passage::Passed(write()),
+    /// Calls `write` if the link is open and its cut count still equals `cuts`. `write` must not
+    /// block, because injecting a fault waits for it.
+    pub(super) fn try_write(
+        &self,
+        cuts: u64,
+        write: impl FnOnce() -> io::Result<usize>,
+    ) -> WriteAttempt {
+        let state = self.state.borrow();
+        match state.mode {
+            _ if state.cuts != cuts => WriteAttempt::Cut,
+            Mode::Cut => WriteAttempt::Cut,
+            Mode::Hold => WriteAttempt::Held,
+            Mode::Open => WriteAttempt::Written(write()),
         }
     }
 
-    /// Whether to break off this message. True once.
-    pub(super) fn breaks_off(&self) -> bool {
-        self.tally.break_off.load(Relaxed) && self.tally.break_off.swap(false, Relaxed)
+    /// Returns `true` once after a reset fault has been injected.
+    pub(super) fn take_pending_reset(&self) -> bool {
+        self.shared.reset_pending.load(Relaxed) && self.shared.reset_pending.swap(false, Relaxed)
     }
 
-    /// The time when this many bytes will have passed, after those before them.
-    pub(super) fn take_turn(&self, long: Duration) -> Instant {
-        let mut taken = self.tally.taken.lock().unwrap_or_else(PoisonError::into_inner);
+    /// Reserves the link for `duration` after all earlier reservations, and returns the time at
+    /// which this one ends.
+    pub(super) fn reserve(&self, duration: Duration) -> Instant {
+        let mut busy_until = self.shared.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        let end = taken.map_or(now, |until| until.max(now)) + long;
-        *taken = Some(end);
+        let end = busy_until.map_or(now, |until| until.max(now)) + duration;
+        *busy_until = Some(end);
         end
     }
 
-    /// Returns when the link is not held. `None` if the valve was dropped.
+    /// Waits until the link is not held. Returns `None` if the valve was dropped.
     pub(super) async fn released(&mut self) -> Option<()> {
-        self.position.wait_for(|position| position.mode != Mode::Hold).await.ok().map(drop)
+        self.state.wait_for(|state| state.mode != Mode::Hold).await.ok().map(drop)
     }
 
-    /// Returns when the link is healed once more, or the valve was dropped.
-    pub(super) async fn healed(&mut self, was: Position) {
-        let _ = self.position.wait_for(|position| position.heals != was.heals).await;
+    /// Waits until the link has been healed since `initial`, or the valve is dropped.
+    pub(super) async fn healed(&mut self, initial: LinkState) {
+        let _ = self.state.wait_for(|state| state.heals != initial.heals).await;
     }
 
-    /// Returns when the link's connections become half-open once more, or the valve was dropped.
-    pub(super) async fn stranded(&mut self, was: Position) {
-        let _ = self.position.wait_for(|position| position.strands != was.strands).await;
+    /// Waits until the link's connections have been made half-open since `initial`, or the valve is
+    /// dropped.
+    pub(super) async fn made_half_open(&mut self, initial: LinkState) {
+        let _ = self.state.wait_for(|state| state.half_opens != initial.half_opens).await;
     }
 
-    /// Returns when the link is cut once more than `cuts` times, or the valve was dropped.
-    pub(super) async fn severed(&mut self, cuts: u64) {
-        // An error means that the valve was dropped, which ends the connection, too.
-        let _ = self.position.wait_for(|position| position.cuts != cuts).await;
+    /// Waits until the link's cut count differs from `cuts`, or the valve is dropped.
+    pub(super) async fn cut_since(&mut self, cuts: u64) {
+        // An error means that the valve was dropped, which also ends the connection.
+        let _ = self.state.wait_for(|state| state.cuts != cuts).await;
     }
 
-    /// Returns when the valve was dropped.
-    pub(super) async fn gone(&mut self) {
-        while self.position.changed().await.is_ok() {}
+    /// Waits until the valve is dropped.
+    pub(super) async fn dropped(&mut self) {
+        while self.state.changed().await.is_ok() {}
     }
 }
 
-/// Adds to one of the counts.
-pub(super) fn count(counter: &AtomicU64, more: usize) {
-    counter.fetch_add(more as u64, Relaxed);
+/// Adds `amount` to `counter`.
+pub(super) fn count(counter: &AtomicU64, amount: usize) {
+    counter.fetch_add(amount as u64, Relaxed);
 }
 
 #[cfg(test)]
@@ -239,24 +246,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_open_valve_passes_and_only_what_lived_through_no_cut() {
+    fn writes_pass_only_on_an_open_link_without_an_intervening_cut() {
         let valve = Valve::new();
-        let tap = valve.tap();
-        let passes = |cuts| matches!(tap.pass(cuts, || Ok(1)), Passage::Passed(Ok(1)));
+        let handle = valve.handle();
+        let passes =
+            |cuts| matches!(handle.try_write(cuts, || Ok(1)), WriteAttempt::Written(Ok(1)));
         assert!(passes(0));
-        valve.strike(LinkFault::Hold);
-        assert!(matches!(tap.pass(0, || Ok(1)), Passage::Held));
-        valve.strike(LinkFault::Cut);
-        assert!(matches!(tap.pass(0, || Ok(1)), Passage::Severed));
-        assert!(matches!(tap.pass(1, || Ok(1)), Passage::Severed));
-        valve.strike(LinkFault::Hold);
-        assert_eq!((tap.look().mode, tap.look().cuts), (Mode::Cut, 1));
-        // Healed at once, but connections from before the cut are reset all the same.
-        valve.open();
-        assert!(matches!(tap.pass(0, || Ok(1)), Passage::Severed));
+        valve.inject(LinkFault::Hold);
+        assert!(matches!(handle.try_write(0, || Ok(1)), WriteAttempt::Held));
+        valve.inject(LinkFault::Cut);
+        assert!(matches!(handle.try_write(0, || Ok(1)), WriteAttempt::Cut));
+        assert!(matches!(handle.try_write(1, || Ok(1)), WriteAttempt::Cut));
+        valve.inject(LinkFault::Hold);
+        assert_eq!((handle.state().mode, handle.state().cuts), (Mode::Cut, 1));
+        // Even after immediate healing, connections opened before the cut are reset.
+        valve.heal();
+        assert!(matches!(handle.try_write(0, || Ok(1)), WriteAttempt::Cut));
         assert!(passes(1));
-        valve.open();
-        assert_eq!((tap.look().mode, tap.look().cuts), (Mode::Open, 1));
-        assert!(valve.is_well());
+        valve.heal();
+        assert_eq!((handle.state().mode, handle.state().cuts), (Mode::Open, 1));
+        assert!(valve.is_healthy());
     }
 }

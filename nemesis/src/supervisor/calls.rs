@@ -1,5 +1,5 @@
-//! The system calls that change files: which ones stop a thread, and what their arguments mean. The numbers are
-//! those of x86-64.
+//! The x86-64 system calls that change files: the seccomp filter that traps them, and the decoding
+//! of their arguments.
 
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStringExt;
@@ -10,7 +10,7 @@ use libc::sock_filter;
 
 use super::sys::{Registers, Tid};
 
-/// How a call names its file, by the indices of its arguments.
+/// The arguments, by index, that identify a system call's file.
 #[derive(Clone, Copy, Debug)]
 enum Target {
     Descriptor(usize),
@@ -20,7 +20,7 @@ enum Target {
     None,
 }
 
-/// What a call does to the contents of a file.
+/// The effect of a system call on a file's contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
     /// Writes at the file's position.
@@ -42,53 +42,54 @@ pub(super) enum Effect {
     Sync,
     SyncMappings,
     SyncAll,
-    /// Changes names only.
+    /// Changes only directory entries.
     None,
 }
 
-/// A traced system call: its number, its name in a crash point if it is one, its file and its effect.
-struct Kind(u32, Option<&'static str>, Target, Effect);
+/// A traced system call: its number, its name in a crash point if it is one, its file and its
+/// effect.
+struct Syscall(u32, Option<&'static str>, Target, Effect);
 
-const KINDS: [Kind; 29] = {
+const SYSCALLS: [Syscall; 29] = {
     use Target::{At, Descriptor, Path};
     [
-        Kind(1, Some("write"), Descriptor(0), Effect::Write),
-        Kind(18, Some("write"), Descriptor(0), Effect::WriteAt), // pwrite64
-        Kind(20, Some("write"), Descriptor(0), Effect::Write),   // writev
-        Kind(296, Some("write"), Descriptor(0), Effect::WriteAt), // pwritev
-        Kind(328, Some("write"), Descriptor(0), Effect::WriteWithFlags), // pwritev2
-        Kind(40, Some("write"), Descriptor(0), Effect::Copy),    // sendfile
-        Kind(275, Some("write"), Descriptor(2), Effect::Copy),   // splice
-        Kind(326, Some("write"), Descriptor(2), Effect::Copy),   // copy_file_range
-        Kind(74, Some("fsync"), Descriptor(0), Effect::Sync),
-        Kind(75, Some("fdatasync"), Descriptor(0), Effect::Sync),
-        Kind(26, Some("msync"), Target::None, Effect::SyncMappings),
-        Kind(162, None, Target::None, Effect::SyncAll), // sync
-        Kind(306, None, Target::None, Effect::SyncAll), // syncfs
-        Kind(76, Some("truncate"), Path(0), Effect::Truncate),
-        Kind(77, Some("truncate"), Descriptor(0), Effect::Truncate), // ftruncate
-        Kind(285, Some("fallocate"), Descriptor(0), Effect::Allocate),
-        Kind(2, Some("create"), Path(0), Effect::Open(1)), // open
-        Kind(257, Some("create"), At(0), Effect::Open(2)), // openat
-        Kind(85, Some("create"), Path(0), Effect::Create), // creat
-        Kind(9, None, Descriptor(4), Effect::Map),         // mmap
-        Kind(82, Some("rename"), Path(1), Effect::None),
-        Kind(264, Some("rename"), At(2), Effect::None), // renameat
-        Kind(316, Some("rename"), At(2), Effect::None), // renameat2
-        Kind(87, Some("unlink"), Path(0), Effect::None),
-        Kind(84, Some("unlink"), Path(0), Effect::None), // rmdir
-        Kind(263, Some("unlink"), At(0), Effect::None),  // unlinkat
-        Kind(83, Some("mkdir"), Path(0), Effect::None),
-        Kind(258, Some("mkdir"), At(0), Effect::None), // mkdirat
-        Kind(86, Some("create"), Path(1), Effect::None), // link
+        Syscall(1, Some("write"), Descriptor(0), Effect::Write),
+        Syscall(18, Some("write"), Descriptor(0), Effect::WriteAt), // pwrite64
+        Syscall(20, Some("write"), Descriptor(0), Effect::Write),   // writev
+        Syscall(296, Some("write"), Descriptor(0), Effect::WriteAt), // pwritev
+        Syscall(328, Some("write"), Descriptor(0), Effect::WriteWithFlags), // pwritev2
+        Syscall(40, Some("write"), Descriptor(0), Effect::Copy),    // sendfile
+        Syscall(275, Some("write"), Descriptor(2), Effect::Copy),   // splice
+        Syscall(326, Some("write"), Descriptor(2), Effect::Copy),   // copy_file_range
+        Syscall(74, Some("fsync"), Descriptor(0), Effect::Sync),
+        Syscall(75, Some("fdatasync"), Descriptor(0), Effect::Sync),
+        Syscall(26, Some("msync"), Target::None, Effect::SyncMappings),
+        Syscall(162, None, Target::None, Effect::SyncAll), // sync
+        Syscall(306, None, Target::None, Effect::SyncAll), // syncfs
+        Syscall(76, Some("truncate"), Path(0), Effect::Truncate),
+        Syscall(77, Some("truncate"), Descriptor(0), Effect::Truncate), // ftruncate
+        Syscall(285, Some("fallocate"), Descriptor(0), Effect::Allocate),
+        Syscall(2, Some("create"), Path(0), Effect::Open(1)), // open
+        Syscall(257, Some("create"), At(0), Effect::Open(2)), // openat
+        Syscall(85, Some("create"), Path(0), Effect::Create), // creat
+        Syscall(9, None, Descriptor(4), Effect::Map),         // mmap
+        Syscall(82, Some("rename"), Path(1), Effect::None),
+        Syscall(264, Some("rename"), At(2), Effect::None), // renameat
+        Syscall(316, Some("rename"), At(2), Effect::None), // renameat2
+        Syscall(87, Some("unlink"), Path(0), Effect::None),
+        Syscall(84, Some("unlink"), Path(0), Effect::None), // rmdir
+        Syscall(263, Some("unlink"), At(0), Effect::None),  // unlinkat
+        Syscall(83, Some("mkdir"), Path(0), Effect::None),
+        Syscall(258, Some("mkdir"), At(0), Effect::None), // mkdirat
+        Syscall(86, Some("create"), Path(1), Effect::None), // link
     ]
 };
 
-/// `io_setup` and `io_uring_setup`. Their writes would bypass the supervisor, so they fail as on a kernel without
-/// them, and programs fall back to ordinary calls.
+/// `io_setup` and `io_uring_setup`. Their writes would bypass the supervisor, so they fail as on a
+/// kernel without them, and programs fall back to ordinary calls.
 const ASYNCHRONOUS: [u32; 2] = [206, 425];
 
-/// Returns the seccomp filter that stops a thread at [`KINDS`].
+/// Returns the seccomp filter that stops a thread at [`SYSCALLS`].
 pub(super) fn filter() -> Vec<sock_filter> {
     const X86_64: u32 = 0xc000_003e;
     let instruction = |code: u32, k: u32, jt, jf| sock_filter { code: code as u16, jt, jf, k };
@@ -98,8 +99,8 @@ pub(super) fn filter() -> Vec<sock_filter> {
     let allow = result(libc::SECCOMP_RET_ALLOW);
     let mut filter = vec![load(4), instruction(libc::BPF_JMP | libc::BPF_JEQ, X86_64, 1, 0), allow];
     filter.push(load(0));
-    for Kind(number, _, _, effect) in &KINDS {
-        // Each argument must have one of these bits.
+    for Syscall(number, _, _, effect) in &SYSCALLS {
+        // The call is trapped only if each listed argument has one of the given bits set.
         let conditions = match *effect {
             Effect::Open(flags) => vec![(flags, libc::O_CREAT | libc::O_TRUNC)],
             Effect::Map => vec![(2, libc::PROT_WRITE), (3, libc::MAP_SHARED)],
@@ -121,37 +122,37 @@ pub(super) fn filter() -> Vec<sock_filter> {
     filter
 }
 
-/// A call that a thread is about to make.
+/// A system call that a thread is about to make.
 #[derive(Clone, Debug)]
 pub(super) struct Call {
-    /// Its name in a crash point.
+    /// The name by which crash points refer to the call.
     pub(super) name: Option<&'static str>,
     pub(super) effect: Effect,
     pub(super) arguments: [u64; 6],
     /// The file's path as the node sees it. Empty if the call has no file.
     pub(super) path: PathBuf,
-    /// The descriptor by which the call names the file.
+    /// The file descriptor argument, if the call has one.
     pub(super) descriptor: Option<i32>,
 }
 
 impl Call {
     /// Decodes the call of a stopped thread. Returns `None` for a socket, a pipe or a device.
     pub(super) fn of(thread: Tid, registers: &Registers) -> Option<Self> {
-        let Kind(_, name, target, effect) =
-            KINDS.iter().find(|kind| u64::from(kind.0) == registers.call())?;
+        let Syscall(_, name, target, effect) =
+            SYSCALLS.iter().find(|kind| u64::from(kind.0) == registers.call())?;
         let arguments = registers.arguments();
         let link = |descriptor: i32| match descriptor {
             libc::AT_FDCWD => fs::read_link(format!("/proc/{thread}/cwd")).ok(),
             _ => fs::read_link(format!("/proc/{thread}/fd/{descriptor}")).ok(),
         };
-        let below = |directory: i32, address: u64| {
+        let resolve_at = |directory: i32, address: u64| {
             let path = read_path(thread, address)?;
             if path.is_absolute() { Some(path) } else { Some(link(directory)?.join(path)) }
         };
         let (path, descriptor) = match *target {
             Target::Descriptor(at) => (link(arguments[at] as i32)?, Some(arguments[at] as i32)),
-            Target::Path(at) => (below(libc::AT_FDCWD, arguments[at])?, None),
-            Target::At(at) => (below(arguments[at] as i32, arguments[at + 1])?, None),
+            Target::Path(at) => (resolve_at(libc::AT_FDCWD, arguments[at])?, None),
+            Target::At(at) => (resolve_at(arguments[at] as i32, arguments[at + 1])?, None),
             Target::None => (PathBuf::new(), None),
         };
         let is_special = ["/dev", "/proc", "/sys"].iter().any(|root| path.starts_with(root));
@@ -159,7 +160,7 @@ impl Call {
         is_file.then_some(Call { name: *name, effect: *effect, arguments, path, descriptor })
     }
 
-    /// Whether the call is about to create its file, or to empty it.
+    /// Returns `true` if the call is about to create or truncate its file.
     pub(super) fn makes_empty_file(&self) -> bool {
         match self.effect {
             Effect::Open(flags) => {

@@ -6,11 +6,11 @@ use std::ops::RangeInclusive;
 use super::symbols::Function;
 use crate::crash_point::{CrashPoint, SeenPoint};
 
-/// The most points that are kept, in case file names are random.
+/// Maximum number of crash points recorded, in case file names are random.
 const POINTS_MAX: usize = 20_000;
 
-/// The lengths that the text of a log line's point may have.
-const PHRASE: RangeInclusive<usize> = 12..=60;
+/// Allowed length in bytes of the text of a log crash point.
+const PHRASE_LENGTH: RangeInclusive<usize> = 12..=60;
 
 /// The phases that [`SeenPoint`] counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,13 +20,14 @@ pub(super) enum Phase {
     Work,
 }
 
-/// Stacks as the addresses of their functions, each with the function that names it.
+/// Maps each stack, given as function addresses, to the function that identifies it in a crash
+/// point.
 type Stacks = HashMap<Vec<u64>, Option<String>>;
 
 #[derive(Debug, Default)]
 pub(super) struct Catalogue {
     pub(super) points: BTreeMap<CrashPoint, SeenPoint>,
-    /// The stacks of each call and file pattern.
+    /// The stacks seen for each call and file pattern.
     stacks: HashMap<(&'static str, String), Stacks>,
 }
 
@@ -43,15 +44,16 @@ impl Catalogue {
         } += 1;
     }
 
-    /// Counts each line of `text` that has a phrase.
+    /// Counts a crash point for each line of `text` that has a fixed message.
     pub(super) fn count_log(&mut self, text: &str, phase: Phase) {
         for phrase in text.lines().filter_map(phrase) {
             self.count(CrashPoint::Log(phrase.to_owned()), phase);
         }
     }
 
-    /// Counts a disk call. The first stack of a call and pattern gets no function in its name. Each further one is
-    /// named by its innermost function that no earlier stack has.
+    /// Counts a disk call. The first stack seen for a call and pattern is recorded without a
+    /// function. Each further stack is identified by its innermost function that no earlier stack
+    /// contains.
     pub(super) fn count_call(
         &mut self,
         call: &'static str,
@@ -77,13 +79,15 @@ impl Catalogue {
     }
 }
 
-/// Returns the part of a log line that is probably its fixed message: the longest run of plain words.
+/// Returns the part of a log line that is probably its fixed message: the longest run of plain
+/// words.
 fn phrase(line: &str) -> Option<&str> {
     let (mut start, mut end, mut longest) = (0, 0, "");
     for piece in line.split_inclusive(|it: char| !it.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
         // Short words such as `a` and `add` only look hexadecimal.
-        let is_fixed = !varies(word) || word.len() < 6 && word.chars().all(char::is_alphabetic);
+        let is_fixed =
+            !is_variable(word) || word.len() < 6 && word.chars().all(char::is_alphabetic);
         let run = line[start..end + word.len()].trim();
         if is_fixed && run.contains(' ') && run.len() > longest.len() {
             longest = run;
@@ -93,39 +97,39 @@ fn phrase(line: &str) -> Option<&str> {
             start = end;
         }
     }
-    let phrase = longest[..longest.len().min(*PHRASE.end())].trim_end();
-    PHRASE.contains(&phrase.len()).then_some(phrase)
+    let phrase = longest[..longest.len().min(*PHRASE_LENGTH.end())].trim_end();
+    PHRASE_LENGTH.contains(&phrase.len()).then_some(phrase)
 }
 
-/// Whether a word is probably a number or a random name.
-fn varies(word: &str) -> bool {
+/// Returns `true` if `word` is probably a number or a random name.
+fn is_variable(word: &str) -> bool {
     // ZooKeeper numbers its logs `log.a`, `log.1f` and so on.
     let is_hexadecimal = !word.is_empty() && word.chars().all(|it| it.is_ascii_hexdigit());
     let capitals = word.chars().skip(1).filter(char::is_ascii_uppercase).count();
     // `mkstemp` adds six characters.
-    let least = if word.len() == 6 { 1 } else { 2 };
-    let is_random = capitals >= least && word.contains(|it: char| it.is_ascii_lowercase());
+    let min_capitals = if word.len() == 6 { 1 } else { 2 };
+    let is_random = capitals >= min_capitals && word.contains(|it: char| it.is_ascii_lowercase());
     word.contains(|it: char| it.is_ascii_digit()) || is_hexadecimal && word != "db" || is_random
 }
 
-/// Replaces what varies in a path by `*`: numbers, random names and unusual characters.
+/// Replaces the variable parts of a path with `*`: numbers, random names and unusual characters.
 fn pattern(path: &str) -> String {
     let mut pattern = String::new();
-    let mut push = |text: &str, varies: bool| match varies {
+    let mut push = |text: &str, is_variable: bool| match is_variable {
         true if pattern.ends_with('*') => {}
         true => pattern.push('*'),
         false => pattern.push_str(text),
     };
     for piece in path.split_inclusive(|it: char| !it.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|it: char| !it.is_ascii_alphanumeric());
-        push(word, varies(word));
+        push(word, is_variable(word));
         let separator = &piece[word.len()..];
         push(separator, !separator.chars().all(|it| "_./$@:+-".contains(it)));
     }
     pattern
 }
 
-/// Whether `path` matches `pattern`, in which `*` stands for any text.
+/// Returns `true` if `path` matches `pattern`, in which `*` matches any text.
 pub(super) fn matches(pattern: &str, path: &str) -> bool {
     let Some((prefix, rest)) = pattern.split_once('*') else { return pattern == path };
     let (middle, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));

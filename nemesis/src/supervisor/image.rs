@@ -1,4 +1,4 @@
-//! A running process with the functions of its executable: stacks and breakpoints.
+//! Reads stacks and sets breakpoints in a running process, using the symbols of its executable.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -12,11 +12,11 @@ use super::sys::{Registers, Tid};
 const BREAKPOINT: u8 = 0xcc;
 const FRAMES_MAX: usize = 48;
 
-/// Interpreters, whose functions say nothing about the program that they run.
+/// Interpreters, whose native functions reveal nothing about the program that they run.
 const INTERPRETERS: [&str; 9] =
     ["bash", "beam.smp", "dash", "java", "node", "perl", "python", "ruby", "sh"];
 
-/// The symbols of executables by device, inode and time of change. All nodes and runs share them.
+/// Symbol tables by device, inode and ctime of the executable, shared by all nodes and runs.
 type Cache = BTreeMap<(u64, u64, i64), Arc<Symbols>>;
 static CACHE: Mutex<Cache> = Mutex::new(BTreeMap::new());
 
@@ -24,7 +24,7 @@ static CACHE: Mutex<Cache> = Mutex::new(BTreeMap::new());
 pub(super) struct Image {
     memory: File,
     pub(super) symbols: Arc<Symbols>,
-    /// What is added to the addresses in the file.
+    /// The load bias: the offset from addresses in the file to addresses in memory.
     bias: u64,
 }
 
@@ -56,8 +56,8 @@ impl Image {
         Some(Image { memory: memory.ok()?, bias: entry.wrapping_sub(symbols.entry), symbols })
     }
 
-    /// Sets a breakpoint at each of these functions of the image.
-    pub(super) fn plant<'a>(&self, functions: impl Iterator<Item = &'a Function>) {
+    /// Sets a breakpoint at the start of each of `functions`.
+    pub(super) fn set_breakpoints<'a>(&self, functions: impl Iterator<Item = &'a Function>) {
         for function in functions {
             // An error means that the process is gone.
             let _ = self.memory.write_at(&[BREAKPOINT], function.start.wrapping_add(self.bias));
@@ -70,7 +70,8 @@ impl Image {
             self.memory.write_at(&[function.first_byte], function.start.wrapping_add(self.bias));
     }
 
-    /// If `thread` has stopped at a breakpoint, removes it, steps the thread back and returns the function.
+    /// If `thread` has stopped at a breakpoint, removes it, steps the thread back and returns the
+    /// function.
     pub(super) fn take_breakpoint(
         &self,
         thread: Tid,
@@ -85,8 +86,8 @@ impl Image {
         Some(function)
     }
 
-    /// Returns the known functions on a stack, innermost first. It follows frame pointers, so code that was compiled
-    /// without them gives few.
+    /// Returns the known functions on a stack, innermost first. This follows frame pointers, so it
+    /// finds few functions in code compiled without them.
     pub(super) fn stack(&self, registers: &Registers) -> Vec<&Function> {
         let read = |address: u64| {
             let mut bytes = [0; 16];

@@ -1,9 +1,9 @@
-//! Supervises the processes of a node with ptrace, to hold them at [crash points](CrashPoint) and to model a power
-//! loss without root. The program is not modified.
+//! Supervises the processes of a node with ptrace, to hold them at [crash points](CrashPoint) and
+//! to model a power loss without root. The program is not modified.
 //!
-//! A seccomp filter stops a thread at each call that changes a file. Functions get breakpoints, which are removed
-//! when they are first reached, so each costs one stop. Shared libraries and code that is compiled at run time have
-//! no known functions. It needs Linux on x86-64.
+//! A seccomp filter stops a thread at each call that changes a file. Functions get breakpoints,
+//! which are removed when they are first reached, so each costs one stop. Shared libraries and code
+//! that is compiled at run time have no known functions. It needs Linux on x86-64.
 
 mod calls;
 mod catalogue;
@@ -32,8 +32,8 @@ use catalogue::Catalogue;
 use symbols::Symbols;
 use tracer::Tracer;
 
-/// How long the tracer may take to see that all killed processes have ended.
-const END_LIMIT: Duration = Duration::from_secs(20);
+/// Timeout for the tracer to observe that all killed processes have exited.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The supervisor of one node, across its restarts. Clones share their state. Give it to
 /// [`Hosts::supervise`](crate::hosts::Hosts::supervise) before the node starts.
@@ -68,13 +68,14 @@ struct Armed {
     hits: UnboundedSender<Hit>,
 }
 
-/// What a modelled power loss did to a node's files.
+/// The effect of a modelled power loss on a node's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PowerLoss {
     /// A line for each file that lost unsynced changes.
     pub dropped: Vec<String>,
-    /// The files that were changed in a way that the supervisor did not see. If there are any, nothing was dropped.
+    /// The files that were changed in a way that the supervisor did not see. If there are any,
+    /// nothing was dropped.
     pub unmodelled: Vec<String>,
 }
 
@@ -87,22 +88,23 @@ impl State {
 }
 
 impl Supervisor {
-    /// Creates the supervisor of the node that `launch` starts. It does nothing until a feature is enabled.
+    /// Creates the supervisor of the node that `launch` starts. It does nothing until a feature is
+    /// enabled.
     ///
     /// # Errors
-    /// On other processors than x86-64, or when the directories of the data and the log cannot be found.
+    /// Fails on CPUs other than x86-64, or if the data or log directory cannot be found.
     pub fn new(node: Node, launch: &Launch) -> io::Result<Self> {
         if !cfg!(target_arch = "x86_64") {
             let error = "crash points, and power loss without root, need an x86-64 processor";
             return Err(io::Error::new(io::ErrorKind::Unsupported, error));
         }
         std::fs::create_dir_all(&launch.data)?;
-        let folder = launch.log.parent().unwrap_or(Path::new("."));
+        let directory = launch.log.parent().unwrap_or(Path::new("."));
         Ok(Supervisor(Arc::new(Mutex::new(State {
             node,
             data: launch.data.canonicalize()?,
             device: launch.data.metadata()?.dev(),
-            log: folder.canonicalize()?.join(launch.log.file_name().unwrap_or_default()),
+            log: directory.canonicalize()?.join(launch.log.file_name().unwrap_or_default()),
             has_crash_points: false,
             lists_functions: false,
             has_served: false,
@@ -121,24 +123,26 @@ impl Supervisor {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Enables crash points. Disk calls are always listed; functions and log lines only if `lists_functions`, which
-    /// slows each start down.
+    /// Enables crash points. Disk calls are always recorded. Functions and log lines are recorded
+    /// only if `lists_functions` is set, which slows down each start.
     pub fn enable_crash_points(&self, lists_functions: bool) {
         let mut state = self.state();
         (state.has_crash_points, state.lists_functions) = (true, lists_functions);
     }
 
-    /// Enables power losses, whose damage `seed` decides. The files that exist now are durable.
+    /// Enables power loss, with `seed` determining which data is lost. All existing files count as
+    /// durable.
     ///
     /// # Errors
-    /// When the data cannot be read.
+    /// Fails if the data directory cannot be read.
     pub fn enable_power_loss(&self, seed: u64) -> io::Result<()> {
         let mut state = self.state();
         (state.copy, state.seed) = (Some(DurableCopy::new(&state.data)?), seed);
         Ok(())
     }
 
-    /// Records that the first start is over. All that was written so far becomes durable.
+    /// Records that the cluster's first start is complete. Everything written up to now becomes
+    /// durable.
     pub fn begin_work(&self) {
         let mut state = self.state();
         state.has_served = true;
@@ -148,7 +152,7 @@ impl Supervisor {
     /// Accepts the files of a stopped node as durable, after a fault has changed them.
     ///
     /// # Errors
-    /// When the data cannot be read.
+    /// Fails if the data directory cannot be read.
     pub fn accept_files(&self) -> io::Result<()> {
         let mut state = self.state();
         if state.copy.is_some() {
@@ -157,18 +161,19 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Holds the next thread that reaches `point`, and sends it to `hits`. Closing the channel disarms the point.
+    /// Holds the next thread that reaches `point`, and sends a [`Hit`] to `hits`. Closing the
+    /// channel disarms the point.
     ///
     /// # Errors
-    /// When the point names a function that the node's programs do not have.
+    /// Fails if the point names a function that none of the node's binaries has.
     pub fn arm(&self, point: &CrashPoint, hits: UnboundedSender<Hit>) -> Result<(), String> {
         let mut state = self.state();
         if let CrashPoint::Function(name) | CrashPoint::Call { within: Some(name), .. } = point {
-            let lacks_it = |program: &Arc<Symbols>| program.named(name).next().is_none();
-            // Before the first start, no program is known.
-            if state.has_served && state.programs.iter().all(lacks_it) {
+            let lacks_function = |program: &Arc<Symbols>| program.named(name).next().is_none();
+            // The binaries are not known until the first start is complete.
+            if state.has_served && state.programs.iter().all(lacks_function) {
                 return Err(format!(
-                    "the program of {} has no function `{name}`; the step `list crash-points` writes the names to \
+                    "the binary of {} has no function `{name}`; the step `list crash-points` writes the names to \
                      crash-points.json",
                     state.node
                 ));
@@ -197,8 +202,8 @@ impl Supervisor {
     pub(crate) fn lose_power(&self) -> io::Result<()> {
         let began = Instant::now();
         while !self.state().tracers.iter().all(JoinHandle::is_finished) {
-            if began.elapsed() > END_LIMIT {
-                return Err(io::Error::other("some of its processes do not end"));
+            if began.elapsed() > EXIT_TIMEOUT {
+                return Err(io::Error::other("some of the node's processes did not exit"));
             }
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -211,8 +216,9 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Returns a command for `launch` that waits for a line on its standard input first. A filtered call fails until
-    /// the tracer is attached, and a shell makes none before it reads.
+    /// Returns a command that waits for a line on its standard input and then executes `launch`.
+    /// Filtered system calls fail until the tracer is attached, and the shell makes none before it
+    /// reads the line.
     pub(crate) fn command(launch: &Launch) -> Command {
         let mut command = Command::new("/bin/sh");
         command
@@ -223,8 +229,9 @@ impl Supervisor {
         command
     }
 
-    /// Traces a child of [`Supervisor::command`] and lets it run. Returns a channel for its exit status: only the
-    /// tracer may wait for the child, because any other wait would consume its stops.
+    /// Attaches a tracer to a child spawned from [`Supervisor::command`], then releases the child.
+    /// Returns a channel for its exit status: only the tracer may wait for the child, because any
+    /// other wait would consume its ptrace stops.
     pub(crate) fn attach(
         &self,
         child: u32,
@@ -242,7 +249,7 @@ impl Supervisor {
         })?;
         result.recv().map_err(io::Error::other)?.map_err(|error| {
             let hint = "ptrace must be allowed (kernel.yama.ptrace_scope below 3), and no debugger attached";
-            io::Error::new(error.kind(), format!("cannot supervise it: {error}; {hint}"))
+            io::Error::new(error.kind(), format!("cannot attach the supervisor: {error}; {hint}"))
         })?;
         let mut state = self.state();
         state.tracers.retain(|tracer| !tracer.is_finished());

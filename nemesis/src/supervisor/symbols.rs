@@ -1,11 +1,12 @@
-//! The functions of an executable, from Go's function table or from ELF symbols. Stripped programs keep Go's table
-//! and their exported symbols.
+//! The functions of an executable, from Go's function table or from ELF symbols. Stripped programs
+//! keep Go's table and their exported symbols.
 
 use std::collections::{BTreeMap, HashMap};
 
 use object::{Object, ObjectSection, ObjectSymbol, SymbolKind};
 
-/// Go packages and functions that are not worth a crash: libraries for logging and encoding, and generated code.
+/// Go packages and functions that are not useful as crash points: logging and encoding libraries,
+/// and generated code.
 const UNINTERESTING: [&str; 16] = [
     "golang.org/",
     "github.com/golang/",
@@ -31,14 +32,14 @@ pub(super) struct Function {
     end: u64,
     /// A short name, such as `backend.backend.defrag`.
     pub(super) name: String,
-    /// Whether it is the program's own code, and not that of its runtime or a common library.
+    /// Whether the function is the program's own code rather than its runtime or a common library.
     pub(super) is_own: bool,
-    /// Its first byte, which a breakpoint replaces.
+    /// The function's first byte, which a breakpoint overwrites.
     pub(super) first_byte: u8,
 }
 
 impl Function {
-    /// Whether `name` is the function's name, or its last components.
+    /// Returns `true` if `name` is the function's full name or its trailing components.
     pub(super) fn is_named(&self, name: &str) -> bool {
         self.name.strip_suffix(name).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
     }
@@ -54,7 +55,7 @@ pub(super) struct Symbols {
 }
 
 impl Symbols {
-    /// Returns `None` if `bytes` is no ELF file.
+    /// Returns `None` if `bytes` is not an ELF file.
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
         let file = object::File::parse(bytes).ok()?;
         let text = file.section_by_name(".text")?;
@@ -63,7 +64,7 @@ impl Symbols {
             go_functions(file.section_by_name(name)?.data().ok()?, text.address())
         });
         let is_go = table.is_some();
-        let table = table.map(|functions| aligned(functions, code, text.address()));
+        let table = table.map(|functions| align_go_functions(functions, code, text.address()));
         let found = table.unwrap_or_else(|| {
             let symbols = file.symbols().chain(file.dynamic_symbols());
             let functions = symbols.filter(|it| it.kind() == SymbolKind::Text && it.size() > 0);
@@ -108,14 +109,16 @@ fn last_component(name: &str) -> &str {
     name.rsplit('.').next().unwrap_or(name)
 }
 
-/// Reads the start, end and name of each function from the table of Go 1.2 or later (`debug/gosym/pclntab.go`).
+/// Reads the start, end and name of each function from the table of Go 1.2 or later
+/// (`debug/gosym/pclntab.go`).
 fn go_functions(table: &[u8], text: u64) -> Option<Vec<(u64, u64, &str)>> {
     let number = |at: usize, size: usize| {
         let bytes = table.get(at..at.checked_add(size)?)?;
         Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)))
     };
     let header = |index: usize| Some(number(8 + 8 * index, 8)? as usize);
-    // The offsets of the names, of the list of functions and of their records, and the size of an address.
+    // The offsets of the names, of the list of functions and of their records, and the size of an
+    // address.
     let (names, list, records, size) = match number(0, 4)? {
         0xffff_fffb => (0, 16, 0, 8),
         0xffff_fffa => (header(2)?, header(6)?, header(6)?, 8),
@@ -127,7 +130,7 @@ fn go_functions(table: &[u8], text: u64) -> Option<Vec<(u64, u64, &str)>> {
         if size == 4 { Some(header(2)? as u64).filter(|it| *it != 0).unwrap_or(text) } else { 0 };
     let function = |index: usize| {
         let at = list.checked_add(index.checked_mul(2 * size)?)?;
-        // This also shows that the sums below do not overflow.
+        // A successful read also proves that the sums below cannot overflow.
         let start = number(at, size)?;
         let record = records.checked_add(number(at + size, size)? as usize)?;
         let name =
@@ -138,12 +141,14 @@ fn go_functions(table: &[u8], text: u64) -> Option<Vec<(u64, u64, &str)>> {
     (0..header(0)?).map(function).collect()
 }
 
-/// Moves Go's functions to where they are in `code`, which begins at `text`. Returns none if that cannot be found,
-/// because a misplaced breakpoint would crash the program.
+/// Shifts the addresses of Go functions to their actual location in `code`, which starts at address
+/// `text`. Returns an empty list if the shift cannot be determined, because a misplaced breakpoint
+/// would crash the program.
 ///
-/// Since Go 1.26 the table does not say where Go's code begins, and an external linker puts C code before it. Most
-/// functions follow padding, which is `int3`.
-fn aligned<'a>(
+/// Since Go 1.26 the table does not record where the Go code starts, and an external linker puts C
+/// code before it. The shift is found by relying on most functions being preceded by `int3`
+/// padding.
+fn align_go_functions<'a>(
     functions: Vec<(u64, u64, &'a str)>,
     code: &[u8],
     text: u64,
@@ -163,7 +168,8 @@ fn aligned<'a>(
     functions.into_iter().map(moved).collect()
 }
 
-/// Packages of the standard library have no dot in the first component of their path.
+/// Returns `true` for the program's own Go functions. Standard library packages are recognised by
+/// having no dot in their first path component.
 fn is_own_go(name: &str) -> bool {
     let has_domain = name.split_once('/').is_some_and(|(first, _)| first.contains('.'));
     (has_domain || name.starts_with("main.")) && !UNINTERESTING.iter().any(|it| name.contains(it))
@@ -177,12 +183,12 @@ fn is_own_native(name: &str) -> bool {
 /// Turns `example.org/a/backend.(*tx).commit[...]` into `backend.tx.commit`.
 fn short_go(name: &str) -> String {
     let name = name.split('[').next().unwrap_or_default();
-    word(name.rsplit('/').next().unwrap_or_default())
+    sanitize(name.rsplit('/').next().unwrap_or_default())
 }
 
 /// Turns the C++ or Rust symbol `_ZN3Log5flushEv` into `Log.flush`, without types and hashes.
 fn demangle(symbol: &str) -> String {
-    let Some(mut rest) = symbol.strip_prefix("_Z") else { return word(symbol) };
+    let Some(mut rest) = symbol.strip_prefix("_Z") else { return sanitize(symbol) };
     let is_nested = rest.starts_with('N');
     rest = rest.trim_start_matches(['N', 'K', 'L']);
     let mut parts = Vec::new();
@@ -195,11 +201,11 @@ fn demangle(symbol: &str) -> String {
         parts.extend((!is_hash).then_some(part));
         rest = after;
     }
-    if parts.is_empty() { word(symbol) } else { word(&parts.join(".")) }
+    if parts.is_empty() { sanitize(symbol) } else { sanitize(&parts.join(".")) }
 }
 
-/// Keeps the characters that a name in a schedule may have.
-fn word(name: &str) -> String {
+/// Removes the characters that are not allowed in a function name in a schedule.
+fn sanitize(name: &str) -> String {
     name.chars().filter(|it| it.is_ascii_alphanumeric() || "_.".contains(*it)).collect()
 }
 
@@ -208,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_short_words() {
+    fn symbol_names_are_shortened() {
         assert_eq!(short_go("go.etcd.io/etcd/v3/backend.(*tx).commit[a/b.T]"), "backend.tx.commit");
         for (symbol, name) in [
             ("flushAppendOnlyFile", "flushAppendOnlyFile"),
@@ -224,14 +230,17 @@ mod tests {
     }
 
     #[test]
-    fn go_functions_are_found_behind_foreign_code() {
+    fn go_functions_are_found_after_c_code() {
         let functions = vec![(1_000, 1_064, "a"), (1_064, 1_160, "b"), (1_160, 1_192, "c")];
         for shift in [0, 256] {
             let mut code = vec![0x90; 512];
             (code[shift + 63], code[shift + 159]) = (0xcc, 0xcc);
-            assert_eq!(aligned(functions.clone(), &code, 1_000)[1].0, 1_064 + shift as u64);
+            assert_eq!(
+                align_go_functions(functions.clone(), &code, 1_000)[1].0,
+                1_064 + shift as u64
+            );
         }
-        assert_eq!(aligned(functions, &[0x90; 512], 1_000), []);
+        assert_eq!(align_go_functions(functions, &[0x90; 512], 1_000), []);
     }
 
     #[test]

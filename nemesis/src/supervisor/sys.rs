@@ -1,8 +1,8 @@
 //! The system calls of the supervisor: ptrace, waitpid and seccomp. This is all of its unsafe code.
 //!
-//! Every function passes the kernel either no pointer, or one to a local buffer of the size that the call writes.
-//! The layout of [`Registers`] is that of x86-64, and [`Supervisor::new`](super::Supervisor::new) refuses other
-//! processors.
+//! Every function passes the kernel either no pointer, or one to a local buffer of the size that
+//! the call writes. The layout of [`Registers`] is that of x86-64, and
+//! [`Supervisor::new`](super::Supervisor::new) rejects other CPUs.
 
 #![allow(unsafe_code)]
 
@@ -25,12 +25,14 @@ const LISTEN: c_long = 0x4208;
 /// # Safety
 /// `data` must be a plain number, or point to as much memory as `request` reads or writes.
 unsafe fn ptrace(request: c_long, thread: Tid, data: usize) -> io::Result<()> {
-    // SAFETY: the caller vouches for `data`, and no request here uses the address argument.
+    // SAFETY: the caller guarantees that `data` is valid, and no request here uses the address
+    // argument.
     let result = unsafe { libc::syscall(libc::SYS_ptrace, request, thread, 0_usize, data) };
     if result == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-/// Traces a process and all its future threads and children. They are killed when the calling thread ends.
+/// Traces a process and all its future threads and children. They are killed when the calling
+/// thread ends.
 pub(super) fn seize(process: Tid) -> io::Result<()> {
     let options = libc::PTRACE_O_TRACESECCOMP
         | libc::PTRACE_O_TRACECLONE
@@ -43,7 +45,7 @@ pub(super) fn seize(process: Tid) -> io::Result<()> {
     unsafe { ptrace(SEIZE, process, options as usize) }
 }
 
-/// How a stopped thread goes on.
+/// The way in which a stopped thread is resumed.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Resume {
     /// Runs, and receives this signal unless it is 0.
@@ -129,8 +131,9 @@ impl Registers {
     }
 }
 
-/// Returns the next thread, traced by the calling one, that has stopped or ended, with its wait status. Returns
-/// `None` if there is none yet and `block` is false, and an error if no thread is traced any more.
+/// Returns the id and wait status of the next tracee of the calling thread that has stopped or
+/// exited. Returns `None` if there is none yet and `block` is false, and an error if no tracees
+/// remain.
 pub(super) fn wait(block: bool) -> io::Result<Option<(Tid, i32)>> {
     let options = libc::__WALL | libc::__WNOTHREAD | if block { 0 } else { libc::WNOHANG };
     let mut status = 0;

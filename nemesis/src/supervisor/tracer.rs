@@ -1,4 +1,4 @@
-//! The thread that traces one start of a node, until all its processes have ended.
+//! The thread that traces a node from one start until all its processes have exited.
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -20,11 +20,12 @@ use super::writes::{self, Pending};
 use super::{State, Supervisor};
 use crate::crash_point::{CallError, CrashPoint, Hit};
 
-/// How long after a restart a point counts as one of recovery.
+/// Time after a restart during which a hit counts towards the recovery phase.
 const RECOVERY: Duration = Duration::from_secs(2);
-/// How often a held thread's release is looked for. Only the tracer can resume it, and nothing wakes `waitpid`.
+/// Interval at which the tracer checks for released threads. It must poll, because only the tracer
+/// can resume a thread and a release does not wake `waitpid`.
 const POLL: Duration = Duration::from_micros(100);
-/// The most files that are remembered as unwritten. Some, such as lock files, stay so.
+/// Maximum number of files tracked as unwritten. Some, such as lock files, are never written.
 const UNWRITTEN_MAX: usize = 10_000;
 
 type Release = (Tid, Option<CallError>);
@@ -42,7 +43,7 @@ pub(super) struct Tracer {
     unwritten: HashSet<PathBuf>,
     releases: (mpsc::Sender<Release>, mpsc::Receiver<Release>),
     /// The phase and the [`State::generation`] for which breakpoints were last set.
-    planted: (Phase, u64),
+    breakpoints_set_for: (Phase, u64),
 }
 
 impl Tracer {
@@ -57,7 +58,7 @@ impl Tracer {
             pending: HashMap::new(),
             unwritten: HashSet::new(),
             releases: mpsc::channel(),
-            planted: (Phase::FirstStart, 0),
+            breakpoints_set_for: (Phase::FirstStart, 0),
         }
     }
 
@@ -75,7 +76,7 @@ impl Tracer {
             let Some((thread, status)) = event else { continue };
             if libc::WIFSTOPPED(status) {
                 self.update_breakpoints(state);
-                self.stopped(state, thread, libc::WSTOPSIG(status), status >> 16);
+                self.on_stop(state, thread, libc::WSTOPSIG(status), status >> 16);
             } else {
                 self.forget(state, thread);
                 if thread == first {
@@ -97,19 +98,19 @@ impl Tracer {
         }
     }
 
-    fn stopped(&mut self, state: &mut State, thread: Tid, signal: i32, event: i32) {
+    fn on_stop(&mut self, state: &mut State, thread: Tid, signal: i32, event: i32) {
         const RETURN: i32 = libc::SIGTRAP | 0x80;
         match (event, signal) {
-            (libc::PTRACE_EVENT_SECCOMP, _) => return self.calls(state, thread),
+            (libc::PTRACE_EVENT_SECCOMP, _) => return self.on_syscall(state, thread),
             (libc::PTRACE_EVENT_STOP, _) if signal != libc::SIGTRAP => {
                 return sys::resume(thread, Resume::Listen);
             }
-            // A new thread. A forked process must be known, so that it gets later breakpoints.
+            // A new thread or process. Register it, so that it gets breakpoints that are set later.
             (libc::PTRACE_EVENT_STOP, _) => drop(self.image(state, thread)),
             (libc::PTRACE_EVENT_EXEC, _) => {
                 self.forget(state, thread);
                 if let Some(image) = self.image(state, thread) {
-                    plant(&image, state, state.lists_functions);
+                    set_breakpoints(&image, state, state.lists_functions);
                 }
             }
             (0, RETURN) => {
@@ -121,7 +122,7 @@ impl Tracer {
                     }
                 }
             }
-            (0, libc::SIGTRAP) if self.enters(state, thread) => return,
+            (0, libc::SIGTRAP) if self.on_breakpoint(state, thread) => return,
             (0, signal) => return sys::resume(thread, Resume::Run(signal)),
             _ => {}
         }
@@ -136,7 +137,8 @@ impl Tracer {
         }
     }
 
-    /// Returns the image of a thread's process, if crash points are needed and its functions are known.
+    /// Returns the image of a thread's process, if crash points are needed and its functions are
+    /// known.
     fn image(&mut self, state: &mut State, thread: Tid) -> Option<Rc<Image>> {
         if !state.has_crash_points {
             return None;
@@ -153,15 +155,16 @@ impl Tracer {
         image
     }
 
-    /// Sets the breakpoints of newly armed functions. When the work begins, all are set again, to see which
-    /// functions run after the start too.
+    /// Sets the breakpoints of newly armed functions. When the workload starts, all breakpoints are
+    /// set again, to find the functions that also run after start-up.
     fn update_breakpoints(&mut self, state: &State) {
         let wanted = (self.phase(state), state.generation);
-        if wanted != self.planted {
-            let all =
-                state.lists_functions && wanted.0 == Phase::Work && self.planted.0 != Phase::Work;
-            self.distinct_images().iter().for_each(|image| plant(image, state, all));
-            self.planted = wanted;
+        if wanted != self.breakpoints_set_for {
+            let all = state.lists_functions
+                && wanted.0 == Phase::Work
+                && self.breakpoints_set_for.0 != Phase::Work;
+            self.distinct_images().iter().for_each(|image| set_breakpoints(image, state, all));
+            self.breakpoints_set_for = wanted;
         }
     }
 
@@ -174,7 +177,7 @@ impl Tracer {
     }
 
     /// Handles a breakpoint. Returns `false` if the thread has stopped for another reason.
-    fn enters(&mut self, state: &mut State, thread: Tid) -> bool {
+    fn on_breakpoint(&mut self, state: &mut State, thread: Tid) -> bool {
         let (Some(image), Some(mut registers)) = (self.image(state, thread), Registers::of(thread))
         else {
             return false;
@@ -188,7 +191,8 @@ impl Tracer {
         } else {
             sys::resume(thread, Resume::Run(0));
         }
-        // Otherwise each process that a server forks would stop at every function again.
+        // Remove the breakpoint from the other processes too. Otherwise each process that a server
+        // forks would stop at every function again.
         let is_armed = state.armed.iter().any(|armed| is_reached(&armed.point));
         let others = self.distinct_images().into_iter().filter(|it| !Rc::ptr_eq(it, &image));
         for other in others.filter(|it| !is_armed && Arc::ptr_eq(&it.symbols, &image.symbols)) {
@@ -198,20 +202,20 @@ impl Tracer {
     }
 
     /// Handles the start of a system call.
-    fn calls(&mut self, state: &mut State, thread: Tid) {
+    fn on_syscall(&mut self, state: &mut State, thread: Tid) {
         let Some(registers) = Registers::of(thread) else { return };
         let Some(call) = Call::of(thread, &registers) else {
             return sys::resume(thread, Resume::Run(0));
         };
-        if state.has_crash_points && self.reaches(state, thread, &registers, &call) {
+        if state.has_crash_points && self.check_crash_point(state, thread, &registers, &call) {
             self.held.insert(thread, Some(call));
         } else {
             self.proceed(state, thread, &call);
         }
     }
 
-    /// Counts the crash point of a call. Returns whether the thread is to be held there.
-    fn reaches(
+    /// Counts the crash point of a call. Returns `true` if the thread must be held there.
+    fn check_crash_point(
         &mut self,
         state: &mut State,
         thread: Tid,
@@ -235,7 +239,8 @@ impl Tracer {
                 |point: &CrashPoint| matches!(point, CrashPoint::Log(it) if text.contains(it));
             return self.hold(state, thread, is_reached, || names(&stack()));
         }
-        // Such a call fails, and changes nothing.
+        // Skip `mkdir` of an existing path and `unlink` of a missing one: they fail and change
+        // nothing.
         if matches!(name, "mkdir" | "unlink")
             && call.path.symlink_metadata().is_ok() == (name == "mkdir")
         {
@@ -266,7 +271,7 @@ impl Tracer {
         self.hold(state, thread, is_reached, || names(&stack))
     }
 
-    /// Fires the first armed point that `is_reached`. Returns whether there was one.
+    /// Triggers the first armed point that satisfies `is_reached`. Returns whether there was one.
     fn hold(
         &self,
         state: &mut State,
@@ -279,7 +284,7 @@ impl Tracer {
             return false;
         };
         let releases = self.releases.0.clone();
-        // If nobody takes the hit, dropping it releases the thread.
+        // If the receiver is gone, the hit is dropped, which releases the thread.
         let hit = Hit::new(state.node, stack(), move |error| _ = releases.send((thread, error)));
         let _ = state.armed.remove(index).hits.send(hit);
         true
@@ -303,7 +308,7 @@ impl Tracer {
         }
     }
 
-    /// Lets a call happen.
+    /// Resumes a thread so that it makes its system call, and reports the call to the durable copy.
     fn proceed(&mut self, state: &mut State, thread: Tid, call: &Call) {
         let copy = state.copy.as_mut().filter(|_| call.path != state.log);
         match copy.and_then(|copy| writes::begin(copy, state.device, thread, call)) {
@@ -317,13 +322,13 @@ impl Tracer {
 }
 
 /// Sets breakpoints at the armed functions, and if `all` at the program's own functions too.
-fn plant(image: &Image, state: &State, all: bool) {
+fn set_breakpoints(image: &Image, state: &State, all: bool) {
     if all {
-        image.plant(image.symbols.functions.iter().filter(|it| it.is_own));
+        image.set_breakpoints(image.symbols.functions.iter().filter(|it| it.is_own));
     }
     for armed in &state.armed {
         if let CrashPoint::Function(name) = &armed.point {
-            image.plant(image.symbols.named(name));
+            image.set_breakpoints(image.symbols.named(name));
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Reports the calls of a node to its [`DurableCopy`].
+//! Reports a node's system calls to its [`DurableCopy`].
 //!
-//! A sync is reported when it begins, because it covers only what was written before. A write is reported when it
-//! returns, because a sync in another thread could otherwise clear its mark before the data is there.
+//! A sync is reported when it starts, because it covers only earlier writes. A write is reported
+//! when it returns, because a sync in another thread could otherwise mark its pages clean before
+//! the data is written.
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
@@ -24,13 +25,15 @@ pub(super) struct Pending {
 
 #[derive(Debug)]
 enum Change {
-    /// A write that begins at `start`. If `descriptor` is given, its position afterwards is the end.
+    /// A write that begins at `start`. If `descriptor` is given, its position afterwards is the
+    /// end.
     Write { start: u64, descriptor: Option<i32>, appends: bool, is_synchronous: bool },
     /// Anything from this offset on may change.
     From(u64),
 }
 
-/// Reports the start of `call`, if its file is on `device`. Returns what to report when it returns.
+/// Reports the start of `call`, if its file is on `device`. Returns the change to report when the
+/// call returns.
 pub(super) fn begin(
     copy: &mut DurableCopy,
     device: u64,
@@ -97,7 +100,7 @@ impl Pending {
             (_, None) => {}
             (Change::From(offset), _) => copy.changed_from(&path, offset),
             (Change::Write { start, descriptor, appends, is_synchronous }, Some(count)) => {
-                // Other threads may have written in between, and so have moved this write.
+                // Concurrent writes by other threads may have moved this write's offset.
                 let end = match descriptor {
                     Some(descriptor) => position_and_flags(thread, descriptor).map(|it| it.0),
                     None if appends => fs::metadata(&path).ok().map(|status| status.len()),

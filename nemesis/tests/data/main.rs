@@ -1,5 +1,6 @@
-//! The data: texts that survive reading and printing, faults that resolve to what they say.
+//! Tests of parsing, printing, resolving and generating faults and schedules.
 
+mod mutate;
 mod plan;
 mod strategies;
 
@@ -11,8 +12,8 @@ use proptest::prelude::*;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{
-    Action, Breeder, Cluster, Fault, FaultKind, FaultKinds, Grudge, LinkFault, Node, Outcome,
-    ParseError, Resolved, Schedule, Step,
+    Action, Cluster, Fault, FaultKind, FaultKinds, Grudge, LinkFault, Node, Outcome, ParseError,
+    Resolved, Schedule, Step,
 };
 use strategies::{SIZE, cluster, fault, full_cluster, schedule};
 
@@ -23,12 +24,13 @@ fn resolve(fault: &Fault, cluster: &Cluster, seed: u64) -> Resolved {
 fn cut(fault: &str, cluster: &Cluster, seed: u64) -> Grudge {
     match resolve(&fault.parse().expect("a fault"), cluster, seed).action {
         Action::Link(LinkFault::Cut, grudge) => grudge,
-        other => panic!("{fault} came to {other}"),
+        other => panic!("{fault} resolved to {other}"),
     }
 }
 
-/// Reads what it prints, and its JSON is that text.
-fn survives_its_text<T>(value: &T) -> Result<(), TestCaseError>
+/// Checks that `value` round-trips through its text form, and that its JSON form is the same
+/// string.
+fn check_round_trip<T>(value: &T) -> Result<(), TestCaseError>
 where
     T: std::str::FromStr<Err = ParseError> + std::fmt::Display + std::fmt::Debug + PartialEq,
     T: serde::Serialize + for<'de> serde::Deserialize<'de>,
@@ -42,69 +44,25 @@ where
     Ok(())
 }
 
-fn breeder() -> impl Strategy<Value = Breeder> {
-    let kinds = vec(prop::sample::select(&FaultKind::ALL[..]), 0..4);
-    let times = (0u64..20_000, 0u64..20_000);
-    (kinds, any::<bool>(), any::<bool>(), times).prop_map(|(kinds, orders, leads, times)| {
-        let (from, long) = times;
-        let (from, end) = (Duration::from_millis(from), Duration::from_millis(from + long));
-        Breeder { kinds, orders, nodes: SIZE, leads, from, end }
-    })
-}
-
-/// What is bred is sound, survives its text, strikes in time and leaves alone what was to be.
-fn is_bred_well(child: &Schedule, parent: &Schedule, by: &Breeder) -> Result<(), TestCaseError> {
-    survives_its_text(child)?;
-    prop_assert_eq!(child.check(SIZE), Ok(()));
-    prop_assert_eq!(child.seed(), parent.seed());
-    prop_assert!(child.steps().iter().all(|step| step.at <= by.end), "{}", child);
-    let before = |schedule: &Schedule| -> Vec<Step> {
-        schedule.steps().iter().filter(|step| step.at < by.from).cloned().collect()
-    };
-    prop_assert_eq!(before(child), before(parent));
-    Ok(())
-}
-
 proptest! {
     #[test]
-    fn what_is_bred_is_a_schedule_like_any_other(
-        parent in schedule(),
-        other in schedule(),
-        breeder in breeder(),
-        moment in 0u64..20_000,
-        seed: u64,
-    ) {
-        let (parent, other) = (parent.sound(SIZE), other.sound(SIZE));
-        let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        is_bred_well(&breeder.cut(&parent), &parent, &breeder)?;
-        is_bred_well(&breeder.mutate(&parent, &mut rng), &parent, &breeder)?;
-        let again = &mut ChaCha8Rng::seed_from_u64(seed);
-        prop_assert_eq!(
-            breeder.mutate(&parent, again),
-            breeder.mutate(&parent, &mut ChaCha8Rng::seed_from_u64(seed))
-        );
-        let spliced = breeder.splice(&parent, &other, Duration::from_millis(moment));
-        is_bred_well(&spliced, &parent, &breeder)?;
+    fn schedules_round_trip(schedule in schedule()) {
+        check_round_trip(&schedule)?;
     }
 
     #[test]
-    fn schedules_survive_their_text(schedule in schedule()) {
-        survives_its_text(&schedule)?;
-    }
-
-    #[test]
-    fn faults_and_actions_survive_their_text(fault in fault(), cluster in cluster(), seed: u64) {
-        survives_its_text(&fault)?;
+    fn faults_and_actions_round_trip(fault in fault(), cluster in cluster(), seed: u64) {
+        check_round_trip(&fault)?;
         let resolved = resolve(&fault, &cluster, seed);
-        survives_its_text(&resolved.action)?;
+        check_round_trip(&resolved.action)?;
         prop_assert!(!Outcome::of(&resolved.action).to_string().is_empty());
         let json = serde_json::to_string(&resolved).expect("a record is JSON");
         prop_assert_eq!(serde_json::from_str::<Resolved>(&json).expect("its own JSON"), resolved);
     }
 
-    /// What was done, run again as a schedule, does the same, whoever leads by then.
+    /// Replaying an action as a fault gives the same action, even if the leader has changed.
     #[test]
-    fn actions_ask_for_themselves(fault in fault(), cluster in cluster(), other: Option<u8>) {
+    fn replaying_an_action_gives_the_same_action(fault in fault(), cluster in cluster(), other: Option<u8>) {
         let done = resolve(&fault, &cluster, 1).action;
         let again: Fault = done.to_string().parse().expect("an action is a fault");
         let leader = other.map(|node| Node(1 + u16::from(node) % SIZE));
@@ -118,7 +76,7 @@ proptest! {
     }
 
     #[test]
-    fn kills_and_restarts_touch_only_whom_they_can(
+    fn actions_target_only_eligible_nodes(
         fault in fault(), cluster in cluster(), seed: u64,
     ) {
         let resolved = resolve(&fault, &cluster, seed);
@@ -159,9 +117,9 @@ proptest! {
         prop_assert!(!resolved.sentence().is_empty());
     }
 
-    /// Every set that leaves a choice takes as many as it says, and none that was spoken of.
+    /// Each random pick selects the requested number of nodes, excluding those already selected.
     #[test]
-    fn draws_are_disjoint_and_of_their_size(cluster in full_cluster(), a in 0..=SIZE, b in 0..=SIZE) {
+    fn random_picks_are_disjoint_and_have_the_requested_size(cluster in full_cluster(), a in 0..=SIZE, b in 0..=SIZE) {
         let fault = format!("cut random {a} -> random {b}");
         let grudge = cut(&fault, &cluster, u64::from(a * 31 + b));
         let expected = usize::from(a) * usize::from(b.min(SIZE - a));
@@ -169,65 +127,66 @@ proptest! {
     }
 
     #[test]
-    fn leader_and_rest_mean_what_they_say(leader in 1..=SIZE, seed: u64) {
+    fn leader_and_rest_resolve_to_the_expected_links(leader in 1..=SIZE, seed: u64) {
         let cluster = Cluster { leader: Some(Node(leader)), ..Cluster::new(SIZE) };
         let isolated = Grudge::isolate(Node(leader), &cluster.nodes);
         prop_assert_eq!(&cut("cut leader | rest", &cluster, seed), &isolated);
         prop_assert_eq!(&cut("cut rest | leader", &cluster, seed), &isolated);
-        let deaf = cut("cut rest -> leader", &cluster, seed);
-        let mute = cut("cut leader -> rest", &cluster, seed);
-        prop_assert!(deaf.links().all(|(_, to)| to == Node(leader)));
-        prop_assert!(mute.links().all(|(from, _)| from == Node(leader)));
-        prop_assert_eq!(deaf.len() + mute.len(), isolated.len());
-        // A minority of seven is three: the leader, two more, and four on the other side.
+        let inbound = cut("cut rest -> leader", &cluster, seed);
+        let outbound = cut("cut leader -> rest", &cluster, seed);
+        prop_assert!(inbound.links().all(|(_, to)| to == Node(leader)));
+        prop_assert!(outbound.links().all(|(from, _)| from == Node(leader)));
+        prop_assert_eq!(inbound.len() + outbound.len(), isolated.len());
+        // The leader and two other nodes form a minority of three, with four nodes on the other
+        // side.
         let minority = cut("cut leader, random 2 | rest", &cluster, seed);
         prop_assert_eq!(minority.len(), 2 * 3 * 4);
         prop_assert_eq!(minority.links().filter(|(from, _)| *from == Node(leader)).count(), 4);
     }
 
     #[test]
-    fn an_unknown_leader_has_a_stand_in(seed: u64) {
+    fn a_random_node_replaces_an_unknown_leader(seed: u64) {
         let cluster = Cluster::new(SIZE);
         let resolved = resolve(&"cut leader | rest".parse().expect("a fault"), &cluster, seed);
-        let node = resolved.stand_in.expect("somebody is taken for the leader");
+        let node = resolved.stand_in.expect("a substitute for the leader is chosen");
         prop_assert_eq!(resolved.action, Action::Link(LinkFault::Cut, Grudge::isolate(node, &cluster.nodes)));
     }
 
-    /// The blocks a grudge is printed in are the grudge: no link more, none less.
+    /// The union of a grudge's blocks is exactly the grudge.
     #[test]
     fn blocks_are_exactly_the_grudge(links in vec((1..=SIZE, 1..=SIZE), 0..30)) {
         let grudge: Grudge = links.into_iter().map(|(a, b)| (Node(a), Node(b))).collect();
-        let mut together = Grudge::default();
+        let mut union = Grudge::default();
         for block in grudge.blocks() {
-            together.extend(&Grudge::between(&block.from, &block.to, block.ways));
+            union.extend(&Grudge::between(&block.from, &block.to, block.ways));
         }
-        prop_assert_eq!(together, grudge);
+        prop_assert_eq!(union, grudge);
     }
 
     #[test]
     fn rings_and_bridges_and_halves(size in 1u16..10, seed: u64) {
         let cluster = Cluster::new(size);
         let nodes: Vec<Node> = Node::first(size).collect();
-        let hears = |grudge: &Grudge, node: Node| -> BTreeSet<Node> {
+        let reachable_from = |grudge: &Grudge, node: Node| -> BTreeSet<Node> {
             nodes.iter().copied().filter(|from| !grudge.silences(*from, node)).collect()
         };
         let ring = cut("cut ring", &cluster, seed);
-        let heard: BTreeSet<_> = nodes.iter().map(|node| hears(&ring, *node)).collect();
-        prop_assert!(heard.iter().all(|heard| heard.len() >= cluster.majority()));
+        let reachable: BTreeSet<_> = nodes.iter().map(|node| reachable_from(&ring, *node)).collect();
+        prop_assert!(reachable.iter().all(|reachable| reachable.len() >= cluster.majority()));
         if size > 3 {
-            prop_assert_eq!(heard.len(), nodes.len(), "two nodes hear the same majority");
+            prop_assert_eq!(reachable.len(), nodes.len(), "two nodes reach the same majority");
         }
         let bridge = cut("cut bridge", &cluster, seed);
         let (near, far) = (usize::from(size / 2), usize::from((size - 1) / 2));
         prop_assert_eq!(bridge.len(), 2 * near * far);
-        prop_assert!(nodes.iter().any(|node| hears(&bridge, *node).len() == nodes.len()));
+        prop_assert!(nodes.iter().any(|node| reachable_from(&bridge, *node).len() == nodes.len()));
         let halves = Grudge::halves(&nodes);
         prop_assert_eq!(halves.len(), 2 * near * (nodes.len() - near));
     }
 
-    /// Whatever the text, reading ends in a value or in an error at a place within it.
+    /// Parsing any text either succeeds or reports a position inside the text.
     #[test]
-    fn errors_are_within_the_text(
+    fn error_positions_are_within_the_text(
         text in "[ -~\\n]{0,60}|((seed|at|cut|kill|leader|rest|random|n[0-9]|[0-9.]{1,3}s?|\\||->|,|;|\\n|#) ?){0,20}",
     ) {
         if let Err(error) = text.parse::<Schedule>() {
@@ -241,33 +200,33 @@ proptest! {
     }
 
     #[test]
-    fn generated_schedules_keep_their_promises(
+    fn generated_schedules_heal_every_fault_and_favour_the_leader(
         seed: u64, millis in 500u64..120_000, size in 1u16..9, chosen in 1usize..4,
     ) {
         let run = Duration::from_millis(millis);
         let kinds: BTreeSet<FaultKind> =
             FaultKind::ALL.into_iter().enumerate().filter(|(i, _)| chosen >> i & 1 == 1).map(|(_, p)| p).collect();
         let kinds = FaultKinds(kinds);
-        survives_its_text(&kinds)?;
+        check_round_trip(&kinds)?;
         let schedule = Schedule::generate(&kinds, seed, run, size);
         prop_assert_eq!(&Schedule::generate(&kinds, seed, run, size), &schedule);
-        survives_its_text(&schedule)?;
+        check_round_trip(&schedule)?;
         prop_assert_eq!(schedule.check(size), Ok(()));
-        let mut strikes: Vec<&Fault> = Vec::new();
+        let mut injections: Vec<&Fault> = Vec::new();
         for pair in schedule.steps().chunks(2) {
-            let [strike, mend] = pair else { panic!("a strike that is never mended") };
-            prop_assert!(strike.at < mend.at && mend.at < run);
-            prop_assert!(strike.fault.is_strike());
-            let undo = if strike.fault.name() == "cut" { Fault::Heal } else { Fault::Restart(None) };
-            prop_assert_eq!(&mend.fault, &undo);
-            strikes.push(&strike.fault);
+            let [injection, healing] = pair else { panic!("a fault is never healed") };
+            prop_assert!(injection.at < healing.at && healing.at < run);
+            prop_assert!(injection.fault.is_strike());
+            let undo = if injection.fault.name() == "cut" { Fault::Heal } else { Fault::Restart(None) };
+            prop_assert_eq!(&healing.fault, &undo);
+            injections.push(&injection.fault);
         }
-        // The last part of the run is whole again.
-        let last = schedule.steps().last().expect("a strike").at;
+        // The final part of the run is free of faults.
+        let last = schedule.steps().last().expect("at least one step").at;
         prop_assert!(last + run.mul_f64(0.3).min(Duration::from_millis(2500)) <= run);
         for (name, leader) in [("cut", "cut leader | rest"), ("kill", "kill leader")] {
             let own: Vec<String> =
-                strikes.iter().filter(|f| f.name() == name).map(ToString::to_string).collect();
+                injections.iter().filter(|f| f.name() == name).map(ToString::to_string).collect();
             let wanted = kinds.0.iter().any(|p| (p.name() == "kill") == (name == "kill"));
             prop_assert_eq!(wanted, !own.is_empty());
             prop_assert!(own.first().is_none_or(|first| first == leader));
@@ -277,8 +236,8 @@ proptest! {
 }
 
 #[test]
-fn a_20_second_run_has_four_to_six_strikes_of_two_to_four_seconds() {
-    let kinds: FaultKinds = "partition".parse().expect("a package");
+fn a_20_second_run_has_four_to_six_faults_of_two_to_four_seconds() {
+    let kinds: FaultKinds = "partition".parse().expect("a valid fault kind");
     let mut written = BTreeSet::new();
     for seed in 0..500 {
         let schedule = Schedule::generate(&kinds, seed, Duration::from_secs(20), 5);
@@ -302,10 +261,10 @@ fn a_20_second_run_has_four_to_six_strikes_of_two_to_four_seconds() {
     assert_eq!(written.into_iter().collect::<Vec<_>>(), all);
 }
 
-/// The bytes a seed stands for: whoever changes them breaks everybody's recorded seeds.
+/// Pins the schedule of one seed, because changing it would invalidate users' recorded seeds.
 #[test]
-fn a_seed_is_a_schedule_for_ever() {
-    let kinds: FaultKinds = "partition,kill".parse().expect("packages");
+fn the_schedule_of_a_seed_is_stable() {
+    let kinds: FaultKinds = "partition,kill".parse().expect("valid fault kinds");
     let schedule = Schedule::generate(&kinds, 1, Duration::from_secs(20), 5);
     let lines = [
         "seed 1",
@@ -328,7 +287,7 @@ fn a_seed_is_a_schedule_for_ever() {
 }
 
 #[test]
-fn each_step_draws_on_its_own() {
+fn each_step_has_its_own_random_stream() {
     let text = "seed 5; at 1s kill random 1; at 2s restart; at 3s kill random 1";
     let schedule: Schedule = text.parse().expect("a schedule");
     let cluster = Cluster::new(1000);
@@ -341,46 +300,46 @@ fn each_step_draws_on_its_own() {
 }
 
 #[test]
-fn people_write_schedules_loosely() {
+fn parsing_accepts_comments_spacing_and_any_order() {
     let loose = "# a cut\n\n at 7.9 s heal;at 3.2s   cut leader|rest # both\n;;\nat 9s kill n1,n2\r\nseed 4";
     let schedule: Schedule = loose.parse().expect("a schedule");
     let strict = "seed 4\nat 3.2s cut leader | rest\nat 7.9s heal\nat 9s kill n1, n2\n";
     assert_eq!(schedule.to_string(), strict);
-    assert_eq!("".parse::<Schedule>().expect("an empty one"), Schedule::default());
+    assert_eq!("".parse::<Schedule>().expect("an empty schedule"), Schedule::default());
 }
 
 #[test]
-fn errors_say_where_and_what() {
+fn errors_give_the_position_and_the_expected_input() {
     let error = |text: &str| text.parse::<Schedule>().expect_err(text).to_string();
     let set = "a node set: `leader`, `random 2`, `minority`, `majority`, `everyone`, `rest`, \
                `nobody` or nodes such as `n1, n2`";
     let faults = "cut, hold, slow, lose, limit, reset, strand, heal, kill, stop, unplug, restart, pause, throttle, squeeze, leap, drift, strobe, stall, fill, balk, resume, steady, clear, flip, truncate, save, rollback, add, remove, retire and transfer";
     for (text, expected) in [
-        ("at 3s heal\nat 4s brew tea", format!("line 2: there is no fault \"brew\"; there are {faults}")),
-        ("at 4s puase n1", format!("there is no fault \"puase\"; did you mean pause? There are {faults}")),
+        ("at 3s heal\nat 4s brew tea", format!("line 2: unknown fault \"brew\"; valid names are {faults}")),
+        ("at 4s puase n1", format!("unknown fault \"puase\"; did you mean pause? Valid names are {faults}")),
         ("at 4s", format!("line 1, column 6: expected a fault: {faults}, found the end")),
         ("at soon heal", "line 1, column 4: expected a time such as `3.2s`, `350ms`, `2m` or `1h`, found `soon`".to_owned()),
         ("at 3s cut leader\nat 4s heal", "line 1, column 17: expected `|`, `->` or `,`, found the end of the line".to_owned()),
         ("at 3s cut leader |", format!("line 1, column 19: expected {set}, found the end")),
         ("at 3s cut leader | n0", format!("line 1, column 20: expected {set}, found `n0`")),
-        ("at 3s kill random", "line 1, column 18: expected how many nodes, such as `1`, found the end".to_owned()),
-        ("at 3s kill random -1", "line 1, column 19: expected how many nodes, such as `1`, found `-1`".to_owned()),
-        ("at 3s add leader", "line 1, column 11: expected new nodes such as `n6`, or nothing for the next that is free, found `leader`".to_owned()),
+        ("at 3s kill random", "line 1, column 18: expected a number of nodes, such as `1`, found the end".to_owned()),
+        ("at 3s kill random -1", "line 1, column 19: expected a number of nodes, such as `1`, found `-1`".to_owned()),
+        ("at 3s add leader", "line 1, column 11: expected new nodes such as `n6`, or nothing to add the next unused node, found `leader`".to_owned()),
         ("at 3s transfer n2", "line 1, column 16: expected `to`, found `n2`".to_owned()),
         ("at 3s leap n1", "line 1, column 14: expected `by` and a time, as in `by 3s`, found the end".to_owned()),
         ("at 3s stall n1 by much", "line 1, column 19: expected a time such as `3.2s`, `350ms`, `2m` or `1h`, found `much`".to_owned()),
-        ("at 3s drift n1 150%", "line 1, column 16: expected `at` and per cent, as in `at 50%`, found `150%`".to_owned()),
-        ("at 3s drift n1 at 0%", "line 1, column 19: expected per cent from `1%` to `1000%`, found `0%`".to_owned()),
+        ("at 3s drift n1 150%", "line 1, column 16: expected `at` and a percentage, as in `at 50%`, found `150%`".to_owned()),
+        ("at 3s drift n1 at 0%", "line 1, column 19: expected a percentage from `1%` to `1000%`, found `0%`".to_owned()),
         ("at 3s slow n1 | n2", "line 1, column 19: expected `by` and a time, as in `by 3s`, found the end".to_owned()),
         ("at 3s heal n1", "line 1, column 12: expected the end of the line or `;`, found `n1`".to_owned()),
         ("seed 1\nseed 2", "line 2, column 1: expected `at` or `every`, found `seed`".to_owned()),
         ("at 1s after many operations heal", "line 1, column 13: expected a number of operations, found `many`".to_owned()),
-        ("at 1s when leader changes heal for 2s", "line 1, column 32: expected the end of the line or `;`: `for` is for faults that can be undone and wait for nothing, found `for`".to_owned()),
-        ("every 2s±3s until 9s heal", "line 1, column 13: expected a time, or two as in `5s±2s`, the second not longer than the first, found `until`".to_owned()),
+        ("at 1s when leader changes heal for 2s", "line 1, column 32: expected the end of the line or `;`: `for` is for faults that can be healed and have no trigger, found `for`".to_owned()),
+        ("every 2s±3s until 9s heal", "line 1, column 13: expected a period such as `5s` or `5s±2s`, with jitter no larger than the period, found `until`".to_owned()),
         ("every 2s heal", "line 1, column 10: expected `until` and a time, found `heal`".to_owned()),
         ("seed x", "line 1, column 6: expected a whole number, found `x`".to_owned()),
         ("hello", "line 1, column 1: expected `at`, `every` or `seed`, found `hello`".to_owned()),
-        ("at 1s lose n1 | n2 at 101%", "line 1, column 23: expected per cent from `1%` to `100%`, found `101%`".to_owned()),
+        ("at 1s lose n1 | n2 at 101%", "line 1, column 23: expected a percentage from `1%` to `100%`, found `101%`".to_owned()),
         ("at 1s limit n1 | n2 to 0B/s", "line 1, column 24: expected a rate such as `500B/s`, `10kB/s` or `2MB/s`, found `0B/s`".to_owned()),
         ("at 1s limit n1 | n2 9kB/s", "line 1, column 21: expected `to` and a rate, as in `to 10kB/s`, found `9kB/s`".to_owned()),
     ] {
@@ -389,16 +348,16 @@ fn errors_say_where_and_what() {
     let kinds = |text: &str| text.parse::<FaultKinds>().expect_err(text).to_string();
     let all = "partition, kill, pause, clock, disk, link, restart, membership, cpu, all and none";
     for (text, expected) in [
-        ("partion", "there is no kind of fault \"partion\"; did you mean partition? There"),
-        ("kill,flood", "there is no kind of fault \"flood\"; there"),
+        ("partion", "unknown kind of fault \"partion\"; did you mean partition? Valid"),
+        ("kill,flood", "unknown kind of fault \"flood\"; valid"),
     ] {
-        assert_eq!(kinds(text), format!("{expected} are {all}"));
+        assert_eq!(kinds(text), format!("{expected} names are {all}"));
     }
-    assert_eq!(kinds("none,kill"), "line 1, column 5: expected nothing more, found `,`");
+    assert_eq!(kinds("none,kill"), "line 1, column 5: expected end of input, found `,`");
 }
 
 #[test]
-fn what_repeats_and_what_lasts_is_read_as_its_steps() {
+fn every_and_for_expand_to_steps() {
     let read = |text: &str| text.parse::<Schedule>().expect(text);
     let lasting = read("at 2s cut leader | rest for 3s; at 9s pause n1 for 500ms");
     assert_eq!(
@@ -412,14 +371,14 @@ fn what_repeats_and_what_lasts_is_read_as_its_steps() {
     let times: Vec<u64> = later.steps().iter().map(|step| step.at.as_secs()).collect();
     assert_eq!(times, [1, 5, 9]);
     let loose = read("seed 7; every 5s±2s until 60s cut leader | rest for 1s");
-    let strikes: Vec<u128> = loose
+    let injections: Vec<u128> = loose
         .steps()
         .iter()
         .filter(|step| step.fault.is_strike())
         .map(|step| step.at.as_millis())
         .collect();
-    assert!((8..=20).contains(&strikes.len()), "{strikes:?}");
-    let gaps = strikes.windows(2).map(|pair| pair[1] - pair[0]);
+    assert!((8..=20).contains(&injections.len()), "{injections:?}");
+    let gaps = injections.windows(2).map(|pair| pair[1] - pair[0]);
     let gaps: BTreeSet<u128> = gaps.collect();
     assert!(gaps.iter().all(|gap| (3_000..=7_000).contains(gap)) && gaps.len() > 5, "{gaps:?}");
     assert_eq!(read("seed 7; every 5s±2s until 60s cut leader | rest for 1s"), loose);
@@ -427,7 +386,7 @@ fn what_repeats_and_what_lasts_is_read_as_its_steps() {
         read("seed 8; every 5s±2s until 60s cut leader | rest for 1s").steps(),
         loose.steps()
     );
-    assert_eq!(read(&loose.to_string()), loose, "what is printed is what was read");
+    assert_eq!(read(&loose.to_string()), loose, "the schedule round-trips");
 }
 
 #[test]
@@ -450,10 +409,10 @@ fn scopes_survive_printing_and_editing() {
 }
 
 #[test]
-fn unknown_nodes_are_told_before_the_run() {
+fn unknown_nodes_are_reported_before_the_run() {
     let schedule: Schedule = "at 1s heal; at 2s cut n1 | n2, n9".parse().expect("a schedule");
-    let error = schedule.check(5).expect_err("there is no n9");
-    assert_eq!(error.to_string(), "there is no node n9: the cluster has 5, n1 to n5");
+    let error = schedule.check(5).expect_err("n9 does not exist");
+    assert_eq!(error.to_string(), "unknown node n9: the cluster has n1 to n5");
     let fault = &schedule.steps()[1].fault;
     assert_eq!(fault.resolve(&Cluster::new(5), &mut schedule.rng(1)), Err(error));
     let growing: Schedule =
@@ -464,7 +423,7 @@ fn unknown_nodes_are_told_before_the_run() {
 }
 
 #[test]
-fn sentences_are_for_people() {
+fn resolved_faults_are_described_in_words() {
     let cluster = Cluster { leader: Some(Node(3)), ..Cluster::new(5) };
     let sentence = |fault: &str, cluster: &Cluster| {
         resolve(&fault.parse().expect("a fault"), cluster, 1).sentence()
@@ -487,8 +446,8 @@ fn sentences_are_for_people() {
     ] {
         assert_eq!(sentence(fault, &cluster), expected, "{fault}");
     }
-    let unled = resolve(&"kill leader".parse().expect("a fault"), &Cluster::new(5), 1);
-    let node = unled.stand_in.expect("a stand-in");
+    let leaderless = resolve(&"kill leader".parse().expect("a fault"), &Cluster::new(5), 1);
+    let node = leaderless.stand_in.expect("a substitute for the leader is chosen");
     let expected = format!("{node} killed; no leader, {node} chosen at random");
-    assert_eq!(unled.sentence(), expected);
+    assert_eq!(leaderless.sentence(), expected);
 }

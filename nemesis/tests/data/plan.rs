@@ -1,4 +1,4 @@
-//! Plans of faults: what they draw, what they are written as, and that a long run costs no more.
+//! Tests of fault plans: their steps, their stored form, and lazy generation for long runs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,9 +15,10 @@ fn kinds() -> impl Strategy<Value = FaultKinds> {
         .prop_map(|kinds| FaultKinds(kinds.into_iter().collect()))
 }
 
-/// A drawn plan for a run of at most so many milliseconds, and the schedule that it stands for.
-fn drawn(longest: u64) -> impl Strategy<Value = (FaultPlan, Schedule)> {
-    let run = (0..longest).prop_map(Duration::from_millis);
+/// Generates a random plan for a run shorter than `max_millis` milliseconds, with its equivalent
+/// schedule.
+fn random_plan(max_millis: u64) -> impl Strategy<Value = (FaultPlan, Schedule)> {
+    let run = (0..max_millis).prop_map(Duration::from_millis);
     (kinds(), any::<bool>(), any::<u64>(), run, 0u16..9).prop_map(
         |(kinds, swarm, seed, time, nodes)| {
             let schedule = match swarm {
@@ -31,10 +32,10 @@ fn drawn(longest: u64) -> impl Strategy<Value = (FaultPlan, Schedule)> {
 
 fn plan() -> impl Strategy<Value = (FaultPlan, Schedule)> {
     let given = schedule().prop_map(|schedule| (FaultPlan::Given(schedule.clone()), schedule));
-    prop_oneof![3 => drawn(600_000), 1 => given]
+    prop_oneof![3 => random_plan(600_000), 1 => given]
 }
 
-/// The file of a run, as far as its faults go.
+/// The fault section of a run's plan file.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct File {
     faults: FaultPlan,
@@ -53,17 +54,17 @@ proptest! {
         let changes = schedule.steps().iter().any(|step| changes(&step.fault));
         prop_assert_eq!(plan.changes_members(), changes);
         let kinds = plan.kinds().0;
-        let struck: BTreeSet<FaultKind> =
+        let injected: BTreeSet<FaultKind> =
             schedule.steps().iter().filter_map(|step| FaultKind::of(&step.fault)).collect();
-        // A node that crashes again and again is killed, too.
-        let loops = kinds.contains(&FaultKind::Restart);
-        prop_assert!(struck.iter().all(|kind| kinds.contains(kind) || loops && *kind == FaultKind::Kill));
+        // The restart kind includes crash loops, which kill their node.
+        let has_crash_loops = kinds.contains(&FaultKind::Restart);
+        prop_assert!(injected.iter().all(|kind| kinds.contains(kind) || has_crash_loops && *kind == FaultKind::Kill));
     }
 
     #[test]
-    fn a_plan_survives_its_file((plan, _) in plan()) {
+    fn a_plan_round_trips_through_toml((plan, _) in plan()) {
         let file = File { faults: plan };
-        let text = toml::to_string_pretty(&file).expect("it can be written");
+        let text = toml::to_string_pretty(&file).expect("serialize the plan");
         prop_assert_eq!(&toml::from_str::<File>(&text).expect(&text), &file);
         if let FaultPlan::Drawn { .. } = file.faults {
             prop_assert!(text.len() < 200, "{}", text);
@@ -71,17 +72,17 @@ proptest! {
     }
 
     #[test]
-    fn arguments_ask_for_the_plan((plan, schedule) in plan()) {
+    fn arguments_reproduce_the_plan((plan, schedule) in plan()) {
         let arguments = plan.arguments();
         match &plan {
             FaultPlan::Drawn { swarm: true, .. } => prop_assert_eq!(arguments, "--nemesis swarm"),
             FaultPlan::Drawn { kinds, .. } => {
-                let asked = arguments.strip_prefix("--nemesis ").map(str::parse);
-                prop_assert_eq!(asked, Some(Ok(kinds.clone())));
+                let value = arguments.strip_prefix("--nemesis ").map(str::parse);
+                prop_assert_eq!(value, Some(Ok(kinds.clone())));
             }
             FaultPlan::Given(_) => {
-                let asked = arguments.strip_prefix("--schedule '").and_then(|it| it.strip_suffix('\''));
-                prop_assert_eq!(asked.map(str::parse), Some(Ok(schedule)));
+                let value = arguments.strip_prefix("--schedule '").and_then(|it| it.strip_suffix('\''));
+                prop_assert_eq!(value.map(str::parse), Some(Ok(schedule)));
             }
         }
     }
@@ -90,8 +91,8 @@ proptest! {
 #[test]
 fn a_plan_in_a_file_is_easy_to_read() {
     let time = Duration::from_secs(20);
-    let kinds: FaultKinds = "partition,kill".parse().expect("there are such kinds");
-    let write = |faults| toml::to_string_pretty(&File { faults }).expect("it can be written");
+    let kinds: FaultKinds = "partition,kill".parse().expect("valid fault kinds");
+    let write = |faults| toml::to_string_pretty(&File { faults }).expect("serialize the plan");
     assert_eq!(
         write(FaultPlan::Drawn { kinds, swarm: false, seed: 7, time, nodes: 5 }),
         "[faults.drawn]\nkinds = \"partition,kill\"\nseed = 7\ntime = \"20s\"\nnodes = 5\n"
@@ -106,9 +107,9 @@ fn a_plan_in_a_file_is_easy_to_read() {
     assert!(toml::from_str::<File>(misspelt).is_err());
 }
 
-/// A run of 114 years has a billion steps. They would take minutes and 100 GB.
+/// A run of 114 years has a billion steps. Generating them eagerly would take minutes and 100 GB.
 #[test]
-fn a_plan_for_a_very_long_run_begins_at_once() {
+fn steps_of_a_very_long_run_are_generated_lazily() {
     let time = Duration::from_secs(999_999 * 3600);
     for swarm in [false, true] {
         let kinds = FaultKinds(FaultKind::ALL.into());
@@ -116,15 +117,15 @@ fn a_plan_for_a_very_long_run_begins_at_once() {
         let steps: Vec<(usize, Step)> = plan.steps().take(1000).collect();
         assert!(steps.iter().map(|(number, _)| *number).eq(0..1000));
         assert!(steps.is_sorted_by_key(|(_, step)| step.at));
-        let last = steps.last().expect("there are a thousand").1.at;
+        let last = steps.last().expect("the plan has steps").1.at;
         assert!(last > Duration::from_secs(60) && last < Duration::from_secs(36_000), "{last:?}");
         plan.changes_members();
     }
 }
 
-/// The bytes that seeds stand for, over all kinds of fault: recorded seeds must not change.
+/// Pins the schedules of 1,000 seeds over all fault kinds, because recorded seeds must stay valid.
 #[test]
-fn seeds_are_schedules_for_ever() {
+fn the_schedules_of_seeds_are_stable() {
     let (mut rounds, mut mixtures) = (crc32fast::Hasher::new(), crc32fast::Hasher::new());
     for seed in 0..1000 {
         let chosen = FaultKind::ALL.into_iter().enumerate().filter(|(bit, _)| seed >> bit & 1 == 1);

@@ -1,4 +1,4 @@
-//! Any fault, schedule and cluster, for tests of what holds for all of them.
+//! Proptest strategies for arbitrary faults, schedules and clusters.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -60,7 +60,7 @@ pub(crate) fn link_fault() -> impl Strategy<Value = LinkFault> {
         2 => Just(LinkFault::Hold),
         2 => any::<Duration>().prop_map(LinkFault::Slow),
         1 => (1u16..=100).prop_map(|it| LinkFault::Lose(Percent::new(it).expect("in range"))),
-        2 => (1u32..).prop_map(|it| LinkFault::Limit(Rate::new(it).expect("more than none"))),
+        2 => (1u32..).prop_map(|it| LinkFault::Limit(Rate::new(it).expect("a non-zero rate"))),
         1 => Just(LinkFault::Reset),
         1 => Just(LinkFault::Strand),
     ]
@@ -113,7 +113,7 @@ pub(crate) fn cluster() -> impl Strategy<Value = Cluster> {
     })
 }
 
-/// Seven nodes of which some may be down.
+/// Generates a cluster of seven members, some of which may be down.
 pub(crate) fn full_cluster() -> impl Strategy<Value = Cluster> {
     (proptest::option::of((1..=SIZE).prop_map(Node)), nodes()).prop_map(|(leader, down)| Cluster {
         leader,

@@ -1,12 +1,12 @@
-//! Hosts: what is done to a link is what sockets on both sides of it see, and only that; a store that
-//! is not ours is broken and mended by it; and nothing stays behind.
+//! Tests of virtual hosts: link faults as seen from sockets, faults on a real etcd cluster, and
+//! clean-up.
 //!
-//! Every test runs itself again as the first process of a sandbox, as an ordinary user: when the tests
-//! are run by root, as one that may do nothing. What a machine cannot do is said, not passed over.
+//! Most tests re-execute themselves inside a sandbox as an unprivileged user (`nobody` if the tests
+//! run as root). A missing prerequisite is reported rather than silently skipped.
 #![cfg(target_os = "linux")]
 
+mod cleanup;
 mod etcd;
 mod links;
 mod processes;
-mod remains;
 mod support;

@@ -1,4 +1,4 @@
-//! Faults of a node reach all its processes, and those of no other node.
+//! Tests that a node fault affects all of the node's processes and no others.
 
 use std::fs;
 use std::path::Path;
@@ -9,18 +9,18 @@ use rashomon_nemesis::{Injector, KeptFaults, Launch, Node, NodeFault, NodeProces
 
 use crate::support::sandboxed;
 
-/// Leaves a process that is neither a child of the first one nor in its process group.
+/// Spawns a daemon that is neither a child of the node's first process nor in its process group.
 const DAEMON: &str = r#"(setsid sh -c 'echo $$ > "$0"; exec sleep 600' "$0" &); exec sleep 600"#;
 
 /// Starts a node, and returns it with the id of its daemon.
-async fn start(hosts: &Hosts, node: Node, folder: &Path) -> (NodeProcess, u32) {
-    let [data, log] = ["pid", "log"].map(|name| folder.join(format!("{node}.{name}")));
+async fn start(hosts: &Hosts, node: Node, directory: &Path) -> (NodeProcess, u32) {
+    let [data, log] = ["pid", "log"].map(|name| directory.join(format!("{node}.{name}")));
     let args = vec!["-c".into(), DAEMON.into(), data.clone().into()];
     let launch = Launch { program: "sh".into(), args, data: data.clone(), log };
     let process = NodeProcess::start(node, hosts.launch(node, launch).expect("a host"));
     loop {
         if let Ok(pid) = fs::read_to_string(&data).unwrap_or_default().trim().parse() {
-            return (process.expect("it starts"), pid);
+            return (process.expect("spawn the process"), pid);
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -42,10 +42,10 @@ fn a_daemon_is_paused_and_killed_with_its_node() {
         "processes::a_daemon_is_paused_and_killed_with_its_node",
         &["ip", "nft", "setsid"],
         || async {
-            let folder = tempfile::tempdir().expect("a folder");
+            let directory = tempfile::tempdir().expect("create a temporary directory");
             let hosts = Hosts::open(Node::first(2)).await.expect("two hosts");
-            let (first, one) = start(&hosts, Node(1), folder.path()).await;
-            let (second, other) = start(&hosts, Node(2), folder.path()).await;
+            let (first, one) = start(&hosts, Node(1), directory.path()).await;
+            let (second, other) = start(&hosts, Node(2), directory.path()).await;
             let mut injector = Injector::new(hosts, [first, second]);
             let pause = KeptFaults::from_iter([(Node(1), NodeFault::Pause)]);
             let throttle = KeptFaults::from_iter([(Node(1), NodeFault::Throttle(Percent::WHOLE))]);
@@ -58,7 +58,8 @@ fn a_daemon_is_paused_and_killed_with_its_node() {
                 ("kill n2", &none, ["running", "gone"]),
             ] {
                 injector.apply_keeping(&action.parse().expect(action), kept).await.expect(action);
-                // A process that was blocked in the kernel stops a little later. The sandbox limits the wait.
+                // A process that was blocked in the kernel stops a little later. The sandbox limits
+                // the wait.
                 while [one, other].map(state) != expected {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }

@@ -1,4 +1,4 @@
-//! Runs tests inside a sandbox, as an ordinary user.
+//! Runs tests inside a sandbox as an unprivileged user.
 
 use std::fs;
 use std::future::Future;
@@ -9,14 +9,15 @@ use std::time::Duration;
 
 use rashomon_nemesis::hosts::sandbox;
 
-/// In the environment of a test that runs inside: its name, and something nobody else has.
+/// Environment variable of a re-executed test. Its value is the test's name and a unique suffix.
 pub(crate) const INSIDE: &str = "RASHOMON_TEST_INSIDE";
-/// How long a test may take inside. Far beyond what it needs: reaching it is a hang.
+/// Timeout for a test inside the sandbox. Only a hanging test reaches it.
 const DEADLINE: Duration = Duration::from_secs(120);
-/// Debian's `nobody`.
+/// The uid and gid of Debian's `nobody`.
 const NOBODY: &str = "65534";
 
-/// Runs this test, which is called so, inside a sandbox; or says why it cannot.
+/// Re-executes the test named `test` inside a sandbox and runs `body` there, or reports a missing
+/// prerequisite.
 pub(crate) fn sandboxed<F: Future<Output = ()>>(
     test: &str,
     needs: &[&str],
@@ -25,24 +26,33 @@ pub(crate) fn sandboxed<F: Future<Output = ()>>(
     if inside(test) {
         return run(body());
     }
-    let Some(refusal) = refusal(needs) else {
+    let Some(missing_prerequisite) = missing_prerequisite(needs) else {
         let mark = mark(test);
-        let folder = tempfile::tempdir().expect("a folder");
-        let program = reachable(folder.path());
-        let ran = again(test, &mark, as_nobody(&sandbox(&program).expect("a sandbox")));
-        assert!(ran.status.success(), "{test}, inside: {}\n{}", ran.status, told(&ran));
-        assert_eq!(marked(&mark), Vec::<u32>::new(), "processes of {test} live on");
+        let directory = tempfile::tempdir().expect("create a temporary directory");
+        let program = copy_test_binary(directory.path());
+        let output = rerun(test, &mark, as_nobody(&sandbox(&program).expect("a sandbox")));
+        assert!(
+            output.status.success(),
+            "{test}, inside: {}\n{}",
+            output.status,
+            combined_output(&output)
+        );
+        assert_eq!(
+            marked_processes(&mark),
+            Vec::<u32>::new(),
+            "processes of {test} are still running"
+        );
         return;
     };
-    rashomon_prerequisite::missing(refusal);
+    rashomon_prerequisite::missing(missing_prerequisite);
 }
 
-/// Whether this process is that of a test that was run again.
+/// Returns `true` if this process is the re-executed instance of `test`.
 pub(crate) fn inside(test: &str) -> bool {
     std::env::var(INSIDE).is_ok_and(|mark| mark.split(' ').next() == Some(test))
 }
 
-/// What processes of a test have in their environment.
+/// Returns the value of [`INSIDE`] that marks the processes of `test`.
 pub(crate) fn mark(test: &str) -> String {
     format!("{test} {}", std::process::id())
 }
@@ -50,12 +60,14 @@ pub(crate) fn mark(test: &str) -> String {
 pub(crate) fn run(body: impl Future<Output = ()>) {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let body = async { tokio::time::timeout(DEADLINE, body).await.expect("no hang") };
+    let body =
+        async { tokio::time::timeout(DEADLINE, body).await.expect("the test finishes in time") };
     runtime.expect("a runtime").block_on(body);
 }
 
-/// The programs of `needs` that are not there, or why there can be no sandbox.
-pub(crate) fn refusal(needs: &[&str]) -> Option<String> {
+/// Returns the reason why a test cannot run: a tool in `needs` is missing, or no sandbox can be
+/// created.
+pub(crate) fn missing_prerequisite(needs: &[&str]) -> Option<String> {
     if let Some(missing) = needs.iter().find(|program| !installed(program)) {
         return Some(format!("`{missing}` is not installed"));
     }
@@ -63,29 +75,34 @@ pub(crate) fn refusal(needs: &[&str]) -> Option<String> {
     match tried {
         Err(error) => Some(error.to_string()),
         Ok(Err(error)) => Some(error.to_string()),
-        Ok(Ok(ran)) if !ran.status.success() => Some(format!("no sandbox: {}", told(&ran).trim())),
+        Ok(Ok(output)) if !output.status.success() => {
+            Some(format!("no sandbox: {}", combined_output(&output).trim()))
+        }
         Ok(Ok(_)) => None,
     }
 }
 
-/// Whether a program is where those of administrators are, or on the `PATH`.
+/// Returns `true` if `program` is on the `PATH`, or in `/usr/sbin` or `/sbin`.
 fn installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]);
-    folders.map(|folder| folder.join(program)).any(|file| file.is_file())
+    let directories = std::env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]);
+    directories.map(|directory| directory.join(program)).any(|file| file.is_file())
 }
 
-/// This program, where everybody may run it.
-pub(crate) fn reachable(folder: &Path) -> std::path::PathBuf {
-    let everybody = fs::Permissions::from_mode(0o755);
-    fs::set_permissions(folder, everybody.clone()).expect("set");
-    let program = folder.join("tests");
-    fs::copy(std::env::current_exe().expect("known"), &program).expect("copied");
-    fs::set_permissions(&program, everybody).expect("set");
+/// Copies the test binary into `directory`, makes it executable for all users, and returns its
+/// path.
+pub(crate) fn copy_test_binary(directory: &Path) -> std::path::PathBuf {
+    let world_executable = fs::Permissions::from_mode(0o755);
+    fs::set_permissions(directory, world_executable.clone()).expect("set permissions");
+    let program = directory.join("tests");
+    fs::copy(std::env::current_exe().expect("the path of the test binary"), &program)
+        .expect("copied");
+    fs::set_permissions(&program, world_executable).expect("set permissions");
     program
 }
 
-/// The same command, run by an ordinary user: this one, or, if it is root, nobody.
+/// Returns a copy of `command` that runs unprivileged: as the current user, or as `nobody` for
+/// root.
 pub(crate) fn as_nobody(command: &Command) -> Command {
     let root = rustix::process::geteuid().is_root();
     let mut user = if root {
@@ -100,29 +117,29 @@ pub(crate) fn as_nobody(command: &Command) -> Command {
     user
 }
 
-/// What lets this program run one test.
+/// Returns the arguments that make the test binary run only `test`.
 pub(crate) fn arguments(test: &str) -> [&str; 4] {
     [test, "--exact", "--nocapture", "--test-threads=1"]
 }
 
-/// Runs this program again for one test, by a command that names it already.
-pub(crate) fn again(test: &str, mark: &str, mut command: Command) -> Output {
-    command.args(arguments(test)).env(INSIDE, mark).output().expect("it starts")
+/// Runs `test` through `command`, which must already name the test binary.
+pub(crate) fn rerun(test: &str, mark: &str, mut command: Command) -> Output {
+    command.args(arguments(test)).env(INSIDE, mark).output().expect("spawn the process")
 }
 
-pub(crate) fn told(ran: &Output) -> String {
-    let [out, err] = [&ran.stdout, &ran.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+pub(crate) fn combined_output(output: &Output) -> String {
+    let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     format!("{out}{err}")
 }
 
-/// The processes that have this mark in their environment.
-pub(crate) fn marked(mark: &str) -> Vec<u32> {
-    let ours = |pid: &u32| {
+/// Returns the processes that have `mark` in their environment.
+pub(crate) fn marked_processes(mark: &str) -> Vec<u32> {
+    let has_mark = |pid: &u32| {
         let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
         let mark = format!("{INSIDE}={mark}");
         environment.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
     };
-    let entries = fs::read_dir("/proc").expect("there are processes");
+    let entries = fs::read_dir("/proc").expect("read /proc");
     let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    pids.filter(ours).collect()
+    pids.filter(has_mark).collect()
 }

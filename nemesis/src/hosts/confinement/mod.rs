@@ -1,12 +1,13 @@
-//! Confines a node, so that it cannot change the machine's files.
+//! Confines a node so that it cannot modify the machine's files.
 //!
-//! The node gets a mount namespace in which every file system is read-only, and loses the capabilities that could
-//! undo that. Safety rests on those two steps alone. The rest keeps programs working: a directory in which the
-//! node must write is covered by a *private* one, which can show the machine's entries as read-only bind mounts.
+//! The node gets a mount namespace in which every file system is read-only, and loses the
+//! capabilities that could undo that. Safety rests on those two steps alone. The rest is for
+//! compatibility: each directory that the node must write to is covered by a *private* directory,
+//! which can expose the original entries as read-only bind mounts.
 //!
-//! Overlayfs would not do: without root it cannot write to a directory that belongs to another user, and it would
-//! show a database the files of its production instance. This guards against a configuration, not against a
-//! malicious program.
+//! Overlayfs is unsuitable: without root it cannot write to a directory owned by another user, and
+//! it would expose the files of a production instance of the same database. Confinement protects
+//! against misconfiguration, not against a malicious binary.
 
 mod mounts;
 
@@ -24,7 +25,7 @@ use rustix::thread::{
     remove_capability_from_bounding_set,
 };
 
-use mounts::about;
+use mounts::error_context;
 
 /// The entries of `/dev` that a node sees. A read-only mount does not protect a disk's device file.
 const DEVICES: [&str; 12] = [
@@ -32,8 +33,9 @@ const DEVICES: [&str; 12] = [
     "zero",
 ];
 
-/// The capabilities that lead around a read-only mount: remounting, `/proc/PID/root`, file handles and devices.
-const DROPPED: [CapabilitySet; 6] = [
+/// Capabilities that could bypass a read-only mount, through remounting, `/proc/PID/root`, file
+/// handles or devices.
+const DROPPED_CAPABILITIES: [CapabilitySet; 6] = [
     CapabilitySet::SYS_ADMIN,
     CapabilitySet::SYS_PTRACE,
     CapabilitySet::DAC_READ_SEARCH,
@@ -42,13 +44,15 @@ const DROPPED: [CapabilitySet; 6] = [
     CapabilitySet::SYS_MODULE,
 ];
 
-/// The subdirectory of a node's data that holds its private directories, so that disk faults reach them.
+/// The subdirectory of a node's data that holds its private directories, so that disk faults affect
+/// them.
 const PRIVATE: &str = "private";
 
-/// Where a confined node can write. See [`Hosts::start`](super::Hosts::start).
+/// The locations that a confined node can write to. See [`Hosts::start`](super::Hosts::start).
 ///
-/// A node can always write to its data directory, and create entries in `/run`, the temporary directories and its
-/// working directory. Only the node sees those entries, and they survive its restarts. `/dev/shm` is new at each start.
+/// A node can always write to its data directory, and create entries in `/run`, the temporary
+/// directories and its working directory. Only the node sees those entries, and they survive its
+/// restarts. `/dev/shm` is empty at each start.
 #[derive(Clone, Debug)]
 pub struct Confinement {
     data: PathBuf,
@@ -62,20 +66,21 @@ pub struct Confinement {
     host_name: Option<String>,
 }
 
-/// A directory that a private one covers.
+/// Settings of a private directory, which is mounted over one of the machine's directories.
 #[derive(Clone, Debug, Default)]
 struct Private {
-    /// Whether it is stored with the node's data, and not in the scratch directory.
+    /// Whether the directory is stored with the node's data rather than in the scratch directory.
     is_data: bool,
-    /// Whether the machine's entries are hidden, as far as [`Confinement::keep_visible`] allows.
+    /// Whether the machine's entries are hidden, except as required by
+    /// [`Confinement::keep_visible`].
     is_empty: bool,
-    /// Prefixes of the names of hidden entries.
+    /// Name prefixes of the entries to hide.
     hidden: Vec<OsString>,
 }
 
 impl Confinement {
-    /// Confines a node to `data`. Its temporary files are stored in `scratch`. Both must be below the `/run` of a
-    /// [`sandbox`](super::sandbox), and the caller removes them.
+    /// Confines a node to `data`. Its temporary files are stored in `scratch`. Both must be below
+    /// the `/run` of a [`sandbox`](super::sandbox), and the caller removes them.
     pub fn new(data: &Path, scratch: &Path, working_directory: &Path) -> Self {
         let working_directory = resolve(working_directory);
         let temporary = ["/tmp".into(), "/var/tmp".into(), std::env::temp_dir()];
@@ -92,7 +97,7 @@ impl Confinement {
         }
     }
 
-    /// Lets the node write to the machine's `directory`.
+    /// Allows the node to write to the machine's `directory`.
     pub fn allow_writes(&mut self, directory: &Path) {
         self.writable.push(resolve(directory));
         self.keep_visible(directory);
@@ -103,14 +108,14 @@ impl Confinement {
         self.visible.push(resolve(path));
     }
 
-    /// Gives the node an empty directory of its own at `path`, which need not exist on the machine.
+    /// Gives the node an empty private directory at `path`, which need not exist on the machine.
     pub fn private_directory(&mut self, path: &Path) {
         let private = self.private.entry(resolve(path)).or_default();
         (private.is_data, private.is_empty) = (true, true);
     }
 
-    /// Lets the node create its own file at `path`, and others beside it. The machine's files whose paths begin
-    /// with `path`, such as the numbered parts of a log, are hidden.
+    /// Allows the node to create a private file at `path`, and others in the same directory. The
+    /// machine's files whose paths begin with `path`, such as numbered log segments, are hidden.
     pub fn private_file(&mut self, path: &Path) {
         if let (Some(directory), Some(name)) = (path.parent(), path.file_name()) {
             let private = self.private.entry(resolve(directory)).or_default();
@@ -119,14 +124,15 @@ impl Confinement {
         }
     }
 
-    /// Makes `directory`, an unpacked container image, the node's root. Of the machine's files, the node then sees
-    /// only its working directory. It can write anywhere: changes are kept in its scratch directory. Needs Linux 5.11.
+    /// Makes `directory`, an unpacked container image, the node's root. Of the machine's files, the
+    /// node then sees only its working directory. It can write anywhere: changes are kept in its
+    /// scratch directory. Needs Linux 5.11.
     pub fn root_file_system(&mut self, directory: &Path) {
         self.root = Some(resolve(directory));
         self.keep_visible(directory);
     }
 
-    /// Gives the node a host name of its own.
+    /// Sets the node's host name.
     pub fn host_name(&mut self, name: &str) {
         self.host_name = Some(name.to_owned());
     }
@@ -138,7 +144,8 @@ impl Confinement {
         for directory in &self.writable {
             mounts::bind(directory, directory)?;
         }
-        // `/run` is the sandbox's own, and `/proc` must take the user maps of nested namespaces.
+        // `/run` is private to the sandbox, and `/proc` must stay writable for the uid maps of
+        // nested namespaces.
         let is_exempt = |path: &Path| path.starts_with("/run") || path.starts_with("/proc");
         for mount_point in machine.iter().filter(|path| !is_exempt(path)) {
             mounts::make_read_only(mount_point)?;
@@ -146,7 +153,8 @@ impl Confinement {
         self.cover_run()?;
         let is_harmless = |name: &OsStr, _| DEVICES.iter().any(|device| name == *device);
         self.cover(Path::new("/dev"), &self.scratch, is_harmless)?;
-        // MariaDB treats files on the device of `/dev/shm` as persistent memory, so it must not be that of the data.
+        // MariaDB treats files on the device of `/dev/shm` as persistent memory, so it must not be
+        // that of the data.
         create_directory(Path::new("/dev/shm"))?;
         mounts::mount_tmpfs(Path::new("/dev/shm"))?;
         // The map is sorted, so a directory comes before those below it.
@@ -157,13 +165,14 @@ impl Confinement {
         }
         self.root.iter().try_for_each(|image| self.enter_image(image))?;
         self.host_name.iter().try_for_each(|name| mounts::set_host_name(name))?;
-        // The old working directory is the one that was covered.
+        // Change directory again, because the current one is now hidden under a mount.
         std::env::set_current_dir(&self.working_directory)
-            .map_err(about("enter", &self.working_directory))?;
-        Ok(DROPPED.into_iter().try_for_each(remove_capability_from_bounding_set)?)
+            .map_err(error_context("enter", &self.working_directory))?;
+        Ok(DROPPED_CAPABILITIES.into_iter().try_for_each(remove_capability_from_bounding_set)?)
     }
 
-    /// Replaces `/` by a writable overlay of `image`, with what a container gets from its host.
+    /// Replaces `/` with a writable overlay of `image`, plus the mounts that a container normally
+    /// gets from its host.
     fn enter_image(&self, image: &Path) -> io::Result<()> {
         let [root, changes, work] = ["root", "changes", "work"].map(|it| self.scratch.join(it));
         [&root, &changes, &work].into_iter().try_for_each(|it| create_directory(it))?;
@@ -183,9 +192,9 @@ impl Confinement {
         let hosts = Path::new("/etc/hosts");
         if hosts.is_file() {
             create_directory(&root.join("etc"))?;
-            // A link in the image would lead out of it.
+            // A symbolic link here could point outside the image.
             let _ = fs::remove_file(inside(hosts));
-            File::create_new(inside(hosts)).map_err(about("create", hosts))?;
+            File::create_new(inside(hosts)).map_err(error_context("create", hosts))?;
             mounts::bind(hosts, &inside(hosts))?;
         }
         mounts::replace(Path::new("/"), &root)
@@ -214,7 +223,7 @@ impl Confinement {
             return Ok(());
         };
         if !existing.is_dir() {
-            // No directory can be there, and the node will report that itself.
+            // The path is below a regular file. The node will report that error itself.
             return Ok(());
         }
         if fs::create_dir_all(directory).is_err() {
@@ -222,7 +231,7 @@ impl Confinement {
             create_directory(directory)?;
         }
         let leads_to_visible = |path: &Path| self.visible.iter().any(|it| it.starts_with(path));
-        // A directory that holds the program also holds its libraries.
+        // A directory that contains the binary may also contain its libraries.
         let shows_subdirectories = leads_to_visible(directory);
         let is_shown = |name: &OsStr, kind: FileType| {
             let has_prefix =
@@ -235,7 +244,8 @@ impl Confinement {
         self.cover(directory, &storage, is_shown)
     }
 
-    /// Covers `directory` by a subdirectory of `storage` in which the entries that pass `is_shown` are mounted.
+    /// Mounts a subdirectory of `storage` over `directory`, and bind-mounts into it the original
+    /// entries that pass `is_shown`.
     fn cover(
         &self,
         directory: &Path,
@@ -271,16 +281,16 @@ pub(crate) struct ConfinedHost {
 }
 
 impl ConfinedHost {
-    /// Moves the calling thread to the host and confines it, for good.
+    /// Moves the calling thread into the host's network namespace and confines it permanently.
     pub(crate) fn enter(&self) -> io::Result<()> {
-        let network = File::open(&self.network).map_err(about("open", &self.network))?;
+        let network = File::open(&self.network).map_err(error_context("open", &self.network))?;
         move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;
         self.confinement.confine_thread()
     }
 }
 
 fn create_directory(path: &Path) -> io::Result<()> {
-    fs::create_dir_all(path).map_err(about("create", path))
+    fs::create_dir_all(path).map_err(error_context("create", path))
 }
 
 /// Returns a short name that is the same at every start of a node, and differs between directories.
@@ -291,7 +301,7 @@ fn storage_name(directory: &Path) -> String {
     format!("{name:.32}-{:08x}", hasher.finish() as u32)
 }
 
-/// Makes `path` absolute and resolves its links, as far as it exists.
+/// Makes `path` absolute, and resolves symbolic links in the part of it that exists.
 fn resolve(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let mut resolved = PathBuf::new();

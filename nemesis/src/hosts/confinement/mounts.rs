@@ -15,7 +15,10 @@ use rustix::mount::{
 use rustix::thread::UnshareFlags;
 
 /// Returns a function that adds the action and the path to an error.
-pub(super) fn about<E: Into<io::Error>>(action: &str, path: &Path) -> impl FnOnce(E) -> io::Error {
+pub(super) fn error_context<E: Into<io::Error>>(
+    action: &str,
+    path: &Path,
+) -> impl FnOnce(E) -> io::Error {
     move |error| {
         let error: io::Error = error.into();
         let text = format!("cannot {action} {} to confine the node: {error}", path.display());
@@ -23,19 +26,19 @@ pub(super) fn about<E: Into<io::Error>>(action: &str, path: &Path) -> impl FnOnc
     }
 }
 
-/// Gives the thread its own mounts and working directory. It still sees the unmounting of another node's disk,
-/// which could not lose power otherwise.
+/// Gives the thread its own mount namespace and working directory. Unmounts still propagate into
+/// it: otherwise it would keep other nodes' disks mounted and prevent their power loss.
 pub(super) fn unshare() -> io::Result<()> {
     #[expect(deprecated, reason = "only unsharing the table of open files is unsound")]
     rustix::thread::unshare(UnshareFlags::NEWNS | UnshareFlags::FS)?;
     mount_change("/", MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC)
-        .map_err(about("unshare", Path::new("/")))
+        .map_err(error_context("unshare", Path::new("/")))
 }
 
 /// Returns the thread's mount points, except for those of the automounter, which hold no files.
 pub(super) fn mount_points() -> io::Result<Vec<PathBuf>> {
     let file = Path::new("/proc/thread-self/mounts");
-    Ok(parse_mounts(&fs::read(file).map_err(about("read", file))?))
+    Ok(parse_mounts(&fs::read(file).map_err(error_context("read", file))?))
 }
 
 fn parse_mounts(table: &[u8]) -> Vec<PathBuf> {
@@ -65,11 +68,12 @@ fn unescape(mut text: &[u8]) -> PathBuf {
     }
 }
 
-/// Makes one mount read-only. A mount that cannot be reached by its path is skipped: the node cannot reach it either.
+/// Makes one mount read-only. A mount that cannot be reached by its path is skipped: the node
+/// cannot reach it either.
 pub(super) fn make_read_only(mount_point: &Path) -> io::Result<()> {
     let remounted = statvfs(mount_point).and_then(|status| {
         let mut flags = MountFlags::BIND | MountFlags::RDONLY;
-        // A user namespace may not clear these.
+        // A user namespace is not allowed to clear these flags.
         flags.set(MountFlags::NOSUID, status.f_flag.contains(StatVfsMountFlags::NOSUID));
         flags.set(MountFlags::NODEV, status.f_flag.contains(StatVfsMountFlags::NODEV));
         flags.set(MountFlags::NOEXEC, status.f_flag.contains(StatVfsMountFlags::NOEXEC));
@@ -78,20 +82,21 @@ pub(super) fn make_read_only(mount_point: &Path) -> io::Result<()> {
     match remounted {
         // `INVAL`: another mount covers this one.
         Err(Errno::NOENT | Errno::NOTDIR | Errno::ACCESS | Errno::INVAL) => Ok(()),
-        // A network or FUSE file system that is out of order.
+        // A stale or disconnected network or FUSE file system.
         Err(Errno::STALE | Errno::NOTCONN) => Ok(()),
-        other => other.map_err(about("write-protect", mount_point)),
+        other => other.map_err(error_context("write-protect", mount_point)),
     }
 }
 
 /// Mounts the directory `source`, without the mounts below it, at `target`.
 pub(super) fn bind(source: &Path, target: &Path) -> io::Result<()> {
-    mount_bind(source, target).map_err(about("mount", source))
+    mount_bind(source, target).map_err(error_context("mount", source))
 }
 
-/// Mounts an empty file system in memory at `target`.
+/// Mounts an empty tmpfs at `target`.
 pub(super) fn mount_tmpfs(target: &Path) -> io::Result<()> {
-    mount("tmpfs", target, "tmpfs", MountFlags::empty(), None).map_err(about("mount", target))
+    mount("tmpfs", target, "tmpfs", MountFlags::empty(), None)
+        .map_err(error_context("mount", target))
 }
 
 /// Mounts `lower` at `target`, and keeps all changes to it in `upper`.
@@ -108,28 +113,28 @@ pub(super) fn mount_overlay(
     let options =
         CString::new(format!("userxattr,lowerdir={lower_text},upperdir={upper},workdir={work}"))?;
     mount("overlay", target, "overlay", MountFlags::empty(), &*options)
-        .map_err(about("mount an overlay (it needs Linux 5.11) of", lower))
+        .map_err(error_context("mount an overlay (it needs Linux 5.11) of", lower))
 }
 
-/// Gives the thread a host name of its own.
+/// Sets the host name in a new UTS namespace for the calling thread.
 pub(super) fn set_host_name(name: &str) -> io::Result<()> {
     #[expect(deprecated, reason = "only unsharing the table of open files is unsound")]
     rustix::thread::unshare(UnshareFlags::NEWUTS)?;
     Ok(rustix::system::sethostname(name.as_bytes())?)
 }
 
-/// Shows `cover`, with the mounts below it, in place of `directory`.
+/// Mounts `cover`, including its submounts, over `directory`.
 pub(super) fn replace(directory: &Path, cover: &Path) -> io::Result<()> {
     if directory.parent().is_some() {
-        return mount_bind_recursive(cover, directory).map_err(about("cover", directory));
+        return mount_bind_recursive(cover, directory).map_err(error_context("cover", directory));
     }
-    // Paths are resolved from the old root until `chroot`. The new root must also be the top mount at `/`, or the
-    // kernel refuses nested user namespaces.
+    // Paths are resolved from the old root until `chroot`. The new root must also be the top mount
+    // at `/`, or the kernel rejects nested user namespaces.
     let replaced = mount_bind_recursive(cover, cover)
         .and_then(|()| rustix::process::chdir(cover))
         .and_then(|()| mount_move(".", "/"))
         .and_then(|()| rustix::process::chroot("."));
-    replaced.map_err(about("cover", directory))
+    replaced.map_err(error_context("cover", directory))
 }
 
 /// Makes `source` appear at `target`, unless the node has written something there.
@@ -153,15 +158,15 @@ pub(super) fn mirror(source: &Path, kind: FileType, target: &Path) -> io::Result
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::StorageFull) => {
             return Ok(());
         }
-        Err(error) => return Err(about("create", target)(error)),
+        Err(error) => return Err(error_context("create", target)(error)),
     }
     match mount_bind_recursive(source, target) {
         Err(Errno::NOENT | Errno::NOTDIR | Errno::ACCESS) => Ok(()),
-        other => other.map_err(about("mount", source)),
+        other => other.map_err(error_context("mount", source)),
     }
 }
 
-/// Returns whether `path` is the empty mount point that an earlier start of the node has left.
+/// Returns `true` if `path` is an empty mount point left by an earlier start of the node.
 fn is_placeholder(path: &Path, kind: FileType) -> bool {
     match fs::symlink_metadata(path) {
         Ok(found) if found.is_dir() => {

@@ -1,14 +1,14 @@
-//! Clock faults of external programs. They take no commands, so their clocks are changed from
-//! outside.
+//! Injects clock faults into external processes. Unlike built-in nodes they accept no commands, so
+//! their clocks are patched from outside.
 
 use crate::injector::InjectError;
 use crate::node_fault::NodeFault;
 use crate::process::NodeProcess;
 
-/// Begins a clock fault of a program. Returns whether the program runs. Its disk cannot be changed
-/// from here.
+/// Injects a clock jump or drift. Returns whether the process is running. Any other fault is
+/// reported as unsupported.
 #[cfg(target_os = "linux")]
-pub(crate) async fn begin(
+pub(crate) async fn inject(
     process: &mut NodeProcess,
     node_fault: NodeFault,
 ) -> Result<bool, InjectError> {
@@ -21,7 +21,7 @@ pub(crate) async fn begin(
         return Ok(false);
     }
     let Some(pid) = process.pid() else { return Ok(false) };
-    itself(pid).await;
+    wait_for_exec(pid).await;
     let mut clock = ForeignClock::of(pid)?;
     clock.set_paused(process.is_paused());
     match node_fault {
@@ -32,10 +32,10 @@ pub(crate) async fn begin(
     Ok(true)
 }
 
-/// Waits until `ip` has become the program that it starts in the host: a program begins with a true
+/// Waits until `ip netns exec` has executed the node's binary, because `exec` would reset the
 /// clock.
 #[cfg(target_os = "linux")]
-async fn itself(pid: u32) {
+async fn wait_for_exec(pid: u32) {
     for _ in 0..1_000 {
         match std::fs::read_link(format!("/proc/{pid}/exe")) {
             Ok(program) if program.file_name().is_some_and(|name| name == "ip") => {}
@@ -46,7 +46,7 @@ async fn itself(pid: u32) {
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(crate) async fn begin(
+pub(crate) async fn inject(
     _process: &mut NodeProcess,
     node_fault: NodeFault,
 ) -> Result<bool, InjectError> {
@@ -63,8 +63,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_clock_fault_does_not_resume_a_paused_supervised_process() {
-        let folder = tempfile::tempdir().unwrap();
-        let (data, log) = (folder.path().join("data"), folder.path().join("log"));
+        let directory = tempfile::tempdir().unwrap();
+        let (data, log) = (directory.path().join("data"), directory.path().join("log"));
         let launch = Launch { program: "cat".into(), args: Vec::new(), data, log: log.clone() };
         let supervisor = Some(Supervisor::new(Node(1), &launch).unwrap());
         let environment = Environment { host: None, supervisor };
@@ -81,9 +81,9 @@ mod tests {
         process.tell("first").await.unwrap();
         assert!(echoes("first", 3_000).await);
         process.pause().await.unwrap();
-        assert!(begin(&mut process, NodeFault::Leap(Duration::from_secs(1))).await.unwrap());
+        assert!(inject(&mut process, NodeFault::Leap(Duration::from_secs(1))).await.unwrap());
         process.tell("second").await.unwrap();
-        assert!(!echoes("second", 20).await, "it was resumed");
+        assert!(!echoes("second", 20).await, "the clock fault resumed the process");
         process.resume().unwrap();
         assert!(echoes("second", 3_000).await);
     }
