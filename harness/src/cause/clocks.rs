@@ -1,4 +1,4 @@
-//! How far the clocks of nodes were off, as the faults made them.
+//! Computes each node's clock offset over time from the injected clock faults.
 
 use std::collections::BTreeSet;
 
@@ -6,68 +6,69 @@ use rashomon_nemesis::{Action, NodeFault};
 
 use crate::run::chronicle::{FaultSpan, Impact, Injected};
 
-/// An instant in nanoseconds since the run began, and by how many nanoseconds a clock was ahead then; less than
-/// none if it was behind.
+/// A time since the start of the run and the clock's offset at that time, both in nanoseconds. The
+/// offset is negative if the clock was behind.
 pub type Reading = (u64, i64);
 
-/// What a fault does to a clock.
-struct Change {
+/// The effect of one fault on a clock.
+struct ClockChange {
     from: u64,
     to: u64,
-    /// By how much it jumps ahead.
-    leap: u64,
-    /// At which percentage of the right rate it runs, if that changes.
+    /// Size of the forward jump, in nanoseconds.
+    jump_ns: u64,
+    /// The new rate as a percentage of normal speed, if the fault changes it.
     rate: Option<u16>,
 }
 
-impl Change {
+impl ClockChange {
     fn of(fault: &FaultSpan, node: &str, end: u64) -> Option<Self> {
         let Injected::Action(Action::Node(kind, nodes)) = fault.injected() else { return None };
-        let (leap, rate) = match kind {
+        let (jump_ns, rate) = match kind {
             NodeFault::Leap(by) => (u64::try_from(by.as_nanos()).unwrap_or(u64::MAX), None),
             NodeFault::Drift(rate) => (0, Some(rate.get())),
-            // On average it runs at the right rate.
+            // A strobing clock runs at normal speed on average.
             NodeFault::Strobe(_) => (0, Some(100)),
             _ => return None,
         };
-        let concerns = fault.took_effect && nodes.iter().any(|it| it.to_string() == node);
+        let affects_node = fault.took_effect && nodes.iter().any(|it| it.to_string() == node);
         let from = fault.from_ns;
         let to = if rate.is_some() { fault.to_ns.unwrap_or(end) } else { from };
-        concerns.then_some(Change { from, to: to.max(from), leap, rate })
+        affects_node.then_some(ClockChange { from, to: to.max(from), jump_ns, rate })
     }
 
-    /// How much the clock has gained by it at a time; `leapt` says whether it has jumped if that is the time.
-    fn gained(&self, at: u64, leapt: bool) -> i128 {
-        let has_leapt = self.from < at || self.from == at && leapt;
-        let ran = i128::from(at.min(self.to).saturating_sub(self.from));
+    /// Returns the offset that this change has caused by time `at`. If the jump happens exactly at
+    /// `at`, `after_jump` selects the value after it.
+    fn offset(&self, at: u64, after_jump: bool) -> i128 {
+        let has_jumped = self.from < at || self.from == at && after_jump;
+        let elapsed = i128::from(at.min(self.to).saturating_sub(self.from));
         let rate = i128::from(self.rate.unwrap_or(100));
-        i128::from(if has_leapt { self.leap } else { 0 }) + ran * (rate - 100) / 100
+        i128::from(if has_jumped { self.jump_ns } else { 0 }) + elapsed * (rate - 100) / 100
     }
 }
 
-/// How far a node's clock was off whenever that began or ceased to change, up to the `end` of the run; between
-/// two readings it changed evenly, and after the last not at all. Nothing if no fault concerned it, or one that
-/// does not tell by how much.
+/// Returns the clock offset of `node` at each time a clock fault starts or stops, up to the `end`
+/// of the run. The offset is linear between readings and constant after the last. The result is
+/// empty if no clock fault affected the node, or if one has an unknown offset.
 pub fn offsets(faults: &[FaultSpan], node: &str, end: u64) -> Vec<Reading> {
-    let is_vague = |fault: &FaultSpan| match fault.injected() {
+    let has_unknown_offset = |fault: &FaultSpan| match fault.injected() {
         Injected::Unscheduled { impact: Impact::Clock, nodes } => nodes.iter().any(|it| it == node),
         _ => false,
     };
-    if faults.iter().any(is_vague) {
+    if faults.iter().any(has_unknown_offset) {
         return Vec::new();
     }
-    let mut changes: Vec<Change> =
-        faults.iter().filter_map(|fault| Change::of(fault, node, end)).collect();
-    // A new rate takes the place of the one before.
+    let mut changes: Vec<ClockChange> =
+        faults.iter().filter_map(|fault| ClockChange::of(fault, node, end)).collect();
+    // A new rate replaces the previous one.
     let mut next = u64::MAX;
     for change in changes.iter_mut().rev().filter(|change| change.rate.is_some()) {
         change.to = change.to.min(next);
         next = change.from;
     }
     let instants: BTreeSet<u64> = changes.iter().flat_map(|it| [it.from, it.to]).collect();
-    let reading = |(at, leapt): (u64, bool)| {
-        let gained: i128 = changes.iter().map(|change| change.gained(at, leapt)).sum();
-        (at, i64::try_from(gained).unwrap_or(i64::MAX))
+    let reading = |(at, after_jump): (u64, bool)| {
+        let offset: i128 = changes.iter().map(|change| change.offset(at, after_jump)).sum();
+        (at, i64::try_from(offset).unwrap_or(i64::MAX))
     };
     let mut readings: Vec<Reading> =
         instants.into_iter().flat_map(|at| [(at, false), (at, true)]).map(reading).collect();
@@ -96,35 +97,39 @@ mod tests {
         }
     }
 
-    fn told(faults: &[FaultSpan], node: &str) -> Vec<(u64, f64)> {
+    fn offsets_in_seconds(faults: &[FaultSpan], node: &str) -> Vec<(u64, f64)> {
         let readings = offsets(faults, node, 60 * SECOND).into_iter();
         readings.map(|(at, off)| (at / SECOND, off as f64 / SECOND as f64)).collect()
     }
 
     #[test]
-    fn clocks_stay_where_faults_have_left_them() {
+    fn offset_persists_after_the_fault_ends() {
         let faults = [
             fault("leap n1, n2 by 3s", 5, Some(9)),
             fault("kill n2", 6, Some(7)),
             fault("drift n2 at 25%", 10, Some(14)),
         ];
-        assert_eq!(told(&faults, "n1"), [(5, 0.0), (5, 3.0)]);
-        assert_eq!(told(&faults, "n2")[2..], [(10, 3.0), (14, 0.0)]);
-        assert_eq!(told(&faults, "n3"), []);
+        assert_eq!(offsets_in_seconds(&faults, "n1"), [(5, 0.0), (5, 3.0)]);
+        assert_eq!(offsets_in_seconds(&faults, "n2")[2..], [(10, 3.0), (14, 0.0)]);
+        assert_eq!(offsets_in_seconds(&faults, "n3"), []);
     }
 
     #[test]
-    fn a_clock_that_runs_wrong_can_jump_and_change_its_rate() {
+    fn drifting_clock_can_jump_and_change_rate() {
         let faults = [
             fault("drift n1 at 200%", 10, None),
             fault("leap n1 by 1s", 12, Some(12)),
             fault("drift n1 at 50%", 20, None),
         ];
         let expected = [(10, 0.0), (12, 2.0), (12, 3.0), (20, 11.0), (60, -9.0)];
-        assert_eq!(told(&faults, "n1"), expected);
+        assert_eq!(offsets_in_seconds(&faults, "n1"), expected);
         let strobe = [fault("strobe n1 every 200ms", 1, Some(5))];
-        assert_eq!(told(&strobe, "n1"), [(1, 0.0), (5, 0.0)]);
+        assert_eq!(offsets_in_seconds(&strobe, "n1"), [(1, 0.0), (5, 0.0)]);
         let jump = FaultSpan { kind: "clock-jump".into(), ..fault("clock-jump n1", 3, None) };
-        assert_eq!(told(&[strobe[0].clone(), jump], "n1"), [], "nobody knows how far it jumped");
+        assert_eq!(
+            offsets_in_seconds(&[strobe[0].clone(), jump], "n1"),
+            [],
+            "the size of the jump is unknown"
+        );
     }
 }

@@ -1,22 +1,23 @@
-//! Why a guarantee was broken: what was so when it happened, and what to look for in the code.
+//! Diagnoses a violation: the state of the cluster at the time, and likely bugs to look for.
 //!
-//! The verdict says *what* was wrong, from what clients saw. The same history also tells of the nodes: which
-//! one answered, who led, who was cut off, paused or restarted. This puts the two together. It says only what
-//! is recorded, so "was cut off when it answered", and never "because". It is data; reports render it.
+//! The verdict describes *what* went wrong as seen by clients. The history also records which node
+//! served each operation, which node was leader, and which nodes were partitioned, paused or
+//! restarted. This module combines the two. It states only recorded facts ("was cut off when it
+//! responded") and never claims causation. The result is data, which reports render.
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | `scene` | which two operations a violation is about, and what kind it is |
-//! | `nodes` | what was so with each node at a time |
-//! | `clocks` | how far their clocks were off |
-//! | `suspects` | what to look for in the code |
+//! | `conflict` | finds the two conflicting operations and classifies the violation |
+//! | `nodes` | reconstructs each node's state at a given time |
+//! | `clocks` | computes clock offsets |
+//! | `suspects` | selects the likely bugs |
 //!
-//! The idea is that of a post-mortem: Jepsen's analyses name the node that answered and the partition that
-//! stood, and Lu et al. (MUCHI, ASPLOS 2008) sort bugs by mechanism.
+//! The approach is that of a post-mortem: Jepsen's analyses name the responding node and the active
+//! partition, and Lu et al. (MUCHI, ASPLOS 2008) classify bugs by mechanism.
 
 pub mod clocks;
+mod conflict;
 pub mod nodes;
-mod scene;
 pub mod suspects;
 mod words;
 
@@ -35,104 +36,109 @@ use crate::operation::{TRANSACTION, is_read};
 use crate::results::{Coverage, Finding, OperationLine};
 use crate::run::FINAL_READERS;
 use crate::run::chronicle::FaultSpan;
-use nodes::{Concern, Nodes, Stretch, Trouble};
-use scene::{Fate, Scene, Symptom};
+use conflict::{Conflict, LaterReads, Symptom};
+use nodes::{ActiveFault, Component, Interval, Nodes};
 use suspects::Circumstances;
-use words::{listed, moment};
+use words::{format_time, join_with_and};
 
-/// Why a guarantee was broken.
+/// The diagnosis of a violation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Cause {
-    /// What was so when it happened, the most telling first.
+    /// Facts about the cluster at the time of the violation, most relevant first.
     pub because: Vec<Statement>,
-    /// What to look for in the code, the likeliest first.
+    /// Bugs to look for in the store's code, most likely first.
     pub look_for: Vec<Suspect>,
 }
 
-/// Something that is recorded.
+/// A fact taken from the history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Statement {
-    /// A sentence.
+    /// The fact as a sentence.
     pub text: String,
-    /// The nodes that it speaks of.
+    /// The nodes that the sentence mentions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
 }
 
-/// A mechanism that may be broken.
+/// A kind of bug that could explain a violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspect {
-    /// Its short name.
+    /// Short identifier, such as `follower-read`.
     pub name: Cow<'static, str>,
-    /// What it is, to follow `look for`.
+    /// Description of the bug, phrased to follow `look for`.
     pub what: Cow<'static, str>,
-    /// Where such a bug was found; empty if nowhere that is known well.
+    /// Real systems that had such a bug; empty if there is no well-known example.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub seen_in: Cow<'static, str>,
 }
 
-/// What a cause is found from.
+/// The input to [`Cause::of`].
 #[derive(Clone, Copy, Debug)]
 pub struct Case<'a> {
-    /// The operations.
+    /// The history that contains the violation.
     pub history: &'a History,
-    /// Faults and leaders.
+    /// The run's faults and leader changes.
     pub coverage: &'a Coverage,
-    /// Why no order explains the history, if none does.
+    /// The linearizability violation, if there is one.
     pub finding: Option<&'a Finding>,
-    /// Which guarantees held.
+    /// The result of checking each guarantee.
     pub guarantees: &'a [Row],
-    /// The system with its settings, if known.
+    /// The system's name and settings; empty if unknown.
     pub system: &'a str,
 }
 
 impl Cause {
-    /// Why the first broken guarantee is broken; `None` if none is.
+    /// Diagnoses the first violated guarantee. Returns `None` if there is no violation or nothing
+    /// to report about it.
     pub fn of(case: &Case<'_>) -> Option<Self> {
         let row = guarantees::broken(case.guarantees);
-        let scene = match (case.finding, row) {
-            // Where nothing else was asked for there are no rows.
-            (Some(finding), None) if case.guarantees.is_empty() => Scene::of_finding(finding),
+        let conflict = match (case.finding, row) {
+            // There are no rows if only linearizability was checked.
+            (Some(finding), None) if case.guarantees.is_empty() => Conflict::of_finding(finding),
             (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
-                Scene::of_finding(finding)
+                Conflict::of_finding(finding)
             }
-            (_, row) => Scene::of_row(case.history, row?)?,
+            (_, row) => Conflict::of_row(case.history, row?)?,
         };
-        // The weaker guarantees let nodes differ for a while.
+        // Weaker guarantees allow replicas to diverge temporarily.
         let is_weak = |row: &Row| row.guarantee.parse::<Guarantee>().is_ok();
-        let agrees = row.is_none_or(|row| row.transactions.is_some() || !is_weak(row));
-        let cause = Teller::new(case, scene, agrees).tell();
+        let needs_agreement = row.is_none_or(|row| row.transactions.is_some() || !is_weak(row));
+        let cause = CauseBuilder::new(case, conflict, needs_agreement).build();
         (!cause.because.is_empty() || !cause.look_for.is_empty()).then_some(cause)
     }
 
-    /// Adds what was seen inside the nodes, where somebody looked, and which of the suspects that speaks for.
+    /// Adds an internal invariant violation, described by `what`, and the `suspects` it points to.
     pub fn add_inside(&mut self, what: &str, suspects: &[&str]) {
-        let what = shortened(what, 120);
-        self.because
-            .push(Statement::new(format!("Inside the nodes this broke first: {what}."), []));
-        // What clients saw narrows down what the nodes' state leaves open.
+        let what = truncate_text(what, 120);
+        self.because.push(Statement::new(
+            format!("The first internal invariant violation was: {what}."),
+            [],
+        ));
+        // The invariant's top suspect comes first, then those from the client history, then the
+        // rest.
         let mut inside = suspects::named(suspects).into_iter();
         let first = inside.next();
         let seen = std::mem::take(&mut self.look_for);
         for suspect in first.into_iter().chain(seen).chain(inside) {
-            if self.look_for.len() < MOST_SUSPECTS && !self.look_for.contains(&suspect) {
+            if self.look_for.len() < MAX_SUSPECTS && !self.look_for.contains(&suspect) {
                 self.look_for.push(suspect);
             }
         }
     }
 
-    /// Where clients saw nothing wrong, and only somebody who looked into the nodes did: what that speaks for.
+    /// Creates a diagnosis for an invariant violation that clients did not observe. Returns `None`
+    /// if `suspects` has no known name.
     pub fn suspecting(suspects: &[&str]) -> Option<Self> {
         let look_for = suspects::named(suspects);
         (!look_for.is_empty()).then(|| Cause { because: Vec::new(), look_for })
     }
 
-    /// All that is recorded, in one paragraph.
+    /// Returns all statements joined into one paragraph.
     pub fn told(&self) -> String {
         self.because.iter().map(|it| &*it.text).collect::<Vec<_>>().join(" ")
     }
 
-    /// What to look for, in one sentence without a full stop.
+    /// Returns the suspects joined into one sentence, without a full stop.
     pub fn hints(&self) -> String {
         self.look_for.iter().map(ToString::to_string).collect::<Vec<_>>().join("; or ")
     }
@@ -159,267 +165,285 @@ fn reads_by_lease(system: &str) -> bool {
     settings.split(',').any(|setting| setting == "reads=lease")
 }
 
-/// The stores whose algorithms are known, so that a suspect may be named without evidence of its own.
+/// Stores whose algorithms are known, so a suspect can be named without direct evidence.
 const BUILT_IN: [&str; 4] = ["raft", "paxos", "eventual", "single"];
 
-/// So many suspects are named.
-const MOST_SUSPECTS: usize = 2;
+/// Maximum number of suspects reported.
+const MAX_SUSPECTS: usize = 2;
 
-/// So many troubles of a node are told.
-const MOST_TROUBLES: usize = 2;
+/// Maximum number of faults reported per node.
+const MAX_FAULTS_PER_NODE: usize = 2;
 
-/// Finds the statements, and collects what matters for the suspects.
-struct Teller<'a> {
+/// Builds a [`Cause`]: collects the statements, and the circumstances used to select suspects.
+struct CauseBuilder<'a> {
     history: &'a History,
     nodes: Nodes<'a>,
-    scene: Scene,
-    so: Circumstances,
+    conflict: Conflict,
+    facts: Circumstances,
     because: Vec<Statement>,
-    /// The faults that were told of.
-    told: Vec<u64>,
+    /// IDs of the faults already mentioned.
+    mentioned_faults: Vec<u64>,
 }
 
-impl<'a> Teller<'a> {
-    fn new(case: &Case<'a>, scene: Scene, agrees: bool) -> Self {
-        let observer = case.history.operation(scene.observer);
-        let since = scene.other.and_then(|id| case.history.operation(id).call_time()).unwrap_or(0);
+impl<'a> CauseBuilder<'a> {
+    fn new(case: &Case<'a>, conflict: Conflict, needs_agreement: bool) -> Self {
+        let observer = case.history.operation(conflict.observer);
+        let since =
+            conflict.other.and_then(|id| case.history.operation(id).call_time()).unwrap_or(0);
         let between = since..=observer.return_time().unwrap_or(u64::MAX);
         let is_power_loss = |fault: &FaultSpan| {
             fault.took_effect
                 && matches!(fault.done.parse(), Ok(Action::Shutdown(Shutdown::Unplug, _)))
         };
-        let so = Circumstances {
+        let facts = Circumstances {
             is_built_in: BUILT_IN.contains(&case.system.split(':').next().unwrap_or_default()),
             lost_power: case
                 .coverage
                 .faults
                 .iter()
                 .any(|it| is_power_loss(it) && between.contains(&it.from_ns)),
-            is_ours: !case.system.is_empty(),
+            is_named: !case.system.is_empty(),
             has_leader: !case.coverage.leaders.is_empty(),
-            agrees,
+            needs_agreement,
             leases: reads_by_lease(case.system),
             transactions: observer.f() == TRANSACTION,
             ..Circumstances::default()
         };
         let nodes = Nodes::new(case.coverage);
-        let (because, told) = (Vec::new(), Vec::new());
-        Teller { history: case.history, nodes, scene, so, because, told }
+        let (because, mentioned_faults) = (Vec::new(), Vec::new());
+        CauseBuilder { history: case.history, nodes, conflict, facts, because, mentioned_faults }
     }
 
-    fn tell(mut self) -> Cause {
-        let observer = self.history.operation(self.scene.observer);
-        let other = self.scene.other.map(|id| self.history.operation(id));
+    fn build(mut self) -> Cause {
+        let observer = self.history.operation(self.conflict.observer);
+        let other = self.conflict.other.map(|id| self.history.operation(id));
         self.classify(&observer, other.as_ref());
-        self.observer(&observer, other.as_ref());
+        self.describe_observer(&observer, other.as_ref());
         if let Some(other) = &other {
-            self.other(other);
-            self.between(other, &observer);
-        } else if !self.so.is_built_in && self.so.is_ours {
-            self.last_restart(&observer);
+            self.describe_other(other);
+            self.describe_events_between(other, &observer);
+        } else if !self.facts.is_built_in && self.facts.is_named {
+            self.describe_last_restart(&observer);
         }
-        self.clocks(&observer);
-        self.fate();
-        if self.because.is_empty() && self.nodes.are_known() {
-            let text = "No fault stood at that time.".to_owned();
+        self.describe_clocks(&observer);
+        self.check_later_reads();
+        if self.because.is_empty() && self.nodes.has_events() {
+            let text = "No fault was active at that time.".to_owned();
             self.because.push(Statement::new(text, []));
         }
-        // Where nothing is known of the system, only what transactions saw points at a mechanism.
-        let look_for = match self.nodes.are_known() || self.so.transactions || self.so.is_ours {
-            true => suspects::of(self.scene.symptom, &self.so),
-            false => Vec::new(),
-        };
+        // For an unknown system, only transaction anomalies point to a specific mechanism.
+        let look_for =
+            match self.nodes.has_events() || self.facts.transactions || self.facts.is_named {
+                true => suspects::of(self.conflict.symptom, &self.facts),
+                false => Vec::new(),
+            };
         Cause { because: self.because, look_for }
     }
 
-    /// What the two operations alone tell of the kind of violation.
+    /// Refines the symptom and circumstances using only the two operations.
     fn classify(&mut self, observer: &Operation<'_>, other: Option<&Operation<'_>>) {
         let Some(other) = other else { return };
         let deletes = other.f() == "delete" || other.f() == "write" && other.input().is_nil();
-        if deletes && matches!(self.scene.symptom, Symptom::Stale | Symptom::Lost) {
-            self.scene.symptom = Symptom::Buried;
+        if deletes && matches!(self.conflict.symptom, Symptom::Stale | Symptom::Lost) {
+            self.conflict.symptom = Symptom::Resurrected;
         }
-        self.so.at_one_node =
+        self.facts.same_node =
             other.answered_by().is_some() && other.answered_by() == observer.answered_by();
-        self.so.undecided = observer.ret() < other.ret();
+        self.facts.other_pending = observer.ret() < other.ret();
     }
 
-    /// The node that answered: whether it led, and what was wrong with it.
-    fn observer(&mut self, observer: &Operation<'_>, other: Option<&Operation<'_>>) {
-        let (Some(node), Some(during)) = (observer.answered_by(), stretch(observer)) else {
+    /// Describes the node that served `observer`: its leadership status and its active faults.
+    fn describe_observer(&mut self, observer: &Operation<'_>, other: Option<&Operation<'_>>) {
+        let (Some(node), Some(during)) = (observer.answered_by(), interval(observer)) else {
             return;
         };
         let mut clauses = Vec::new();
         let leader = self.nodes.leader(during.from);
         let before = other.copied().and_then(Operation::return_time).unwrap_or(0);
-        match (leader, self.nodes.led(node, during.from)) {
+        match (leader, self.nodes.last_election_of(node, during.from)) {
             (Some(leader), _) if leader.node == node => {
-                self.so.new_leader = leader.time_ns > before;
-                clauses.push(format!("led term {} since {}", leader.term, moment(leader.time_ns)));
+                self.facts.new_leader = leader.time_ns > before;
+                clauses.push(format!(
+                    "had been leader of term {} since {}",
+                    leader.term,
+                    format_time(leader.time_ns)
+                ));
             }
             (Some(_), Some(own)) => {
-                self.so.deposed = true;
-                clauses.push(format!("had led term {}", own.term));
+                self.facts.deposed = true;
+                clauses.push(format!("was the former leader (term {})", own.term));
             }
             (Some(_), None) => {
-                self.so.follows = true;
-                clauses.push("was not seen to lead".to_owned());
+                self.facts.is_follower = true;
+                clauses.push("was not a known leader".to_owned());
             }
             (None, _) => {}
         }
-        clauses.extend(self.troubles(node, during));
-        let answered = if observer.outcome() == Outcome::Ok { "answered" } else { "was asked" };
+        clauses.extend(self.describe_faults(node, during));
+        let verb = if observer.outcome() == Outcome::Ok { "served" } else { "was sent" };
         let text = match clauses.is_empty() {
-            true => format!("{node} {answered}, and no fault concerned it then."),
-            false => format!("{node} {answered}: it {}.", listed(&clauses)),
+            true => format!("{node} {verb} the request, and no fault affected it then."),
+            false => format!("{node} {verb} the request: it {}.", join_with_and(&clauses)),
         };
-        if !clauses.is_empty() || self.nodes.are_known() {
+        if !clauses.is_empty() || self.nodes.has_events() {
             self.because.push(Statement::new(text, [node]));
         }
         if let Some(leader) = leader.filter(|leader| leader.node != node) {
-            let since = moment(leader.time_ns);
-            let text = format!("{} led term {} since {since}.", leader.node, leader.term);
+            let since = format_time(leader.time_ns);
+            let text =
+                format!("{} had been leader of term {} since {since}.", leader.node, leader.term);
             self.because.push(Statement::new(text, [&*leader.node]));
         }
     }
 
-    /// What was wrong with a node, the links first, and each fault once.
-    fn troubles(&mut self, node: &str, during: Stretch) -> Vec<String> {
-        let mut troubles = self.nodes.troubles(node, during);
-        self.so.clocks |= troubles.iter().any(|trouble| trouble.concern() == Concern::Clock);
-        troubles.retain(|trouble| !self.told.contains(&trouble.fault));
-        troubles.sort_by_key(Trouble::concern);
-        troubles.truncate(MOST_TROUBLES);
-        self.told.extend(troubles.iter().map(|trouble| trouble.fault));
-        troubles.into_iter().map(|trouble| trouble.words).collect()
+    /// Describes the faults that affected `node`, network faults first, skipping any already
+    /// mentioned.
+    fn describe_faults(&mut self, node: &str, during: Interval) -> Vec<String> {
+        let mut active_faults = self.nodes.active_faults(node, during);
+        self.facts.clocks |=
+            active_faults.iter().any(|active_fault| active_fault.component() == Component::Clock);
+        active_faults.retain(|active_fault| !self.mentioned_faults.contains(&active_fault.fault));
+        active_faults.sort_by_key(ActiveFault::component);
+        active_faults.truncate(MAX_FAULTS_PER_NODE);
+        self.mentioned_faults.extend(active_faults.iter().map(|active_fault| active_fault.fault));
+        active_faults.into_iter().map(|active_fault| active_fault.words).collect()
     }
 
-    /// Where what was missed, or is there too much, was answered.
-    fn other(&mut self, other: &Operation<'_>) {
-        let (Some(node), Some(during)) = (other.answered_by(), stretch(other)) else { return };
-        let label = shortened(&OperationLine::of(self.history, other.id()).label, 40);
+    /// Describes the operation that the observer contradicts, and the node that served it.
+    fn describe_other(&mut self, other: &Operation<'_>) {
+        let (Some(node), Some(during)) = (other.answered_by(), interval(other)) else { return };
+        let label = truncate_text(&OperationLine::of(self.history, other.id()).label, 40);
         let reads = is_read(other.f(), || other.input());
-        let at = moment(during.to);
+        let at = format_time(during.to);
         let mut text = match other.outcome() {
-            Outcome::Ok if reads => format!("{node} had answered `{label}` at {at}"),
-            Outcome::Ok => format!("{node} had confirmed `{label}` at {at}"),
-            Outcome::Fail => format!("{node} had refused `{label}` at {at}"),
-            Outcome::Info => format!("{node} had left open whether `{label}` took place"),
+            Outcome::Ok if reads => format!("{node} had returned `{label}` at {at}"),
+            Outcome::Ok => format!("{node} had acknowledged `{label}` at {at}"),
+            Outcome::Fail => format!("{node} had rejected `{label}` at {at}"),
+            Outcome::Info => format!("{node} had been sent `{label}`, which is indeterminate"),
         };
-        let troubles = self.troubles(node, during);
-        if !troubles.is_empty() {
-            text += &format!("; it {}", listed(&troubles));
+        let active_faults = self.describe_faults(node, during);
+        if !active_faults.is_empty() {
+            text += &format!("; it {}", join_with_and(&active_faults));
         }
         self.because.push(Statement::new(text + ".", [node]));
     }
 
-    /// Names the last restart before `observer`, if no second operation says since when faults matter.
-    fn last_restart(&mut self, observer: &Operation<'_>) {
-        let Some(during) = stretch(observer) else { return };
-        let restarted = self.nodes.restarted(Stretch { from: 0, to: during.to });
-        let Some((names, how, back)) = restarted.last() else { return };
+    /// Describes the last restart before `observer`. Used when there is no second operation to
+    /// bound the relevant interval.
+    fn describe_last_restart(&mut self, observer: &Operation<'_>) {
+        let Some(during) = interval(observer) else { return };
+        let restarted = self.nodes.restarted(Interval { from: 0, to: during.to });
+        let Some((names, how, restart_ns)) = restarted.last() else { return };
         let nodes: Vec<String> = names.iter().cloned().collect();
-        let (who, at, how) = (listed(&nodes), moment(*back), how.name());
+        let (who, at, how) = (join_with_and(&nodes), format_time(*restart_ns), how.name());
         self.because.push(Statement {
-            text: format!("Before that {who} came back at {at} ({how})."),
+            text: format!("Before that, {who} restarted at {at} ({how})."),
             nodes,
         });
     }
 
-    /// Who was restarted, elected or removed between the two.
-    fn between(&mut self, other: &Operation<'_>, observer: &Operation<'_>) {
-        let (Some(first), Some(last)) = (stretch(other), stretch(observer)) else { return };
-        let within = Stretch { from: first.from.min(last.from), to: first.to.max(last.from) };
-        self.so.members = self.nodes.members_changed(Stretch { from: 0, ..within });
+    /// Describes restarts and elections between the two operations, and notes membership changes.
+    fn describe_events_between(&mut self, other: &Operation<'_>, observer: &Operation<'_>) {
+        let (Some(first), Some(last)) = (interval(other), interval(observer)) else { return };
+        let within = Interval { from: first.from.min(last.from), to: first.to.max(last.from) };
+        self.facts.members = self.nodes.members_changed(Interval { from: 0, ..within });
         let restarted = self.nodes.restarted(within);
         let elected: Vec<_> = self.nodes.elected(within).collect();
-        (self.so.restarted, self.so.elected) = (!restarted.is_empty(), !elected.is_empty());
-        if matches!(self.scene.symptom, Symptom::Stale | Symptom::Forgotten) && self.so.deposed {
+        (self.facts.restarted, self.facts.elected) = (!restarted.is_empty(), !elected.is_empty());
+        if matches!(self.conflict.symptom, Symptom::Stale | Symptom::SessionAnomaly)
+            && self.facts.deposed
+        {
             return;
         }
         let mut events = Vec::new();
         let mut nodes: Vec<String> = Vec::new();
-        if let Some((names, how, back)) = restarted.last() {
+        if let Some((names, how, restart_ns)) = restarted.last() {
             let names: Vec<&String> = names.iter().collect();
             events.push(format!(
-                "{} came back at {} ({})",
-                listed(&names),
-                moment(*back),
+                "{} restarted at {} ({})",
+                join_with_and(&names),
+                format_time(*restart_ns),
                 how.name()
             ));
             nodes.extend(names.into_iter().cloned());
         }
         let leader = self.nodes.leader(within.to);
         if let Some(leader) = elected.last().filter(|it| Some(**it) != leader) {
-            events.push(format!("{} led term {}", leader.node, leader.term));
+            events.push(format!("{} became leader of term {}", leader.node, leader.term));
             nodes.push(leader.node.clone());
         }
         if !events.is_empty() {
-            let text = format!("Between the two {}.", listed(&events));
+            let text = format!("Between the two operations, {}.", join_with_and(&events));
             self.because.push(Statement { text, nodes });
         }
     }
 
-    /// Where writes are ordered by clocks, one that is wrong on any node matters.
-    fn clocks(&mut self, observer: &Operation<'_>) {
-        let Some(during) = stretch(observer).filter(|_| !self.so.agrees && !self.so.clocks) else {
+    /// Describes the latest clock fault. If writes are ordered by timestamp, a wrong clock on any
+    /// node matters.
+    fn describe_clocks(&mut self, observer: &Operation<'_>) {
+        let Some(during) =
+            interval(observer).filter(|_| !self.facts.needs_agreement && !self.facts.clocks)
+        else {
             return;
         };
-        if let Some((node, trouble)) = self.nodes.wrong_clock(during.to) {
-            self.so.clocks = true;
-            self.because.push(Statement::new(format!("{node} {}.", trouble.words), [&*node]));
+        if let Some((node, active_fault)) = self.nodes.wrong_clock(during.to) {
+            self.facts.clocks = true;
+            self.because.push(Statement::new(format!("{node} {}.", active_fault.words), [&*node]));
         }
     }
 
-    /// Whether what was missed is gone, or was only not seen.
-    fn fate(&mut self) {
-        let symptom = self.scene.symptom;
+    /// Uses later reads to decide whether the missed value was lost or only temporarily invisible.
+    fn check_later_reads(&mut self) {
+        let symptom = self.conflict.symptom;
         if !matches!(symptom, Symptom::Stale | Symptom::Lost | Symptom::Other) {
             return;
         }
-        // In the end every node has had time to learn everything.
-        let is_final = self.history.operation(self.scene.observer).process() >= FINAL_READERS;
-        let is_another_past = is_final || self.scene.is_another_past(self.history);
-        match self.scene.fate(self.history) {
-            Fate::SeenAgain(later) if is_another_past => {
-                self.scene.symptom = Symptom::Reordered;
+        // By the final reads, every node has had time to catch up.
+        let is_final = self.history.operation(self.conflict.observer).process() >= FINAL_READERS;
+        let has_diverged = is_final || self.conflict.has_diverged(self.history);
+        match self.conflict.later_reads(self.history) {
+            LaterReads::SeenAgain(later) if has_diverged => {
+                self.conflict.symptom = Symptom::Reordered;
                 let node = self.history.operation(later).answered_by().unwrap_or("another node");
-                let text = format!("Nodes differ for good: {node} still has it.");
+                let text = format!("The replicas have diverged: {node} still has the value.");
                 self.because.push(Statement::new(text, [node]));
             }
-            Fate::SeenAgain(later) => {
-                (self.scene.symptom, self.so.seen_again) = (Symptom::Stale, true);
-                // That a deposed leader did not know it needs no proof.
+            LaterReads::SeenAgain(later) => {
+                (self.conflict.symptom, self.facts.seen_again) = (Symptom::Stale, true);
+                // A deposed leader already explains the stale read.
                 let later = self.history.operation(later);
-                if self.so.deposed {
+                if self.facts.deposed {
                     return;
                 }
                 if let (Some(node), Some(time)) = (later.answered_by(), later.return_time()) {
-                    let text = format!("It was not lost: {node} showed it at {}.", moment(time));
+                    let text = format!(
+                        "The value was not lost: {node} returned it at {}.",
+                        format_time(time)
+                    );
                     self.because.push(Statement::new(text, [node]));
                 }
             }
-            Fate::Gone(reads) => {
-                self.scene.symptom = Symptom::Lost;
+            LaterReads::Gone(reads) => {
+                self.conflict.symptom = Symptom::Lost;
                 let reads = crate::figures::many(reads, "later read");
-                let text = format!("It is lost: {reads} did not show it either.");
+                let text = format!("The value is lost: {reads} did not return it either.");
                 self.because.push(Statement::new(text, []));
             }
-            Fate::Unknown => {}
+            LaterReads::Unknown => {}
         }
     }
 }
 
-/// When an operation was under way.
-fn stretch(operation: &Operation<'_>) -> Option<Stretch> {
+/// Returns the interval from the operation's invocation to its completion.
+fn interval(operation: &Operation<'_>) -> Option<Interval> {
     let from = operation.call_time()?;
-    Some(Stretch { from, to: operation.return_time().unwrap_or(from) })
+    Some(Interval { from, to: operation.return_time().unwrap_or(from) })
 }
 
-/// A long text with its end left out.
-fn shortened(text: &str, longest: usize) -> String {
-    match text.chars().count() > longest {
-        true => text.chars().take(longest - 1).chain(['…']).collect(),
+/// Truncates `text` to `max_chars` characters, ending with an ellipsis if it was cut.
+fn truncate_text(text: &str, max_chars: usize) -> String {
+    match text.chars().count() > max_chars {
+        true => text.chars().take(max_chars - 1).chain(['…']).collect(),
         false => text.to_owned(),
     }
 }

@@ -1,44 +1,44 @@
-//! What was so with each node at a time, as the history tells it: who led, who was down or paused, who
-//! could not talk to whom, whose clock and disk were wrong.
+//! Reconstructs each node's state from the history: leadership, crashes, pauses, partitions, and
+//! clock and disk faults.
 
 use std::collections::BTreeSet;
 
 use rashomon_nemesis::{Action, LinkFault, Node, NodeFault, Shutdown};
 use serde::Serialize;
 
-use super::words::{listed, moment};
+use super::words::{format_time, join_with_and};
 use crate::results::Coverage;
 use crate::run::chronicle::{FaultSpan, Impact, Injected, LeaderChange};
 
-/// A stretch of time, in nanoseconds since the run began.
+/// A time interval, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Stretch {
+pub(super) struct Interval {
     pub(super) from: u64,
     pub(super) to: u64,
 }
 
-/// What a fault makes of a node, as far as it shows from outside.
+/// The externally visible state of a node under a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Condition {
-    /// Its process is gone.
+    /// The process is not running.
     Down,
-    /// Its process stands still.
+    /// The process is suspended.
     Paused,
-    /// It can talk to no majority.
+    /// The node cannot reach a majority.
     Cut,
-    /// Its clock, its disk, its processor or some of its links are wrong.
+    /// The node's clock, disk, CPU or some of its links are faulty.
     Impaired,
 }
 
-/// What a fault meant for each of these nodes, if anything, in words that follow its name: `was paused`. Those
-/// that still reach a majority are not concerned by a cut.
+/// Returns the `nodes` that `fault` affects, each with its condition and a phrase to follow its
+/// name, such as `was paused`. A partition does not count for nodes that still reach a majority.
 pub fn concerned<'n>(
     fault: &FaultSpan,
     nodes: &'n [String],
 ) -> Vec<(&'n String, Condition, String)> {
     let injected = fault.injected();
-    let of_node = |name: &'n String| {
+    let node_effect = |name: &'n String| {
         let Effect { kind, words, .. } = effect(fault, &injected, name)?;
         let condition = match (&injected, kind) {
             (Injected::Action(Action::Link(LinkFault::Cut | LinkFault::Hold, grudge)), _) => {
@@ -49,7 +49,7 @@ pub fn concerned<'n>(
                     })
                 };
                 let lost = nodes.iter().filter(|peer| *peer != name).filter(is_lost).count();
-                // With itself it reaches `nodes - lost`.
+                // The node reaches `nodes - lost` nodes, including itself.
                 match 2 * (nodes.len() - lost) > nodes.len() {
                     true => return None,
                     false => Condition::Cut,
@@ -62,19 +62,19 @@ pub fn concerned<'n>(
         };
         Some((name, condition, words))
     };
-    nodes.iter().filter_map(of_node).collect()
+    nodes.iter().filter_map(node_effect).collect()
 }
 
-/// The affected part of a node, in the order in which troubles are reported.
+/// The part of a node that a fault affects. Faults are reported in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Concern {
+pub(super) enum Component {
     Links,
     Process,
     Clock,
     Disk,
 }
 
-/// The kinds of trouble that a cause distinguishes.
+/// The kinds of fault effect that a diagnosis distinguishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     CutOff,
@@ -97,13 +97,13 @@ enum Kind {
 /// The effect of one fault on one node.
 struct Effect {
     kind: Kind,
-    /// How many other nodes are involved.
+    /// Number of other nodes involved.
     peers: usize,
-    /// In the past tense, to follow the node's name: `was cut off from n1 and n3`.
+    /// Past-tense phrase to follow the node's name: `was cut off from n1 and n3`.
     words: String,
 }
 
-/// How a fault overlaps an operation.
+/// The way a fault overlaps an operation in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Overlap {
     Throughout,
@@ -111,22 +111,22 @@ enum Overlap {
     BeginsDuring,
 }
 
-/// Something that was wrong with a node.
+/// A fault that affected a node during an operation.
 #[derive(Clone, Debug)]
-pub(super) struct Trouble {
-    /// The number of the fault.
+pub(super) struct ActiveFault {
+    /// ID of the fault.
     pub(super) fault: u64,
     kind: Kind,
-    /// How many other nodes are involved.
+    /// Number of other nodes involved.
     peers: usize,
     overlap: Overlap,
-    /// In the past tense, to follow `it`: `was cut off from n1 and n3 since 1.75 s`.
+    /// Past-tense phrase to follow `it`: `was cut off from n1 and n3 since 1.75 s`.
     pub(super) words: String,
 }
 
-impl Trouble {
+impl ActiveFault {
     /// Returns the part of the node that was affected.
-    pub(super) fn concern(&self) -> Concern {
+    pub(super) fn component(&self) -> Component {
         match self.kind {
             Kind::CutOff
             | Kind::CannotSend
@@ -135,26 +135,26 @@ impl Trouble {
             | Kind::SlowLinks
             | Kind::LossyLinks
             | Kind::BrokenConnections
-            | Kind::Unscheduled(Impact::Links) => Concern::Links,
+            | Kind::Unscheduled(Impact::Links) => Component::Links,
             Kind::Down
             | Kind::Paused
             | Kind::Throttled
             | Kind::OutOfMemory
-            | Kind::Unscheduled(Impact::Down | Impact::Paused | Impact::Slow) => Concern::Process,
-            Kind::WrongClock | Kind::Unscheduled(Impact::Clock) => Concern::Clock,
-            Kind::BadDisk | Kind::FullDisk | Kind::Unscheduled(Impact::Disk) => Concern::Disk,
+            | Kind::Unscheduled(Impact::Down | Impact::Paused | Impact::Slow) => Component::Process,
+            Kind::WrongClock | Kind::Unscheduled(Impact::Clock) => Component::Clock,
+            Kind::BadDisk | Kind::FullDisk | Kind::Unscheduled(Impact::Disk) => Component::Disk,
         }
     }
 
-    /// Returns whether one of the two is enough to report. A node that came back and then stopped again
-    /// during one operation is reported twice.
-    fn is_like(&self, other: &Trouble) -> bool {
+    /// Returns whether reporting one of the two is enough. A node that recovered and then stopped
+    /// again during one operation is reported twice.
+    fn is_duplicate_of(&self, other: &ActiveFault) -> bool {
         let stops = matches!(self.kind, Kind::Down | Kind::Paused);
         self.kind == other.kind && (!stops || self.overlap == other.overlap)
     }
 }
 
-/// All that is recorded of the nodes of a run.
+/// The faults that took effect and the leader changes of a run.
 #[derive(Debug)]
 pub(super) struct Nodes<'a> {
     faults: Vec<(&'a FaultSpan, Injected)>,
@@ -164,103 +164,116 @@ pub(super) struct Nodes<'a> {
 impl<'a> Nodes<'a> {
     pub(super) fn new(coverage: &'a Coverage) -> Self {
         let injected = |fault: &'a FaultSpan| (fault, fault.injected());
-        let struck = coverage.faults.iter().filter(|fault| fault.took_effect);
-        Nodes { faults: struck.map(injected).collect(), leaders: &coverage.leaders }
+        let effective = coverage.faults.iter().filter(|fault| fault.took_effect);
+        Nodes { faults: effective.map(injected).collect(), leaders: &coverage.leaders }
     }
 
-    /// Whether anything is known of them.
-    pub(super) fn are_known(&self) -> bool {
+    /// Returns whether any fault or leader was recorded.
+    pub(super) fn has_events(&self) -> bool {
         !self.faults.is_empty() || !self.leaders.is_empty()
     }
 
-    /// The last leader that was seen by then.
+    /// Returns the most recent leader change up to time `at`.
     pub(super) fn leader(&self, at: u64) -> Option<&'a LeaderChange> {
         self.leaders.iter().rfind(|change| change.time_ns <= at)
     }
 
-    /// When a node was last seen to begin to lead.
-    pub(super) fn led(&self, node: &str, at: u64) -> Option<&'a LeaderChange> {
+    /// Returns the last time that `node` became leader, up to time `at`.
+    pub(super) fn last_election_of(&self, node: &str, at: u64) -> Option<&'a LeaderChange> {
         self.leaders.iter().rfind(|change| change.time_ns <= at && change.node == node)
     }
 
-    /// Who began to lead in a stretch of time.
-    pub(super) fn elected(&self, within: Stretch) -> impl Iterator<Item = &'a LeaderChange> {
+    /// Returns the leader changes in the interval `within`.
+    pub(super) fn elected(&self, within: Interval) -> impl Iterator<Item = &'a LeaderChange> {
         let is_in = move |time: u64| within.from < time && time <= within.to;
         self.leaders.iter().filter(move |change| is_in(change.time_ns))
     }
 
-    /// What was wrong with a node while it worked on something.
-    pub(super) fn troubles(&self, node: &str, during: Stretch) -> Vec<Trouble> {
-        let mut troubles: Vec<Trouble> = Vec::new();
+    /// Returns the faults that affected `node` in the interval `during`.
+    pub(super) fn active_faults(&self, node: &str, during: Interval) -> Vec<ActiveFault> {
+        let mut active_faults: Vec<ActiveFault> = Vec::new();
         for (fault, injected) in &self.faults {
             let end = fault.to_ns.unwrap_or(u64::MAX);
-            // A clock that has jumped stays ahead.
-            let lasts = matches!(injected, Injected::Action(Action::Node(NodeFault::Leap(_), _)));
-            if fault.from_ns > during.to || (end < during.from && !lasts) {
+            // A clock stays ahead after a jump.
+            let is_permanent =
+                matches!(injected, Injected::Action(Action::Node(NodeFault::Leap(_), _)));
+            if fault.from_ns > during.to || (end < during.from && !is_permanent) {
                 continue;
             }
             let Some(Effect { kind, peers, words }) = effect(fault, injected, node) else {
                 continue;
             };
-            let (overlap, when) = match (fault.from_ns <= during.from, end >= during.to || lasts) {
-                (true, true) => (Overlap::Throughout, format!("since {}", moment(fault.from_ns))),
-                (true, false) => (Overlap::EndsDuring, format!("until {}", moment(end))),
-                (false, _) => (Overlap::BeginsDuring, format!("from {} on", moment(fault.from_ns))),
-            };
+            let (overlap, when) =
+                match (fault.from_ns <= during.from, end >= during.to || is_permanent) {
+                    (true, true) => {
+                        (Overlap::Throughout, format!("since {}", format_time(fault.from_ns)))
+                    }
+                    (true, false) => (Overlap::EndsDuring, format!("until {}", format_time(end))),
+                    (false, _) => {
+                        (Overlap::BeginsDuring, format!("from {} on", format_time(fault.from_ns)))
+                    }
+                };
             let words = format!("{words} {when}");
-            let trouble = Trouble { fault: fault.id, kind, peers, overlap, words };
-            // Of the same trouble several times the one with most nodes tells most.
-            match troubles.iter_mut().find(|known| known.is_like(&trouble)) {
-                Some(known) if known.peers < trouble.peers => *known = trouble,
+            let active_fault = ActiveFault { fault: fault.id, kind, peers, overlap, words };
+            // Among similar faults, keep the one that involves the most nodes.
+            match active_faults.iter_mut().find(|known| known.is_duplicate_of(&active_fault)) {
+                Some(known) if known.peers < active_fault.peers => *known = active_fault,
                 Some(_) => {}
-                None => troubles.push(trouble),
+                None => active_faults.push(active_fault),
             }
         }
-        troubles
+        active_faults
     }
 
-    /// The last node by then whose clock was wrong, and how.
-    pub(super) fn wrong_clock(&self, by: u64) -> Option<(String, Trouble)> {
-        let struck = self.faults.iter().rev().filter(|(fault, _)| fault.from_ns <= by);
+    /// Returns the node with the latest clock fault up to time `by`, and that fault.
+    pub(super) fn wrong_clock(&self, by: u64) -> Option<(String, ActiveFault)> {
+        let effective = self.faults.iter().rev().filter(|(fault, _)| fault.from_ns <= by);
         let of_fault = |(fault, injected): &(&FaultSpan, Injected)| {
             let named = match injected {
                 Injected::Action(Action::Node(_, nodes)) => nodes.first()?.to_string(),
                 Injected::Unscheduled { nodes, .. } if nodes.len() == 1 => nodes[0].clone(),
                 _ => return None,
             };
-            let at = Stretch { from: fault.from_ns, to: fault.from_ns };
-            let mut troubles = self.troubles(&named, at).into_iter();
-            troubles.find(|it| it.concern() == Concern::Clock).map(|trouble| (named, trouble))
+            let at = Interval { from: fault.from_ns, to: fault.from_ns };
+            let mut active_faults = self.active_faults(&named, at).into_iter();
+            active_faults
+                .find(|it| it.component() == Component::Clock)
+                .map(|active_fault| (named, active_fault))
         };
-        struck.into_iter().find_map(of_fault)
+        effective.into_iter().find_map(of_fault)
     }
 
-    /// The nodes that came back in a stretch of time after they had been down, and what had stopped them.
-    pub(super) fn restarted(&self, within: Stretch) -> Vec<(BTreeSet<String>, Shutdown, u64)> {
+    /// Returns the restarts in the interval `within`: the nodes, how they had been stopped, and the
+    /// restart time.
+    pub(super) fn restarted(&self, within: Interval) -> Vec<(BTreeSet<String>, Shutdown, u64)> {
         let restart = |(fault, injected): &(&FaultSpan, Injected)| {
-            let back = fault.to_ns.filter(|back| within.from <= *back && *back <= within.to)?;
+            let restart_ns = fault
+                .to_ns
+                .filter(|restart_ns| within.from <= *restart_ns && *restart_ns <= within.to)?;
             match injected {
-                Injected::Action(Action::Shutdown(how, nodes)) => Some((names(nodes), *how, back)),
+                Injected::Action(Action::Shutdown(how, nodes)) => {
+                    Some((names(nodes), *how, restart_ns))
+                }
                 _ => None,
             }
         };
         self.faults.iter().filter_map(restart).collect()
     }
 
-    /// Whether members came or went in a stretch of time, or were asked to.
-    pub(super) fn members_changed(&self, within: Stretch) -> bool {
+    /// Returns whether a membership change was requested or active in the interval `within`.
+    pub(super) fn members_changed(&self, within: Interval) -> bool {
         let is_change = |action: &Action| {
             matches!(action, Action::Add(_) | Action::Remove(_) | Action::Retire(_))
         };
-        self.standing(within).any(is_change)
+        self.active_actions(within).any(is_change)
     }
 
-    fn standing(&self, within: Stretch) -> impl Iterator<Item = &Action> {
-        let stood = move |fault: &FaultSpan| {
+    fn active_actions(&self, within: Interval) -> impl Iterator<Item = &Action> {
+        let is_active = move |fault: &FaultSpan| {
             fault.from_ns <= within.to && within.from <= fault.to_ns.unwrap_or(u64::MAX)
         };
         self.faults.iter().filter_map(move |(fault, injected)| match injected {
-            Injected::Action(action) if stood(fault) => Some(action),
+            Injected::Action(action) if is_active(fault) => Some(action),
             _ => None,
         })
     }
@@ -280,23 +293,23 @@ fn effect(fault: &FaultSpan, injected: &Injected, name: &str) -> Option<Effect> 
             };
             let to = peers(|&(from, to)| (from, to));
             let from = peers(|&(from, to)| (to, from));
-            return links(*fault, &to, &from);
+            return link_effect(*fault, &to, &from);
         }
         Injected::Action(Action::Shutdown(_, nodes)) if names(nodes).contains(name) => {
             (Kind::Down, "was down".to_owned())
         }
         Injected::Action(Action::Node(fault, nodes)) if names(nodes).contains(name) => {
-            of_node(*fault)
+            node_effect(*fault)
         }
         Injected::Unscheduled { impact, nodes } if nodes.iter().any(|node| node == name) => {
-            (Kind::Unscheduled(*impact), format!("had trouble ({})", fault.kind.replace('-', " ")))
+            (Kind::Unscheduled(*impact), format!("had a fault ({})", fault.kind.replace('-', " ")))
         }
         _ => return None,
     };
     Some(Effect { kind, peers: 0, words })
 }
 
-fn links(fault: LinkFault, to: &BTreeSet<Node>, from: &BTreeSet<Node>) -> Option<Effect> {
+fn link_effect(fault: LinkFault, to: &BTreeSet<Node>, from: &BTreeSet<Node>) -> Option<Effect> {
     let peers: Vec<String> = to.union(from).map(ToString::to_string).collect();
     if peers.is_empty() {
         return None;
@@ -307,7 +320,7 @@ fn links(fault: LinkFault, to: &BTreeSet<Node>, from: &BTreeSet<Node>) -> Option
             (Kind::CannotSend, "could not reach")
         }
         LinkFault::Cut | LinkFault::Hold if to.is_empty() => {
-            (Kind::CannotReceive, "heard nothing from")
+            (Kind::CannotReceive, "received nothing from")
         }
         LinkFault::Cut | LinkFault::Hold => (Kind::PartlyCutOff, "lost messages to or from"),
         LinkFault::Slow(_) | LinkFault::Limit(_) => (Kind::SlowLinks, "had slow links with"),
@@ -316,15 +329,13 @@ fn links(fault: LinkFault, to: &BTreeSet<Node>, from: &BTreeSet<Node>) -> Option
             (Kind::BrokenConnections, "had broken connections with")
         }
     };
-    Some(Effect { kind, peers: peers.len(), words: format!("{words} {}", listed(&peers)) })
+    Some(Effect { kind, peers: peers.len(), words: format!("{words} {}", join_with_and(&peers)) })
 }
 
-fn of_node(fault: NodeFault) -> (Kind, String) {
+fn node_effect(fault: NodeFault) -> (Kind, String) {
     match fault {
         NodeFault::Pause => (Kind::Paused, "was paused".to_owned()),
-        NodeFault::Throttle(share) => {
-            (Kind::Throttled, format!("had {share} of a processor's time"))
-        }
+        NodeFault::Throttle(share) => (Kind::Throttled, format!("was limited to {share} of a CPU")),
         NodeFault::Squeeze => (Kind::OutOfMemory, "could not allocate memory".to_owned()),
         NodeFault::Leap(by) => {
             (Kind::WrongClock, format!("had a clock that was {:.1} s ahead", by.as_secs_f64()))
@@ -332,9 +343,10 @@ fn of_node(fault: NodeFault) -> (Kind, String) {
         NodeFault::Drift(rate) => {
             (Kind::WrongClock, format!("had a clock that ran at {rate} speed"))
         }
-        NodeFault::Strobe(_) => {
-            (Kind::WrongClock, "had a clock that ran too fast and too slow in turns".to_owned())
-        }
+        NodeFault::Strobe(_) => (
+            Kind::WrongClock,
+            "had a clock that alternated between too fast and too slow".to_owned(),
+        ),
         NodeFault::Stall(by) => {
             let by = by.as_secs_f64() * 1e3;
             (Kind::BadDisk, format!("had a disk that took {by:.0} ms longer to sync"))
@@ -348,7 +360,7 @@ fn of_node(fault: NodeFault) -> (Kind, String) {
 mod tests {
     use super::*;
 
-    fn told(kind: &str, done: &str) -> Vec<(String, Condition)> {
+    fn affected_nodes(kind: &str, done: &str) -> Vec<(String, Condition)> {
         let nodes: Vec<String> = (1..=5).map(|node| format!("n{node}")).collect();
         let fault = FaultSpan {
             id: 1,
@@ -367,15 +379,18 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_concerns_those_that_cannot_go_on() {
+    fn faults_affect_only_the_nodes_they_impair() {
         let one = |node: &str, condition| vec![(node.to_owned(), condition)];
-        assert_eq!(told("cut", "cut n3 | n1, n2, n4, n5"), one("n3", Condition::Cut));
+        assert_eq!(affected_nodes("cut", "cut n3 | n1, n2, n4, n5"), one("n3", Condition::Cut));
         let two = [one("n1", Condition::Cut), one("n2", Condition::Cut)].concat();
-        assert_eq!(told("cut", "cut n1, n2 | n3, n4, n5"), two);
-        assert_eq!(told("kill", "kill n2"), one("n2", Condition::Down));
-        assert_eq!(told("pause", "pause n2"), one("n2", Condition::Paused));
-        assert_eq!(told("slow-cpu", "slow-cpu n2"), one("n2", Condition::Impaired));
-        assert_eq!(told("bit-rot", "bit-rot n4"), one("n4", Condition::Impaired));
-        assert_eq!(told("start-partition", "told by the nemesis: n1"), one("n1", Condition::Cut));
+        assert_eq!(affected_nodes("cut", "cut n1, n2 | n3, n4, n5"), two);
+        assert_eq!(affected_nodes("kill", "kill n2"), one("n2", Condition::Down));
+        assert_eq!(affected_nodes("pause", "pause n2"), one("n2", Condition::Paused));
+        assert_eq!(affected_nodes("slow-cpu", "slow-cpu n2"), one("n2", Condition::Impaired));
+        assert_eq!(affected_nodes("bit-rot", "bit-rot n4"), one("n4", Condition::Impaired));
+        assert_eq!(
+            affected_nodes("start-partition", "told by the nemesis: n1"),
+            one("n1", Condition::Cut)
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Small histories of small clusters, and what is said of them.
+//! Tests the diagnosis of small, hand-written histories.
 
 use rashomon_checker::consistency;
 use rashomon_checker::history::{Format, read_bytes};
@@ -10,7 +10,7 @@ use crate::guarantees::{Guarantees, Judgement};
 use crate::isolation;
 use crate::judge::coverage;
 
-/// An operation: who, what, from and to which millisecond, at which node.
+/// Returns the events of a successful operation served by `node`. Times are in milliseconds.
 fn operation(
     process: u32,
     f: &str,
@@ -32,7 +32,7 @@ fn operation(
     vec![event("invoke", input, from), event("ok", value, to)]
 }
 
-/// A fault from strike to heal, in milliseconds.
+/// Returns the events that inject and heal a fault. Times are in milliseconds.
 fn fault(id: u32, done: &str, from: u32, to: u32) -> Vec<(u32, String)> {
     let kind = done.split(' ').next().expect("a verb");
     let event = |f: &str, value: String, at: u32| {
@@ -42,11 +42,11 @@ fn fault(id: u32, done: &str, from: u32, to: u32) -> Vec<(u32, String)> {
         );
         (at, line)
     };
-    let struck = format!(
+    let injected = format!(
         "{{\"fault\":{id},\"asked\":\"{done}\",\"done\":\"{done}\",\"sentence\":\"{done}\"}}"
     );
     let healed = format!("{{\"fault\":{id},\"bit\":true,\"observed\":\"it did\"}}");
-    vec![event(kind, struck, from), event("heal", healed, to)]
+    vec![event(kind, injected, from), event("heal", healed, to)]
 }
 
 fn leads(node: &str, term: u32, at: u32) -> Vec<(u32, String)> {
@@ -65,7 +65,7 @@ fn events(parts: Vec<Vec<(u32, String)>>) -> Vec<rashomon_checker::history::Even
     read_bytes(text.as_bytes(), "h.jsonl", Some(Format::Jsonl)).expect("a history").events
 }
 
-/// The cause of a history by a model, or by weaker guarantees.
+/// Checks the history against `guarantees` and diagnoses the violation.
 fn cause(parts: Vec<Vec<(u32, String)>>, guarantees: &str, system: &str) -> Cause {
     let events = events(parts);
     let history = History::from_events(&events).expect("a history");
@@ -82,14 +82,14 @@ fn cause(parts: Vec<Vec<(u32, String)>>, guarantees: &str, system: &str) -> Caus
     let coverage = coverage(&history);
     let (finding, guarantees) = (finding.as_ref(), &*rows);
     let case = Case { history: &history, coverage: &coverage, finding, guarantees, system };
-    Cause::of(&case).expect("something is broken")
+    Cause::of(&case).expect("a guarantee is violated")
 }
 
 fn names(cause: &Cause) -> Vec<&str> {
     cause.look_for.iter().map(|suspect| &*suspect.name).collect()
 }
 
-/// A read at a node of what was overwritten at another one.
+/// Returns a history in which `node` serves a value that was overwritten at another node.
 fn stale_read(node: &str) -> Vec<Vec<(u32, String)>> {
     vec![
         leads("n2", 1, 100),
@@ -102,14 +102,15 @@ fn stale_read(node: &str) -> Vec<Vec<(u32, String)>> {
 }
 
 #[test]
-fn a_deposed_leader_that_was_cut_off_is_told_of() {
+fn reports_a_partitioned_former_leader() {
     let mut parts = stale_read("n2");
     parts.push(fault(1, "cut n2 | n1, n3", 1500, 4000));
     let cause = cause(parts, "linearizable", "raft");
     assert_eq!(
         cause.told(),
-        "n2 answered: it had led term 1 and was cut off from n1 and n3 since 1.50 s. n3 led term 2 since \
-         1.90 s. n3 had confirmed `write 2` at 2.01 s."
+        "n2 served the request: it was the former leader (term 1) and was cut off from n1 and n3 \
+         since 1.50 s. n3 had been leader of term 2 since 1.90 s. n3 had acknowledged `write 2` at \
+         2.01 s."
     );
     assert_eq!(names(&cause), ["unconfirmed-read", "election"]);
     assert_eq!(cause.because[0].nodes, ["n2"]);
@@ -117,11 +118,13 @@ fn a_deposed_leader_that_was_cut_off_is_told_of() {
 }
 
 #[test]
-fn who_answered_decides_what_to_look_for() {
+fn suspects_depend_on_the_serving_node() {
     let of = |node, system| cause(stale_read(node), "linearizable", system);
     let follower = of("n1", "raft");
     assert!(
-        follower.told().starts_with("n1 answered: it was not seen to lead. n3 led"),
+        follower
+            .told()
+            .starts_with("n1 served the request: it was not a known leader. n3 had been"),
         "{}",
         follower.told()
     );
@@ -130,7 +133,7 @@ fn who_answered_decides_what_to_look_for() {
 }
 
 #[test]
-fn every_fault_of_a_node_is_told_if_it_stood_then() {
+fn reports_every_kind_of_fault_while_it_is_active() {
     let faults = [
         "cut n2 | n1, n3",
         "cut n2 -> n1",
@@ -157,21 +160,24 @@ fn every_fault_of_a_node_is_told_if_it_stood_then() {
         "full-disk n2",
     ];
     for done in faults {
-        let told = |node, from, to| {
+        let first_statement = |node, from, to| {
             let mut parts = stale_read(node);
             parts.push(fault(1, done, from, to));
             cause(parts, "linearizable", "raft").because[0].text.clone()
         };
-        let quiet = "n2 answered: it had led term 1.";
-        assert_ne!(told("n2", 1500, 4000), quiet, "{done}");
-        assert_eq!(told("n2", 3000, 4000), quiet, "{done} came later");
-        // The other node has a fault of a link that both have, and no other.
+        let quiet = "n2 served the request: it was the former leader (term 1).";
+        assert_ne!(first_statement("n2", 1500, 4000), quiet, "{done}");
+        assert_eq!(first_statement("n2", 3000, 4000), quiet, "{done} came later");
+        // Only a link fault can also affect n1.
         let is_link = done.contains('|') || done.contains("->");
         if !is_link {
-            assert!(!told("n1", 1500, 4000).contains(" and "), "{done} is not of n1");
+            assert!(
+                !first_statement("n1", 1500, 4000).contains(" and "),
+                "{done} does not affect n1"
+            );
         }
     }
-    // Actions that are no state of a node come to pass between operations, or say nothing of one.
+    // Every kind of shutdown is covered above. File faults are one-off events, not node states.
     for shutdown in Shutdown::ALL {
         assert!(faults.iter().any(|it| it.starts_with(shutdown.name())));
     }
@@ -179,7 +185,7 @@ fn every_fault_of_a_node_is_told_if_it_stood_then() {
 }
 
 #[test]
-fn a_write_that_is_gone_is_told_apart_from_one_that_was_not_seen() {
+fn distinguishes_lost_writes_from_stale_reads() {
     let mut parts = vec![
         leads("n2", 1, 100),
         operation(1, "write", "1", 1000, 1010, "n2"),
@@ -190,9 +196,9 @@ fn a_write_that_is_gone_is_told_apart_from_one_that_was_not_seen() {
         operation(4, "read", "1", 2600, 2610, "n1"),
     ];
     let lost = cause(parts.clone(), "linearizable", "raft");
-    let told = lost.told();
-    assert!(told.contains("n1 and n2 came back at 2.30 s (kill)"), "{told}");
-    assert!(told.ends_with("It is lost: 1 later read did not show it either."), "{told}");
+    let text = lost.told();
+    assert!(text.contains("n1 and n2 restarted at 2.30 s (kill)"), "{text}");
+    assert!(text.ends_with("The value is lost: 1 later read did not return it either."), "{text}");
     assert_eq!(names(&lost), ["unsynced", "amnesia"]);
     parts.pop();
     parts.push(operation(4, "read", "2", 2600, 2610, "n1"));
@@ -201,10 +207,10 @@ fn a_write_that_is_gone_is_told_apart_from_one_that_was_not_seen() {
 }
 
 #[test]
-fn a_transaction_that_a_killed_node_forgot_points_at_its_restart() {
+fn transaction_lost_after_a_kill_points_to_the_restart() {
     let txn = |process, steps: &str, at| operation(process, "txn", steps, at, at + 10, "n1");
     let kill = || fault(1, "kill n1", 1500, 1600);
-    // Its element is missing in a list, or is overwritten by who has not seen it.
+    // The second transaction's write is missing from a list, or overwritten without being read.
     let lists = vec![
         txn(1, r#"[["append","x",1]]"#, 1000),
         txn(2, r#"[["append","x",2]]"#, 1100),
@@ -229,7 +235,7 @@ fn a_transaction_that_a_killed_node_forgot_points_at_its_restart() {
         let case = Case { history, coverage, finding: None, guarantees, system: "postgres" };
         let cause = Cause::of(&case).unwrap_or_else(|| panic!("{guarantees:#?}"));
         assert!(
-            cause.told().contains("Between the two n1 came back at 1.60 s (kill)"),
+            cause.told().contains("Between the two operations, n1 restarted at 1.60 s (kill)"),
             "{cause:?}"
         );
         // A kill loses nothing that was written to a file, synced or not.
@@ -238,7 +244,7 @@ fn a_transaction_that_a_killed_node_forgot_points_at_its_restart() {
 }
 
 #[test]
-fn a_foreign_store_gets_only_the_hints_that_its_history_supports() {
+fn external_store_gets_only_hints_supported_by_its_history() {
     let hints = |step: Option<&str>, system| {
         let write = operation(1, "write", "1", 1000, 1010, "n1");
         let read = operation(2, "read", "null", 2000, 2010, "n1");
@@ -262,10 +268,10 @@ fn weaker_guarantees_have_causes_too() {
             operation(1, "read", "1", 2500, 2510, "n2"),
         ]
     };
-    let mut calm = parts();
-    calm.push(fault(1, "kill n3", 100, 200));
-    let calm = cause(calm, "read-your-writes", "eventual");
-    assert_eq!(names(&calm), ["session", "copy-read"]);
+    let mut no_skew = parts();
+    no_skew.push(fault(1, "kill n3", 100, 200));
+    let no_skew = cause(no_skew, "read-your-writes", "eventual");
+    assert_eq!(names(&no_skew), ["session", "copy-read"]);
     let mut skewed = parts();
     skewed.push(fault(1, "leap n2 by 3s", 100, 200));
     let cause = cause(skewed, "read-your-writes", "eventual");
@@ -274,7 +280,7 @@ fn weaker_guarantees_have_causes_too() {
 }
 
 #[test]
-fn what_can_be_suspected_has_a_name_of_its_own() {
+fn suspect_names_are_unique() {
     for suspect in suspects::ALL {
         let same = suspects::ALL.iter().filter(|other| other.name == suspect.name);
         assert_eq!(same.count(), 1, "{}", suspect.name);
@@ -282,7 +288,7 @@ fn what_can_be_suspected_has_a_name_of_its_own() {
 }
 
 #[test]
-fn only_the_setting_says_that_a_store_reads_by_lease() {
+fn lease_reads_are_detected_only_from_the_setting() {
     assert!(super::reads_by_lease("raft:reads=lease"));
     assert!(super::reads_by_lease("raft:election=2000ms..2200ms,reads=lease"));
     assert!(!super::reads_by_lease("target/release/store.toml"));

@@ -1,12 +1,12 @@
-//! Small pieces of sentences.
+//! Formatting helpers for diagnosis sentences.
 
-/// A time of a run, as causes tell it: `2.30 s`.
-pub(super) fn moment(ns: u64) -> String {
+/// Formats a time since the start of the run: `2.30 s`.
+pub(super) fn format_time(ns: u64) -> String {
     format!("{:.2} s", ns as f64 / 1e9)
 }
 
-/// `a`, `a and b`, `a, b and c`.
-pub(super) fn listed<T: AsRef<str>>(words: &[T]) -> String {
+/// Joins words into an English list: `a`, `a and b`, `a, b and c`.
+pub(super) fn join_with_and<T: AsRef<str>>(words: &[T]) -> String {
     match words {
         [] => String::new(),
         [only] => only.as_ref().to_owned(),

@@ -1,0 +1,268 @@
+//! Finds the two conflicting operations of a violation and classifies it.
+//!
+//! Most violations involve two operations: an observer that returned a wrong result, and another
+//! operation whose effect it missed or should not have seen. The nodes that served them, and the
+//! faults active at the time, point to the cause.
+
+use rashomon_checker::explain::{self, Role};
+use rashomon_checker::history::{History, OpId, Operation, Outcome, Value};
+use rashomon_checker::transactions::{self, Dependency};
+
+use crate::guarantees::Row;
+use crate::operation::{TRANSACTION, is_read, steps};
+use crate::results::Finding;
+
+/// The class of a violation, used to select suspects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Symptom {
+    /// A read returned an outdated value.
+    Stale,
+    /// An acknowledged write was permanently lost.
+    Lost,
+    /// An operation took effect twice.
+    Duplicated,
+    /// Operations took effect in the wrong order.
+    Reordered,
+    /// A failed operation took effect.
+    FailedWriteVisible,
+    /// Two conflicting updates of the same value both succeeded.
+    LostUpdate,
+    /// A deleted value reappeared.
+    Resurrected,
+    /// Replicas did not converge.
+    Diverged,
+    /// A client missed its own earlier write or a value it had already read.
+    SessionAnomaly,
+    /// Values were returned as concurrent siblings although they are not concurrent.
+    Siblings,
+    /// A transaction was partly visible, or did not read from a single snapshot.
+    Torn,
+    /// Two transactions each overwrote a value that the other had read.
+    WriteSkew,
+    /// A bank's total changed, or a balance became negative.
+    WrongBalance,
+    /// A transaction's reads contradict its own writes.
+    OwnWriteMissed,
+    /// A read returned a value that had not been written.
+    UnwrittenValue,
+    /// Mutual exclusion was violated.
+    TwoOwners,
+    /// A lease expired early.
+    Expired,
+    /// Any other violation.
+    Other,
+}
+
+/// The symptom of a violation and the operations involved.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Conflict {
+    pub(super) symptom: Symptom,
+    /// The operation that returned a wrong result.
+    pub(super) observer: OpId,
+    /// The operation that the observer contradicts.
+    pub(super) other: Option<OpId>,
+}
+
+/// Evidence from later reads about a value that the observer missed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LaterReads {
+    /// This later read returned the value.
+    SeenAgain(OpId),
+    /// This many later reads also missed the value, and none returned it.
+    Gone(usize),
+    /// Later reads give no evidence.
+    Unknown,
+}
+
+impl Conflict {
+    /// Extracts the conflict from a linearizability violation.
+    pub(super) fn of_finding(finding: &Finding) -> Self {
+        let explanation = &finding.explanation;
+        let with = |roles: &[Role]| {
+            let of = |role: &Role| explanation.proof.iter().find(|evidence| evidence.role == *role);
+            roles.iter().find_map(of).map(|evidence| evidence.operation)
+        };
+        let missed = [Role::Missed, Role::Newer, Role::Cleared];
+        let (symptom, other) = match explanation.cause {
+            explain::Cause::StaleRead => (Symptom::Stale, with(&missed)),
+            explain::Cause::LostUpdate => match with(&[Role::Took]) {
+                Some(took) => (Symptom::LostUpdate, Some(took)),
+                None => (Symptom::Lost, with(&missed)),
+            },
+            explain::Cause::DuplicateEffect => (Symptom::Duplicated, with(&[Role::Made])),
+            explain::Cause::OutOfOrder | explain::Cause::OrderCycle => {
+                (Symptom::Reordered, with(&[Role::Newer, Role::Other, Role::Made]))
+            }
+            explain::Cause::ReadOfFailedWrite => {
+                (Symptom::FailedWriteVisible, with(&[Role::Failed]))
+            }
+            explain::Cause::ValueFromNowhere => (Symptom::UnwrittenValue, None),
+            explain::Cause::ValueFromTheFuture => (Symptom::UnwrittenValue, with(&[Role::Later])),
+            explain::Cause::TwoOwners | explain::Cause::NotHeld => {
+                (Symptom::TwoOwners, with(&[Role::Same, Role::Other]))
+            }
+            _ => (Symptom::Other, with(&missed)),
+        };
+        Conflict { symptom, observer: explanation.operation, other }
+    }
+
+    fn of_transactions(row: &Row, violation: &transactions::Violation) -> Option<Self> {
+        use transactions::Anomaly;
+        let symptom = match violation.anomaly {
+            Anomaly::StaleRead | Anomaly::NonMonotonicRead | Anomaly::CausalityViolation => {
+                Symptom::Stale
+            }
+            Anomaly::DuplicateElement => Symptom::Duplicated,
+            Anomaly::LostAppend | Anomaly::IncompatibleOrder | Anomaly::DirtyWrite => {
+                Symptom::Reordered
+            }
+            Anomaly::AbortedRead | Anomaly::DirtyUpdate => Symptom::FailedWriteVisible,
+            Anomaly::LostUpdate => Symptom::LostUpdate,
+            Anomaly::WriteSkew | Anomaly::G2Item => Symptom::WriteSkew,
+            Anomaly::Internal | Anomaly::FutureRead => Symptom::OwnWriteMissed,
+            Anomaly::ThinAirRead => Symptom::UnwrittenValue,
+            Anomaly::NonRepeatableRead
+            | Anomaly::FracturedRead
+            | Anomaly::IntermediateRead
+            | Anomaly::GSingle
+            | Anomaly::LongFork => Symptom::Torn,
+            _ => Symptom::Other,
+        };
+        // Indices in the violation match those in the row only if every transaction is an operation
+        // of the history.
+        let indices_match = row.operations.len() == violation.transactions.len();
+        let at = |position: usize| row.operations.get(position).map(|line| line.id);
+        let missed = violation.steps.iter().find(|step| step.dependency == Dependency::Rw);
+        if let Some(step) = missed.filter(|_| indices_match) {
+            return Some(Conflict { symptom, observer: at(step.from)?, other: at(step.to) });
+        }
+        let observer = row.operations.iter().max_by_key(|line| line.ret)?;
+        let other = row.operations.iter().find(|line| line.id != observer.id);
+        Some(Conflict { symptom, observer: observer.id, other: other.map(|line| line.id) })
+    }
+
+    /// Extracts the conflict from a violation of a guarantee other than linearizability.
+    pub(super) fn of_row(history: &History, row: &Row) -> Option<Self> {
+        if let Some(violation) = &row.transactions {
+            return Conflict::of_transactions(row, violation);
+        }
+        let symptom = symptom(&row.guarantee);
+        let reads = |id: OpId| {
+            let operation = history.operation(id);
+            is_read(operation.f(), || operation.input())
+        };
+        let last = row.operations.iter().rev();
+        let observer = last.clone().find(|line| reads(line.id)).or(last.clone().next())?;
+        let other = last.clone().find(|line| !reads(line.id) && line.id != observer.id);
+        let other = other.or_else(|| last.clone().find(|line| line.id != observer.id));
+        Some(Conflict { symptom, observer: observer.id, other: other.map(|line| line.id) })
+    }
+
+    /// Returns whether the observer saw a value that was added after the one it missed. If so, its
+    /// replica has diverged and is not just lagging.
+    pub(super) fn has_diverged(&self, history: &History) -> bool {
+        let other = self.other.map(|id| history.operation(id));
+        let Some((other, (key, missed))) = other.and_then(|it| Some((it, written_value(&it)?)))
+        else {
+            return false;
+        };
+        let observed: Vec<Value> = read_values(&history.operation(self.observer), &key).collect();
+        let observed: Vec<&Value> = observed.iter().filter_map(Value::as_list).flatten().collect();
+        !observed.is_empty()
+            && !observed.contains(&&missed)
+            && history.operations().filter(|it| it.call() > other.ret()).any(|it| {
+                written_value(&it).is_some_and(|(other_key, value)| {
+                    other_key == key && observed.contains(&&value)
+                })
+            })
+    }
+
+    /// Checks whether later reads returned the missed value.
+    pub(super) fn later_reads(&self, history: &History) -> LaterReads {
+        let Some(other) = self.other.map(|id| history.operation(id)) else {
+            return LaterReads::Unknown;
+        };
+        let Some((key, written)) = written_value(&other) else { return LaterReads::Unknown };
+        let observer = history.operation(self.observer);
+        let old = read_values(&observer, &key).next();
+        let mut misses = 0;
+        let is_later = |it: &Operation<'_>| {
+            it.call() > observer.ret() && it.outcome() == Outcome::Ok && it.id() != other.id()
+        };
+        for later in history.operations().filter(is_later) {
+            for value in read_values(&later, &key) {
+                match shows(&value, &written) {
+                    true => return LaterReads::SeenAgain(later.id()),
+                    // An overwritten register gives no evidence, but a list never drops elements.
+                    false if value.as_list().is_some() || Some(&value) == old.as_ref() => {
+                        misses += 1;
+                    }
+                    false => return LaterReads::Unknown,
+                }
+            }
+        }
+        if misses == 0 { LaterReads::Unknown } else { LaterReads::Gone(misses) }
+    }
+}
+
+/// Returns the symptom for a violation of a guarantee or collection property.
+fn symptom(guarantee: &str) -> Symptom {
+    match guarantee {
+        "convergence" => Symptom::Diverged,
+        "no-resurrection" => Symptom::Resurrected,
+        "no-early-expiry" => Symptom::Expired,
+        "no-false-concurrency" => Symptom::Siblings,
+        "constant-total" | "no-negative-balances" => Symptom::WrongBalance,
+        "read-your-writes" | "monotonic-reads" | "monotonic-writes" | "writes-follow-reads" => {
+            Symptom::SessionAnomaly
+        }
+        "no-lost-writes" | "no-lost-elements" | "no-lost-messages" => Symptom::Lost,
+        "no-values-from-nowhere"
+        | "no-elements-from-nowhere"
+        | "no-messages-from-nowhere"
+        | "no-events-from-nowhere" => Symptom::UnwrittenValue,
+        "no-duplicates" | "unique" => Symptom::Duplicated,
+        _ => Symptom::Stale,
+    }
+}
+
+/// Returns the key and the value that `operation` wrote.
+fn written_value(operation: &Operation<'_>) -> Option<(Option<Value>, Value)> {
+    let input = operation.input();
+    if operation.f() == TRANSACTION {
+        let step = steps(&input).find(|step| !step.is_read())?;
+        return Some((Some(step.key), step.value));
+    }
+    match (operation.f(), input.as_list()) {
+        ("read" | "get", _) => None,
+        ("cas", Some([_, new])) => Some((operation.key(), new.clone())),
+        // Log reads return a message with its offset, the same form as the output of `send`.
+        ("send", _) if operation.outcome() == Outcome::Ok => {
+            Some((operation.key(), operation.output()))
+        }
+        _ => Some((operation.key(), input)),
+    }
+}
+
+/// Returns the values that `operation` read from `key`.
+fn read_values<'a>(
+    operation: &Operation<'_>,
+    key: &'a Option<Value>,
+) -> impl Iterator<Item = Value> + use<'a> {
+    let output = operation.output();
+    let values: Vec<Value> = if operation.f() == TRANSACTION {
+        let of_key =
+            |step: &crate::operation::Step| step.is_read() && Some(&step.key) == key.as_ref();
+        steps(&output).filter(of_key).map(|step| step.value).collect()
+    } else if operation.key() == *key && is_read(operation.f(), || operation.input()) {
+        vec![output]
+    } else {
+        Vec::new()
+    };
+    values.into_iter()
+}
+
+/// Returns whether `value` equals `written` or is a list that contains it.
+fn shows(value: &Value, written: &Value) -> bool {
+    value == written || value.as_list().is_some_and(|list| list.contains(written))
+}
