@@ -1,14 +1,14 @@
-//! The files of a campaign. In its directory are
+//! Reads and writes the files in a campaign directory.
 //!
-//! | file | what it is |
+//! | file | contents |
 //! |---|---|
 //! | `campaign.json` | the plan, written first |
-//! | `runs.jsonl` | a record a line, each written when its run ends |
-//! | `summary.json` | what came of it, written last and by a rename: what has one is complete |
-//! | `runs/` | the directories of runs that were kept |
+//! | `runs.jsonl` | one record per line, appended when a run ends |
+//! | `summary.json` | the result, written last and atomically; marks the campaign as complete |
+//! | `runs/` | the directories of the runs that were kept |
 //!
-//! A shard's own files have its number in their names, as in `runs-3-of-64.jsonl`. So shards may share a
-//! directory, or have one each.
+//! Per-shard files include the shard number in their names, as in `runs-3-of-64.jsonl`, so shards
+//! can either share a directory or use separate ones.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -22,45 +22,45 @@ use super::record::Record;
 use crate::text_file;
 use crate::version::Versioned;
 
-/// The name of the plan's file.
-const PLAN: &str = "campaign.json";
+/// File name of the campaign plan.
+const PLAN_FILE: &str = "campaign.json";
 
-/// Why the files of a campaign cannot be used.
+/// An error reading or writing a campaign's files.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// One cannot be read or written.
+    /// A file cannot be read or written.
     #[error("cannot read or write {}", .0.display())]
     File(PathBuf, #[source] io::Error),
-    /// One holds something else.
-    #[error("{}:{line}: this is no record of a campaign", .file.display())]
+    /// A file contains an invalid record.
+    #[error("{}:{line}: invalid campaign record", .file.display())]
     Form {
-        /// The file.
+        /// Path of the file.
         file: PathBuf,
-        /// The line.
+        /// Line number, starting at 1.
         line: usize,
-        /// What is wrong with it.
+        /// The parse error.
         source: serde_json::Error,
     },
-    /// Another process writes them.
+    /// Another process holds the lock on the log.
     #[error("another campaign is writing {}: wait for it, or choose another directory with --out", .0.display())]
     Busy(PathBuf),
-    /// The directory has the runs of a campaign with other settings.
+    /// The directory contains runs of a campaign with different settings.
     #[error(
         "{} has runs with other settings; choose another directory with --out\n  there  {}\n  now    {}",
         .directory.display(), .commands[0], .commands[1]
     )]
     Other {
-        /// The directory.
+        /// The campaign directory.
         directory: PathBuf,
-        /// The command there, and the one that was asked for.
+        /// The stored command and the requested command.
         commands: [String; 2],
     },
-    /// There is none.
-    #[error("there is no campaign in {}: it has no {PLAN}", .0.display())]
+    /// The directory contains no campaign.
+    #[error("there is no campaign in {}: it has no {PLAN_FILE}", .0.display())]
     None(PathBuf),
 }
 
-/// The records of a shard, as they are written.
+/// An append-only log of one shard's run records.
 #[derive(Debug)]
 pub struct Log {
     file: File,
@@ -68,68 +68,68 @@ pub struct Log {
 }
 
 impl Log {
-    /// Opens the log of a shard to go on with it, and gives what the directory has of the plan's runs already.
+    /// Opens a shard's log for appending, and returns it with the records already in `directory`.
     ///
     /// # Errors
-    /// When files cannot be read or written, another process writes them, or the directory has the runs of
-    /// another campaign.
+    /// Fails on an I/O error, if another process is writing the log, or if the directory contains a
+    /// different campaign.
     pub fn open(
         directory: &Path,
         plan: &Plan,
         shard: Shard,
     ) -> Result<(Self, Vec<Record>), LogError> {
-        let failed = |path: &Path| {
+        let io_error = |path: &Path| {
             let path = path.to_owned();
             move |error| LogError::File(path, error)
         };
-        fs::create_dir_all(directory).map_err(failed(directory))?;
-        let known = match Loaded::read(directory) {
-            Ok(known) => {
-                known.plan.agrees_with(plan).map_err(|commands| LogError::Other {
+        fs::create_dir_all(directory).map_err(io_error(directory))?;
+        let existing = match Loaded::read(directory) {
+            Ok(existing) => {
+                existing.plan.agrees_with(plan).map_err(|commands| LogError::Other {
                     directory: directory.to_owned(),
                     commands,
                 })?;
-                known.records
+                existing.records
             }
             Err(LogError::None(_)) => Vec::new(),
             Err(error) => return Err(error),
         };
         let path = directory.join(format!("runs{}.jsonl", shard.suffix()));
-        // A campaign writes its plan before anything else, so contents without a plan are someone else's.
-        let has_plan = directory.join(PLAN).exists();
-        for file in [&path, &summary(directory, shard)] {
+        // A campaign writes its plan first, so a non-empty file without a plan is not ours.
+        let has_plan = directory.join(PLAN_FILE).exists();
+        for file in [&path, &summary_path(directory, shard)] {
             if file.symlink_metadata().is_ok_and(|it| it.is_symlink() || it.len() > 0 && !has_plan)
             {
                 let why = "it is a link, or does not belong to a campaign; choose another directory with --out";
-                return Err(failed(file)(io::Error::new(io::ErrorKind::AlreadyExists, why)));
+                return Err(io_error(file)(io::Error::new(io::ErrorKind::AlreadyExists, why)));
             }
         }
         let file = OpenOptions::new().read(true).append(true).create(true).open(&path);
-        let mut file = file.map_err(failed(&path))?;
+        let mut file = file.map_err(io_error(&path))?;
         match file.try_lock() {
             Err(TryLockError::WouldBlock) => return Err(LogError::Busy(path)),
-            // Some network file systems have no locks.
+            // Some network file systems do not support locking.
             Ok(()) | Err(TryLockError::Error(_)) => {}
         }
-        cut_torn_line(&mut file).map_err(failed(&path))?;
-        write_whole(&directory.join(PLAN), shard, plan)?;
-        // What is about to change is not complete any more.
-        let _ = fs::remove_file(summary(directory, shard));
-        Ok((Log { file, path }, known))
+        truncate_torn_line(&mut file).map_err(io_error(&path))?;
+        write_atomically(&directory.join(PLAN_FILE), shard, plan)?;
+        // The shard is about to get new records, so it must not be marked as complete.
+        let _ = fs::remove_file(summary_path(directory, shard));
+        Ok((Log { file, path }, existing))
     }
 
-    /// Writes a record. It is on its way to the disk when this returns, even if the process is killed then.
+    /// Appends a record. The write is unbuffered, so it survives a kill of this process.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if the log cannot be written.
     pub fn append(&mut self, record: &Record) -> Result<(), LogError> {
         self.append_line(record)
     }
 
-    /// Writes a record with further fields, which [`Loaded::lines_of`] reads back.
+    /// Appends a record with extra fields, which [`Loaded::lines_of`] reads back.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if the log cannot be written.
     pub fn append_line(&mut self, record: &impl Serialize) -> Result<(), LogError> {
         let mut line = serde_json::to_vec(record).expect("records have string keys only");
         line.push(b'\n');
@@ -137,74 +137,75 @@ impl Log {
     }
 }
 
-/// Leaves out a last line without an end: whoever wrote it was killed.
-fn cut_torn_line(file: &mut File) -> io::Result<()> {
+/// Truncates an unterminated last line, left by a writer that was killed.
+fn truncate_torn_line(file: &mut File) -> io::Result<()> {
     let mut text = Vec::new();
     file.seek(SeekFrom::Start(0))?;
     file.read_to_end(&mut text)?;
-    let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-    if whole < text.len() { file.set_len(whole as u64) } else { Ok(()) }
+    let valid_len = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+    if valid_len < text.len() { file.set_len(valid_len as u64) } else { Ok(()) }
 }
 
-/// Where the summary of a shard is.
-fn summary(directory: &Path, shard: Shard) -> PathBuf {
+/// Returns the path of a shard's summary.
+fn summary_path(directory: &Path, shard: Shard) -> PathBuf {
     directory.join(format!("summary{}.json", shard.suffix()))
 }
 
-/// Writes the summary of a shard, which says that it is complete.
+/// Writes a shard's summary, which marks the shard as complete.
 ///
 /// # Errors
-/// When it cannot be written.
+/// Fails if the file cannot be written.
 pub(super) fn complete(
     directory: &Path,
     shard: Shard,
-    said: &impl Serialize,
+    summary: &impl Serialize,
 ) -> Result<(), LogError> {
-    write_whole(&summary(directory, shard), shard, said)
+    write_atomically(&summary_path(directory, shard), shard, summary)
 }
 
-/// Writes a file by a rename: it is there as a whole, or not at all. Several shards may write the same file, and
-/// in containers all of them have the same process number.
-fn write_whole(path: &Path, shard: Shard, contents: &impl Serialize) -> Result<(), LogError> {
+/// Writes a file atomically, by renaming a temporary file. The temporary name includes the shard,
+/// because several shards may write the same file and in containers they all have the same process
+/// ID.
+fn write_atomically(path: &Path, shard: Shard, contents: &impl Serialize) -> Result<(), LogError> {
     let text = serde_json::to_vec_pretty(&Versioned::new(contents));
-    let text = text.expect("there are string keys only");
+    let text = text.expect("all map keys are strings");
     let written =
         text_file::replace(path, &format!("{}{}", std::process::id(), shard.suffix()), &text);
     written.map_err(|error| LogError::File(path.to_owned(), error))
 }
 
-/// What the files of a campaign say.
+/// The contents of a campaign directory.
 #[derive(Clone, Debug)]
 pub struct Loaded {
-    /// The plan.
+    /// The campaign plan.
     pub plan: Plan,
     /// All records, in no particular order; some may belong to an earlier plan.
     pub records: Vec<Record>,
-    /// The shards that are complete.
+    /// The shards that have finished.
     pub complete: Vec<Shard>,
 }
 
 impl Loaded {
-    /// Reads a directory.
+    /// Reads the campaign in `directory`.
     ///
     /// # Errors
-    /// When it has no campaign, or something else in its files.
+    /// Fails if the directory contains no campaign or its files are invalid.
     pub fn read(directory: &Path) -> Result<Self, LogError> {
-        let path = directory.join(PLAN);
+        let path = directory.join(PLAN_FILE);
         let text = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(LogError::None(directory.to_owned()));
             }
             read => read.map_err(|error| LogError::File(path.clone(), error))?,
         };
-        let form = |source| LogError::Form { file: path.clone(), line: 1, source };
-        let plan: Plan = serde_json::from_slice(&text).map_err(form)?;
+        let parse_error = |source| LogError::Form { file: path.clone(), line: 1, source };
+        let plan: Plan = serde_json::from_slice(&text).map_err(parse_error)?;
         let (mut records, mut complete) = (Vec::new(), Vec::new());
-        for name in names(directory)? {
+        for name in file_names(directory)? {
             if shard_of(&name, "runs", ".jsonl").is_some() {
                 records.extend(read_lines(&directory.join(name))?);
             } else if let Some(shard) = shard_of(&name, "summary", ".json")
-                && is_of(&directory.join(name), &plan, shard)
+                && summary_covers(&directory.join(name), &plan, shard)
             {
                 complete.push(shard);
             }
@@ -212,36 +213,38 @@ impl Loaded {
         Ok(Loaded { plan, records, complete })
     }
 
-    /// Reads those records of `cell` in a directory that have the further field `field`.
+    /// Reads the records of `cell` that have the extra field `field`.
     ///
     /// # Errors
-    /// When a log cannot be read, or such a record is no `T`.
+    /// Fails if a log cannot be read or a matching record cannot be parsed as `T`.
     pub fn lines_of<T: DeserializeOwned>(
         directory: &Path,
         cell: &Cell,
         field: &str,
     ) -> Result<Vec<T>, LogError> {
         let mut lines = Vec::new();
-        for name in names(directory)?.iter().filter(|it| shard_of(it, "runs", ".jsonl").is_some()) {
+        for name in
+            file_names(directory)?.iter().filter(|it| shard_of(it, "runs", ".jsonl").is_some())
+        {
             let file = directory.join(name);
-            for (place, value) in read_lines::<serde_json::Value>(&file)?.iter().enumerate() {
+            for (index, value) in read_lines::<serde_json::Value>(&file)?.iter().enumerate() {
                 if value.get(field).is_some()
                     && Cell::deserialize(value).is_ok_and(|it| it == *cell)
                 {
-                    let form =
-                        |source| LogError::Form { file: file.clone(), line: place + 1, source };
-                    lines.push(T::deserialize(value).map_err(form)?);
+                    let parse_error =
+                        |source| LogError::Form { file: file.clone(), line: index + 1, source };
+                    lines.push(T::deserialize(value).map_err(parse_error)?);
                 }
             }
         }
         Ok(lines)
     }
 
-    /// Adds what another directory has of the same campaign. With another plan it would have runs that this one
-    /// has not, and a violation among them would be lost.
+    /// Merges in another directory of the same campaign. The plans must be equal: runs outside this
+    /// plan would be ignored, and a violation among them would be lost.
     ///
     /// # Errors
-    /// What differs, if it is another campaign.
+    /// Returns a description of each plan if they differ.
     pub fn add(&mut self, other: Loaded) -> Result<(), [String; 2]> {
         self.plan.agrees_with(&other.plan)?;
         if self.plan != other.plan {
@@ -253,19 +256,20 @@ impl Loaded {
     }
 }
 
-/// Returns the names of the files in a directory, in order.
-fn names(directory: &Path) -> Result<Vec<String>, LogError> {
+/// Returns the sorted names of the files in a directory.
+fn file_names(directory: &Path) -> Result<Vec<String>, LogError> {
     let entries = fs::read_dir(directory);
     let entries = entries.map_err(|error| LogError::File(directory.to_owned(), error))?;
-    let names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
-    let mut names: Vec<String> = names.collect();
-    names.sort();
-    Ok(names)
+    let file_names =
+        entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
+    let mut file_names: Vec<String> = file_names.collect();
+    file_names.sort();
+    Ok(file_names)
 }
 
-/// Whether a summary is of this plan. One that was written before the campaign grew says nothing of what has been
-/// added.
-fn is_of(summary: &Path, plan: &Plan, shard: Shard) -> bool {
+/// Returns whether the summary file covers `plan`. A summary written before the campaign was
+/// extended does not cover the added runs.
+fn summary_covers(summary: &Path, plan: &Plan, shard: Shard) -> bool {
     #[derive(Deserialize)]
     struct Extent {
         seeds: [u64; 2],
@@ -277,24 +281,24 @@ fn is_of(summary: &Path, plan: &Plan, shard: Shard) -> bool {
     })
 }
 
-/// The shard whose file has this name.
-fn shard_of(name: &str, stem: &str, ending: &str) -> Option<Shard> {
-    let number = name.strip_prefix(stem)?.strip_suffix(ending)?;
+/// Parses the shard from a file name such as `runs-3-of-64.jsonl`.
+fn shard_of(name: &str, stem: &str, extension: &str) -> Option<Shard> {
+    let number = name.strip_prefix(stem)?.strip_suffix(extension)?;
     if number.is_empty() {
         return Some(Shard::WHOLE);
     }
     number.strip_prefix('-')?.replacen("-of-", "/", 1).parse().ok()
 }
 
-/// Reads a value from each line. A last line without an end was torn by a kill, and is left out.
+/// Parses one value per line. Ignores an unterminated last line, left by a killed writer.
 fn read_lines<T: DeserializeOwned>(file: &Path) -> Result<Vec<T>, LogError> {
     let text = fs::read(file).map_err(|error| LogError::File(file.to_owned(), error))?;
     let mut lines: Vec<&[u8]> = text.split(|byte| *byte == b'\n').collect();
     lines.pop();
-    let read = |(place, line)| {
+    let read = |(index, line)| {
         serde_json::from_slice(line).map_err(|source| LogError::Form {
             file: file.to_owned(),
-            line: place + 1,
+            line: index + 1,
             source,
         })
     };
@@ -313,73 +317,77 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_line_is_left_out_and_the_log_goes_on() {
+    fn torn_line_is_dropped_and_appending_continues() {
         let directory = tempfile::tempdir().expect("a directory");
         let (plan, path) = (plan(&["raft"], 9), directory.path().join("runs.jsonl"));
-        let (mut log, known) = Log::open(directory.path(), &plan, Shard::WHOLE).expect("it opens");
-        assert!(known.is_empty());
-        log.append(&record(&plan, 1)).expect("it is written");
+        let (mut log, existing) =
+            Log::open(directory.path(), &plan, Shard::WHOLE).expect("the log opens");
+        assert!(existing.is_empty());
+        log.append(&record(&plan, 1)).expect("the record is written");
         assert!(matches!(Log::open(directory.path(), &plan, Shard::WHOLE), Err(LogError::Busy(_))));
         drop(log);
         let whole = fs::read(&path).expect("the log");
-        // Killed anywhere in the second line.
+        // Simulate a kill at every byte of the second line.
         for torn in 1..whole.len() {
-            fs::write(&path, [&whole[..], &whole[..torn]].concat()).expect("it is writable");
-            let (mut log, known) =
-                Log::open(directory.path(), &plan, Shard::WHOLE).expect("it opens");
+            fs::write(&path, [&whole[..], &whole[..torn]].concat()).expect("the file is writable");
+            let (mut log, existing) =
+                Log::open(directory.path(), &plan, Shard::WHOLE).expect("the log opens");
             let both = usize::from(torn == whole.len());
-            assert_eq!(known.len(), 1 + both);
-            log.append(&record(&plan, 2)).expect("it is written");
+            assert_eq!(existing.len(), 1 + both);
+            log.append(&record(&plan, 2)).expect("the record is written");
             drop(log);
-            let all = Loaded::read(directory.path()).expect("it is whole").records;
+            let all = Loaded::read(directory.path()).expect("the log is valid").records;
             assert_eq!(all.iter().map(|record| record.seed).collect::<Vec<_>>(), [1, 2]);
         }
-        fs::write(&path, "{}\n").expect("it is writable");
+        fs::write(&path, "{}\n").expect("the file is writable");
         let error = Loaded::read(directory.path()).expect_err("no record").to_string();
         assert!(error.contains("runs.jsonl:1"), "{error}");
     }
 
     #[test]
-    fn a_directory_has_one_campaign_that_may_grow() {
+    fn campaign_can_be_extended_but_not_reconfigured() {
         let directory = tempfile::tempdir().expect("a directory");
         let small = plan(&["raft"], 9);
-        drop(Log::open(directory.path(), &small, Shard::WHOLE).expect("it opens"));
+        drop(Log::open(directory.path(), &small, Shard::WHOLE).expect("the log opens"));
         let grown = plan(&["paxos", "raft"], 20);
-        drop(Log::open(directory.path(), &grown, Shard::WHOLE).expect("it may grow"));
+        drop(
+            Log::open(directory.path(), &grown, Shard::WHOLE).expect("a campaign can be extended"),
+        );
         let mut other = small;
         other.parts[0].command += " --rate 9";
-        let refused =
-            Log::open(directory.path(), &other, Shard::WHOLE).expect_err("other settings");
-        assert!(refused.to_string().contains("--rate 9"), "{refused}");
+        let error = Log::open(directory.path(), &other, Shard::WHOLE).expect_err("other settings");
+        assert!(error.to_string().contains("--rate 9"), "{error}");
         let nothing = directory.path().join("nothing");
         assert!(matches!(Loaded::read(&nothing), Err(LogError::None(_))));
     }
 
     #[test]
-    fn what_was_complete_is_not_when_the_campaign_grows() {
+    fn extending_a_campaign_invalidates_old_summaries() {
         let directory = tempfile::tempdir().expect("a directory");
         let (small, place) = (plan(&["raft"], 9), directory.path());
         let one = record(&small, 1);
         let finish = |plan: &Plan, shard| {
-            let (_, mut known) = Log::open(place, plan, shard).expect("it opens");
-            known.push(one.clone());
-            Summary::of(plan, shard, &known).complete(place, shard).expect("it is writable");
+            let (_, mut existing) = Log::open(place, plan, shard).expect("the log opens");
+            existing.push(one.clone());
+            Summary::of(plan, shard, &existing)
+                .complete(place, shard)
+                .expect("the file is writable");
             Loaded::read(place).expect("a campaign")
         };
         assert_eq!(finish(&small, Shard::WHOLE).complete, [Shard::WHOLE]);
         let grown = Plan { shards: 2, ..plan(&["raft"], 90) };
         let first = Shard { index: 1, count: 2 };
         let loaded = finish(&grown, first);
-        assert_eq!(loaded.complete, [first], "the summary of the whole is that of nine runs");
+        assert_eq!(loaded.complete, [first], "the unsharded summary covers only nine runs");
         assert_eq!(Summary::merged(&loaded).missing, [Shard { index: 2, count: 2 }]);
 
         let mut other = Loaded { plan: small, ..loaded.clone() };
-        let refused = other.add(loaded).expect_err("its runs would be left out");
-        assert!(refused[0].contains("1..9") && refused[1].contains("1..90"), "{refused:?}");
+        let error = other.add(loaded).expect_err("the plans differ");
+        assert!(error[0].contains("1..9") && error[1].contains("1..90"), "{error:?}");
     }
 
     #[test]
-    fn files_of_shards_are_known_by_their_names() {
+    fn shard_is_parsed_from_file_name() {
         for shard in [Shard::WHOLE, Shard { index: 3, count: 64 }] {
             let name = format!("runs{}.jsonl", shard.suffix());
             assert_eq!(shard_of(&name, "runs", ".jsonl"), Some(shard));

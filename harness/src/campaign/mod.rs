@@ -1,24 +1,25 @@
-//! Campaigns: many runs, and one answer.
+//! Campaigns: many runs with one combined verdict.
 //!
-//! A campaign runs some stores under some workloads and faults, with every seed of a range. Every finished run
-//! is a [`Record`], written at once to a [`Log`]: what was killed goes on from there, and several machines can
-//! each have a part. All that is said of a campaign is worked out from its plan and its records by
-//! [`Summary::of`], whoever made them, and in whichever order.
+//! A campaign tests combinations of stores, workloads and faults with every seed in a range. Each
+//! finished run is immediately appended to a [`Log`] as a [`Record`], so a killed campaign can
+//! resume and several machines can share the work. [`Summary::of`] computes the result from the
+//! plan and the records alone, regardless of which process wrote them or in which order.
 //!
-//! | module | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | `plan` | which runs there are, and which of them a shard has |
-//! | `record` | one finished run |
+//! | `plan` | lists the runs and assigns them to shards |
+//! | `record` | the result of one run |
 //! | `log` | the files of a campaign |
 //! | `summary` | the verdict, and violations grouped by kind |
-//! | `trend` | what has changed since an earlier campaign |
+//! | `trend` | changes since an earlier campaign |
 //!
-//! Violations are grouped because that is how they are worked on: 400 failures are often three bugs. The rate
-//! of a rare one has bounds, which say whether it can be told to be gone.
+//! Violations are grouped by kind because 400 failures are often only three bugs. Each kind's rate
+//! has a confidence interval, which helps to decide whether a rare violation is fixed.
 //!
-//! One bug may still be several kinds, where it shows as different anomalies. Joining kinds by the mechanism that
-//! [`cause`](crate::cause) suspects does not help. Of 36 planted bugs 7 had several kinds, and as many afterwards;
-//! but of 502 pairs of different bugs 113 had a group in common, and not 64.
+//! One bug can still appear as several kinds if it causes different anomalies. Merging kinds by the
+//! mechanism that [`cause`](crate::cause) suspects does not help: 7 of 36 planted bugs had several
+//! kinds both with and without merging, while the number of pairs of different bugs that shared a
+//! group rose from 64 to 113 of 502.
 
 mod log;
 mod plan;

@@ -1,4 +1,4 @@
-//! Which runs a campaign has, and which of them belong to a shard.
+//! Lists the runs of a campaign and assigns them to shards.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::comparison::plan::Manner;
 
-/// A store under a workload and kinds of fault: a row of seeds.
+/// A combination of store, workload and fault kinds, which is run with every seed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Cell {
     /// The store with its settings.
@@ -15,14 +15,14 @@ pub struct Cell {
     /// The planted bug, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
-    /// What the clients do.
+    /// Name of the workload.
     pub workload: String,
-    /// The kinds of fault, as they were asked for.
+    /// The fault kinds, as the user specified them.
     pub faults: String,
 }
 
 impl Cell {
-    /// The store, with the bug that is planted in it.
+    /// Returns the store's name, followed by its planted bug if it has one.
     pub fn system(&self) -> String {
         let store = crate::plan::as_given(&self.store);
         match &self.bug {
@@ -32,70 +32,71 @@ impl Cell {
     }
 }
 
-/// A cell of a plan.
+/// A [`Cell`] together with the command that runs it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// What is run.
+    /// The store, workload and faults to test.
     #[serde(flatten)]
     pub cell: Cell,
-    /// The command that runs seed 0 of it: it holds every other setting.
+    /// The command that runs this cell with seed 0. It records all other settings.
     pub command: String,
 }
 
 /// All runs of a campaign: every cell with every seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// The version of this form.
+    /// Version of the file format.
     pub schema: u32,
-    /// Live or simulated.
+    /// Whether the runs are live or simulated.
     pub manner: Manner,
-    /// What is run with every seed.
+    /// The cells to run with every seed.
     pub parts: Vec<Part>,
     /// The first seed.
     pub first: u64,
-    /// The last seed.
+    /// The last seed, inclusive.
     pub last: u64,
-    /// How often each run is made: a live one is never the same twice.
+    /// Number of runs per cell and seed. Repeating is useful because live runs are not
+    /// deterministic.
     pub repeat: u32,
-    /// Into how many shards it is divided.
+    /// Number of shards that the campaign is divided into.
     pub shards: u32,
 }
 
-/// One run of a campaign. They are ordered as they are run: a seed of every cell, and then the next seed, so
-/// that a campaign that ends early has tested everything alike.
+/// Identifies one run of a campaign. Slots sort in execution order: all cells with one seed, then
+/// the next seed, so a campaign that stops early has tested all cells equally.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Slot {
     /// The seed.
     pub seed: u64,
-    /// How often it was run before.
+    /// Repetition number for this cell and seed, starting at 0.
     pub round: u32,
-    /// The place of its cell in the plan.
+    /// Index of the cell in [`Plan::parts`].
     pub part: usize,
 }
 
 impl Plan {
-    /// The current version of the form.
+    /// Current version of the file format.
     pub const SCHEMA: u32 = 1;
 
-    /// How many runs there are.
+    /// Returns the total number of runs.
     pub fn runs(&self) -> u64 {
         self.runs_in(Shard::WHOLE)
     }
 
-    /// How many seeds there are.
+    /// Returns the number of seeds.
     pub fn seeds(&self) -> u64 {
         (self.last - self.first).saturating_add(1)
     }
 
-    /// What it has beside its settings, in words.
+    /// Describes the plan's size: seeds, repetitions, cells and shards.
     pub fn extent(&self) -> String {
         let Plan { first, last, repeat, shards, .. } = self;
         let cells = self.parts.len();
         format!("seeds {first}..{last}, each {repeat} times, of {cells} rows, in {shards} shards")
     }
 
-    /// The runs of a shard, in order. They are dealt out one by one, and every seed begins with another shard:
-    /// each shard has something of every cell.
+    /// Returns the runs of `shard` in execution order. Runs are assigned round-robin, starting at a
+    /// different shard for each seed, so that every shard gets runs of every cell.
     pub fn slots(&self, shard: Shard) -> impl Iterator<Item = Slot> + use<'_> {
         let rounds = (self.first..=self.last)
             .flat_map(|seed| (0..self.repeat).map(move |round| (seed, round)));
@@ -108,7 +109,7 @@ impl Plan {
         })
     }
 
-    /// Whether [`Self::slots`] gives `shard` the run `slot` of this plan.
+    /// Returns whether [`Self::slots`] assigns `slot` to `shard`.
     pub(super) fn assigns(&self, shard: Shard, slot: Slot) -> bool {
         let row =
             u128::from(slot.seed - self.first) * u128::from(self.repeat) + u128::from(slot.round);
@@ -130,11 +131,11 @@ impl Plan {
         self.runs_by_cell(shard).fold(0, u64::saturating_add)
     }
 
-    /// Whether the records of one can be those of the other: they may have other seeds and cells, but the same
-    /// cell has the same settings.
+    /// Checks that the two plans can share records. They may have different seeds and cells, but
+    /// cells in both must have the same settings.
     ///
     /// # Errors
-    /// The two commands that differ.
+    /// Returns the two commands that differ.
     pub fn agrees_with(&self, other: &Plan) -> Result<(), [String; 2]> {
         for part in &self.parts {
             let same = other.parts.iter().find(|it| it.cell == part.cell);
@@ -146,49 +147,50 @@ impl Plan {
     }
 }
 
-/// One of several parts of the work, as in `3/64`: counted from 1, as test runners do.
+/// One share of the work, written as `3/64`. Shards are numbered from 1, as in test runners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Shard {
-    /// Which one.
+    /// Number of this shard, from 1 to `count`.
     pub index: u32,
-    /// Of how many.
+    /// Total number of shards.
     pub count: u32,
 }
 
-/// A text that names no shard.
+/// An error parsing a shard specification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShardError {
-    /// It has another form.
+    /// The syntax is invalid or a number is out of range.
     #[error(
         "write it as 3/64, the third of 64; or as auto, or auto/64 for tasks numbered 0 to 63; there are at most {SHARDS_MAX} shards"
     )]
     Form,
-    /// Nothing in the environment says which one it is.
+    /// No environment variable gives the shard number.
     #[error(
         "auto reads the number from the tasks of a Slurm array (SLURM_ARRAY_TASK_ID) or the pods of a \
          Kubernetes Indexed Job (JOB_COMPLETION_INDEX), and this is neither"
     )]
     Environment,
-    /// The environment says which one it is, but not of how many.
+    /// The environment gives the shard number but not the number of shards.
     #[error(
-        "nothing here says how many shards there are, and a Slurm array may repeat only some: write auto/64 for 64"
+        "cannot determine how many shards there are (a Slurm array may rerun only some of them): \
+         give the number, as in auto/64"
     )]
     Count,
 }
 
 impl Shard {
-    /// All of the work.
+    /// The single shard of an unsharded campaign.
     pub const WHOLE: Shard = Shard { index: 1, count: 1 };
 
-    /// Reads `3/64`, or `auto` and `auto/64`, for which `variable` gives the environment: Slurm says which task
-    /// of how many it is, Kubernetes only which one.
+    /// Parses `3/64`, `auto` or `auto/64`. The `auto` forms look up environment variables with
+    /// `variable`: Slurm provides the task number and the task count, Kubernetes only the number.
     ///
-    /// A Slurm array with a task for every shard may begin at any number. In one with fewer tasks, which repeats
-    /// some shards, task `t` is shard `t + 1`. `auto` takes the count only from an array that looks complete:
-    /// several tasks without gaps, from 0 or 1.
+    /// A Slurm array with one task per shard may start at any number. In an array with fewer tasks,
+    /// which reruns some shards, task `t` is shard `t + 1`. `auto` takes the count only from an
+    /// array that looks complete: several tasks without gaps, starting at 0 or 1.
     ///
     /// # Errors
-    /// When it is none of these, or the environment does not say it.
+    /// Fails if `text` is invalid or the environment does not identify the shard.
     pub fn read(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Self, ShardError> {
         let Some(count) = text.strip_prefix("auto") else { return text.parse() };
         let number = |name: &str| variable(name)?.trim().parse::<u32>().ok();
@@ -197,7 +199,7 @@ impl Shard {
             None if count.is_empty() => None,
             None => return Err(ShardError::Form),
         };
-        let (place, count) = if let Some(task) = number("SLURM_ARRAY_TASK_ID") {
+        let (offset, count) = if let Some(task) = number("SLURM_ARRAY_TASK_ID") {
             let first = number("SLURM_ARRAY_TASK_MIN").unwrap_or(0);
             let last = number("SLURM_ARRAY_TASK_MAX");
             let tasks = number("SLURM_ARRAY_TASK_COUNT");
@@ -213,18 +215,19 @@ impl Shard {
                 (task.checked_sub(first).ok_or(ShardError::Environment)? / step, count)
             }
         } else {
-            let place = number("JOB_COMPLETION_INDEX").ok_or(ShardError::Environment)?;
-            (place, given.ok_or(ShardError::Count)?)
+            let offset = number("JOB_COMPLETION_INDEX").ok_or(ShardError::Environment)?;
+            (offset, given.ok_or(ShardError::Count)?)
         };
-        if place < count && count <= SHARDS_MAX {
-            Ok(Shard { index: place + 1, count })
+        if offset < count && count <= SHARDS_MAX {
+            Ok(Shard { index: offset + 1, count })
         } else {
             Err(ShardError::Form)
         }
     }
 
-    /// The numbers of a range that belong to it: ranges of almost the same length, one after the other. `None`
-    /// if there are fewer numbers than shards, and none for this one.
+    /// Splits `first..=last` into consecutive ranges of nearly equal length and returns this
+    /// shard's. Returns `None` if that range is empty, which can happen with more shards than
+    /// numbers.
     pub fn slice(self, first: u64, last: u64) -> Option<(u64, u64)> {
         let length = u128::from(last - first) + 1;
         let until = |index: u32| (length * u128::from(index) / u128::from(self.count)) as u64;
@@ -232,7 +235,7 @@ impl Shard {
         (from < to).then(|| (first + from, first + to - 1))
     }
 
-    /// What is added to the names of its files: nothing, if it is all there is.
+    /// Returns the suffix for this shard's file names, which is empty for [`Shard::WHOLE`].
     pub fn suffix(self) -> String {
         if self == Shard::WHOLE {
             return String::new();
@@ -241,7 +244,7 @@ impl Shard {
     }
 }
 
-/// `merge` lists the shards that are missing.
+/// Maximum number of shards. The limit exists because `merge` lists every missing shard.
 const SHARDS_MAX: u32 = 1_000_000;
 
 impl FromStr for Shard {
@@ -251,8 +254,8 @@ impl FromStr for Shard {
         let (index, count) = text.split_once('/').ok_or(ShardError::Form)?;
         let number = |text: &str| text.parse::<u32>().map_err(|_| ShardError::Form);
         let (index, count) = (number(index)?, number(count)?);
-        let is_one = (1..=count).contains(&index) && count <= SHARDS_MAX;
-        if is_one { Ok(Shard { index, count }) } else { Err(ShardError::Form) }
+        let is_valid = (1..=count).contains(&index) && count <= SHARDS_MAX;
+        if is_valid { Ok(Shard { index, count }) } else { Err(ShardError::Form) }
     }
 }
 
@@ -290,7 +293,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn every_run_belongs_to_one_shard_and_every_shard_has_something_of_every_cell() {
+    fn shards_partition_the_runs_and_each_covers_every_cell() {
         for (stores, seeds, repeat, count) in
             [(3, 10, 1, 1), (3, 10, 1, 3), (4, 9, 2, 4), (1, 7, 1, 3), (5, 2, 1, 64)]
         {
@@ -315,7 +318,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn slices_are_all_of_a_range_in_order() {
+    fn slices_cover_the_range_in_order() {
         for (first, last, count) in [(1, 1000, 7), (5, 5, 1), (1, 3, 8), (0, u64::MAX / 2, 64)] {
             let mut next = first;
             for index in 1..=count {

@@ -1,4 +1,4 @@
-//! One finished run of a campaign, in a line.
+//! The record of one finished run, stored as a line in the campaign log.
 
 use std::fmt;
 
@@ -8,24 +8,25 @@ use serde::{Deserialize, Serialize};
 use super::plan::Cell;
 use crate::results::{Results, VerdictWord};
 
-/// How a run ended. Of two, the greater one is told of both.
+/// The outcome of a run. Variants are ordered by priority: the greatest wins when runs are
+/// combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Ending {
-    /// Nothing was violated.
+    /// No violation was found.
     Valid,
-    /// Nobody can tell, or nothing was tested.
+    /// A check was undecided, or nothing was tested.
     Unknown,
-    /// The cluster or a fault could not be set up, however often it was tried.
+    /// Setting up the cluster or a fault failed on every attempt.
     Infrastructure,
-    /// Rashomon failed.
+    /// Rashomon had an internal error.
     Bug,
-    /// Something was violated.
+    /// A violation was found.
     Violation,
 }
 
 impl Ending {
-    /// In capitals, as it stands at the end of a run.
+    /// Returns the upper-case label printed at the end of a run.
     pub fn as_str(self) -> &'static str {
         match self {
             Ending::Valid => "VALID",
@@ -36,7 +37,8 @@ impl Ending {
         }
     }
 
-    /// Whether there is a verdict, which stands however often the campaign is started again.
+    /// Returns whether the run reached a verdict. Such runs are not repeated when a campaign
+    /// resumes.
     pub fn is_verdict(self) -> bool {
         matches!(self, Ending::Valid | Ending::Unknown | Ending::Violation)
     }
@@ -52,17 +54,18 @@ impl From<VerdictWord> for Ending {
     }
 }
 
-/// What kind of violation it is, whatever the run.
+/// Identifies a kind of violation, for grouping violations across runs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Signature {
-    /// What was broken: a guarantee, `recovery`, `invariant`, or another kind of finding such as `crash`.
+    /// The violated property: a guarantee, `recovery`, `invariant`, or another kind of finding such
+    /// as `crash`.
     pub guarantee: String,
-    /// By what: `stale-read`, `G-single`, …
+    /// The anomaly that violated it, such as `stale-read` or `G-single`.
     pub cause: String,
 }
 
 impl Signature {
-    /// That of a run's violation, if it has one.
+    /// Returns the signature of the run's violation, if it has one.
     pub fn of(results: &Results) -> Option<Self> {
         if results.verdict != VerdictWord::Violation {
             return None;
@@ -80,14 +83,15 @@ impl Signature {
                 of("recovery", "not-recovered".into())
             }
             (Some(kind), _) => of(kind.as_str(), name.unwrap_or_else(|| kind.to_string())),
-            // Releases without findings stored only a sentence, which begins with the name of the invariant.
+            // Results from older releases have no findings, only a sentence that starts with the
+            // invariant's name.
             (None, _) => {
                 Signature::invariant(results.why.split_once(':').map_or("unnamed", |it| it.0))
             }
         })
     }
 
-    /// That of a broken invariant.
+    /// Returns the signature for a violation of the invariant `name`.
     pub fn invariant(name: &str) -> Self {
         Signature { guarantee: "invariant".into(), cause: name.into() }
     }
@@ -104,49 +108,49 @@ impl fmt::Display for Signature {
     }
 }
 
-/// What is kept of a run.
+/// The stored result of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Record {
-    /// What was run.
+    /// The store, workload and faults that were tested.
     #[serde(flatten)]
     pub cell: Cell,
-    /// With which seed.
+    /// The run's seed.
     pub seed: u64,
-    /// How often that was run before.
+    /// Repetition number for this cell and seed, starting at 0.
     #[serde(default)]
     pub round: u32,
-    /// How it ended.
+    /// The run's outcome.
     pub ending: Ending,
-    /// The same in a sentence.
+    /// One sentence that explains the outcome.
     pub why: String,
-    /// Whether there is no verdict because nothing was really tested.
+    /// Whether the outcome is unknown because the run tested nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub untested: bool,
-    /// What kind of violation it is, if it is one.
+    /// The kind of violation, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<Signature>,
-    /// The operations that prove a violation, drawn with characters.
+    /// Text diagram of the counterexample, if there is one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub proof: String,
-    /// How many operations there were.
+    /// Number of operations.
     #[serde(default)]
     pub operations: usize,
-    /// How many faults took effect.
+    /// Number of faults that took effect.
     #[serde(default)]
     pub faults_effective: usize,
-    /// How often it was tried: more than once only where the infrastructure failed.
+    /// Number of attempts. Only infrastructure failures are retried.
     pub tries: u32,
-    /// How long it took, in seconds.
+    /// Duration in seconds.
     pub seconds: f64,
-    /// The command that runs it again.
+    /// The command that reproduces the run.
     pub command: String,
-    /// Its directory, below that of the campaign, if it was kept.
+    /// The run's directory relative to the campaign directory, if it was kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
 }
 
 impl Record {
-    /// A run that ended so.
+    /// Creates a record with the given outcome and no statistics.
     pub fn new(cell: &Cell, seed: u64, ending: Ending, why: String, command: String) -> Self {
         Record {
             cell: cell.clone(),
@@ -166,7 +170,7 @@ impl Record {
         }
     }
 
-    /// A run that was judged, without a drawing of its proof.
+    /// Creates a record from a run's results, leaving `proof` empty.
     pub fn of(cell: &Cell, results: &Results) -> Self {
         let ending = Ending::from(results.verdict);
         let seed = results.plan.seed;

@@ -1,4 +1,4 @@
-//! What a campaign came to: a pure function of its plan and records.
+//! The summary of a campaign, computed purely from its plan and records.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,23 +12,23 @@ use super::trend::{Past, Trend};
 use crate::comparison::ladder::Interval;
 use crate::comparison::plan::Manner;
 
-/// How many runs ended how.
+/// Number of runs with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// Nothing was violated.
+    /// Runs without a violation.
     pub valid: u64,
-    /// Something was.
+    /// Runs with a violation.
     pub violations: u64,
-    /// Nobody can tell.
+    /// Runs with the verdict UNKNOWN.
     pub unknown: u64,
-    /// The infrastructure failed.
+    /// Runs that ended with an infrastructure failure.
     pub infrastructure: u64,
-    /// Rashomon failed.
+    /// Runs that ended with an internal error in Rashomon.
     pub bugs: u64,
 }
 
 impl Counts {
-    /// Adds a run.
+    /// Counts one run with the given outcome.
     pub fn count(&mut self, ending: Ending) {
         *match ending {
             Ending::Valid => &mut self.valid,
@@ -39,40 +39,40 @@ impl Counts {
         } += 1;
     }
 
-    /// How many runs there were.
+    /// Returns the total number of runs.
     pub fn runs(&self) -> u64 {
         self.valid + self.violations + self.unknown + self.infrastructure + self.bugs
     }
 }
 
-/// A store under a workload and faults, over all seeds.
+/// The results of one [`Cell`] over all seeds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Row {
-    /// What was run.
+    /// The store, workload and faults that were tested.
     #[serde(flatten)]
     pub cell: Cell,
-    /// How it ended.
+    /// Number of runs with each outcome.
     #[serde(flatten)]
     pub counts: Counts,
 }
 
-/// The first run that shows something.
+/// A run that represents a group of runs with the same problem.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Example {
-    /// The workload.
+    /// Name of the workload.
     pub workload: String,
-    /// The faults, as they were asked for.
+    /// The fault kinds, as the user specified them.
     pub faults: String,
     /// The seed.
     pub seed: u64,
-    /// What happened, in a sentence.
+    /// One sentence that explains the outcome.
     pub why: String,
-    /// The operations that prove it, drawn with characters.
+    /// Text diagram of the counterexample, if there is one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub proof: String,
-    /// The command that runs it again.
+    /// The command that reproduces the run.
     pub command: String,
-    /// Its directory, below that of the campaign, if it was kept.
+    /// The run's directory relative to the campaign directory, if it was kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<String>,
 }
@@ -94,80 +94,80 @@ impl Example {
 /// All violations of one store that have the same cause.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Kind {
-    /// The store, with the bug that is planted in it.
+    /// The store's name, with its planted bug if any.
     pub system: String,
-    /// What was broken, and by what.
+    /// The violated guarantee and the anomaly.
     #[serde(flatten)]
     pub signature: Signature,
-    /// In how many runs it was seen.
+    /// Number of runs with this kind of violation.
     pub violations: u64,
-    /// Of how many runs of that store that have a verdict.
+    /// Number of this store's runs that ended VALID or VIOLATION.
     pub runs: u64,
-    /// In which share of them, with 95 % confidence.
+    /// The 95 % confidence interval of `violations / runs`.
     pub rate: Option<Interval>,
-    /// The run with the least seed; if operations prove some, the first of those.
+    /// The run with the lowest seed, preferring runs that have a counterexample.
     pub first: Example,
-    /// What has become of it since an earlier campaign, if there is one to compare with.
+    /// The change since an earlier campaign, if one was given for comparison.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trend: Option<Trend>,
 }
 
-/// Runs without a verdict that end alike.
+/// A group of inconclusive runs with the same store and outcome.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Doubt {
-    /// The store, with the bug that is planted in it.
+    /// The store's name, with its planted bug if any.
     pub system: String,
-    /// How they ended.
+    /// The outcome of these runs.
     pub ending: Ending,
-    /// How many there are.
+    /// Number of runs in the group.
     pub runs: u64,
-    /// The run with the least seed.
+    /// The run with the lowest seed.
     pub first: Example,
 }
 
-/// What a campaign came to.
+/// The combined result of a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
-    /// The version of this form.
+    /// Version of the file format.
     pub schema: u32,
-    /// The worst that happened. What was not run at all is not known.
+    /// The worst outcome of any run. At least UNKNOWN if a cell was not run at all.
     pub verdict: Ending,
-    /// Live or simulated.
+    /// Whether the runs were live or simulated.
     pub manner: Manner,
     /// The first and the last seed.
     pub seeds: [u64; 2],
-    /// How many runs were planned.
+    /// Number of planned runs.
     pub planned: u64,
-    /// How all runs ended.
+    /// Number of runs with each outcome.
     #[serde(flatten)]
     pub counts: Counts,
-    /// The same for each store, workload and kinds of fault.
+    /// The counts for each combination of store, workload and fault kinds.
     pub cells: Vec<Row>,
-    /// Violations, by kind; the most frequent ones first.
+    /// Violations grouped by kind, most frequent first.
     pub kinds: Vec<Kind>,
-    /// Runs without a verdict, by store.
+    /// Inconclusive runs, grouped by outcome and store.
     pub doubts: Vec<Doubt>,
-    /// Shards that are not complete.
+    /// Shards that have not finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Shard>,
-    /// What an earlier campaign had found and this one has not.
+    /// Kinds of violation that an earlier campaign found but this one did not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub past: Vec<Past>,
 }
 
 impl Summary {
-    /// The current version of the form.
+    /// Current version of the file format.
     pub const SCHEMA: u32 = 1;
 
-    /// Of a shard: its own runs.
+    /// Summarises the runs that belong to `shard`.
     pub fn of(plan: &Plan, shard: Shard, records: &[Record]) -> Self {
-        Self::count(plan, shard, &chosen_in(plan, shard, records))
+        Self::count(plan, shard, &shard_records_by_slot(plan, shard, records))
     }
 
-    /// Of a whole campaign: of all shards that have left something.
+    /// Summarises a whole campaign from the records of all its shards.
     pub fn merged(loaded: &Loaded) -> Self {
         let plan = &loaded.plan;
-        let runs = chosen(plan, &loaded.records);
+        let runs = records_by_slot(plan, &loaded.records);
         let is_missing = |shard: &Shard| {
             let is_complete =
                 loaded.complete.contains(shard) || loaded.complete.contains(&Shard::WHOLE);
@@ -191,16 +191,17 @@ impl Summary {
             counts.count(record.ending);
             cells[slot.part].counts.count(record.ending);
         }
-        // A cell without a run was not tested, whatever the others came to.
+        // A cell without runs is untested, regardless of the other cells' results.
         let is_left_out =
             cells.iter().zip(&planned).any(|(row, planned)| *planned > 0 && row.counts.runs() == 0);
-        let least = if is_left_out { Ending::Unknown } else { Ending::Valid };
-        // By chance no fault strikes in a run of a hundred. That is no doubt of what the others have tested.
+        let best_possible = if is_left_out { Ending::Unknown } else { Ending::Valid };
+        // About one run in a hundred has no effective fault by chance. Such a run does not make the
+        // verdict UNKNOWN if other runs of its cell were valid.
         let counted = |(slot, record): (&Slot, &&Record)| match record.untested {
             true if cells[slot.part].counts.valid > 0 => Ending::Valid,
             _ => record.ending,
         };
-        let verdict = runs.iter().map(counted).fold(least, Ending::max);
+        let verdict = runs.iter().map(counted).fold(best_possible, Ending::max);
         Summary {
             schema: Self::SCHEMA,
             verdict,
@@ -216,51 +217,56 @@ impl Summary {
         }
     }
 
-    /// Runs that were planned and not made.
+    /// Returns the number of planned runs that were not executed.
     pub fn left_out(&self) -> u64 {
         self.planned - self.counts.runs()
     }
 
-    /// Writes it beside the records of its shard, which says that the shard is complete.
+    /// Writes the summary next to the shard's records, which marks the shard as complete.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if the file cannot be written.
     pub fn complete(&self, directory: &Path, shard: Shard) -> Result<(), LogError> {
         complete(directory, shard, self)
     }
 }
 
-/// The record of each run that a plan has, in order.
+/// Returns one record for each finished run of `plan`, in plan order.
 pub fn runs_of<'a>(plan: &Plan, records: &'a [Record]) -> Vec<&'a Record> {
-    chosen(plan, records).into_values().collect()
+    records_by_slot(plan, records).into_values().collect()
 }
 
 /// Returns the record of each run of `shard` that has one, in the order of the plan.
 pub fn runs_of_shard<'a>(plan: &Plan, shard: Shard, records: &'a [Record]) -> Vec<&'a Record> {
-    chosen_in(plan, shard, records).into_values().collect()
+    shard_records_by_slot(plan, shard, records).into_values().collect()
 }
 
-fn chosen_in<'a>(plan: &Plan, shard: Shard, records: &'a [Record]) -> BTreeMap<Slot, &'a Record> {
-    let mut runs = chosen(plan, records);
+fn shard_records_by_slot<'a>(
+    plan: &Plan,
+    shard: Shard,
+    records: &'a [Record],
+) -> BTreeMap<Slot, &'a Record> {
+    let mut runs = records_by_slot(plan, records);
     runs.retain(|slot, _| plan.assigns(shard, *slot));
     runs
 }
 
-/// The record of each run. Where there are several, a violation stands, and else the last verdict.
-fn chosen<'a>(plan: &Plan, records: &'a [Record]) -> BTreeMap<Slot, &'a Record> {
-    let places: BTreeMap<&Cell, usize> =
-        plan.parts.iter().enumerate().map(|(place, part)| (&part.cell, place)).collect();
-    let weight = |record: &Record| (record.ending == Ending::Violation, record.ending.is_verdict());
+/// Selects one record per run. Among duplicates it prefers a violation, then the latest verdict.
+fn records_by_slot<'a>(plan: &Plan, records: &'a [Record]) -> BTreeMap<Slot, &'a Record> {
+    let indices: BTreeMap<&Cell, usize> =
+        plan.parts.iter().enumerate().map(|(index, part)| (&part.cell, index)).collect();
+    let priority =
+        |record: &Record| (record.ending == Ending::Violation, record.ending.is_verdict());
     let mut runs: BTreeMap<Slot, &Record> = BTreeMap::new();
     for record in records {
-        let Some(part) = places.get(&record.cell) else { continue };
+        let Some(part) = indices.get(&record.cell) else { continue };
         let is_planned =
             (plan.first..=plan.last).contains(&record.seed) && record.round < plan.repeat;
         if is_planned {
             let slot = Slot { seed: record.seed, round: record.round, part: *part };
-            let known = runs.entry(slot).or_insert(record);
-            if weight(record) >= weight(known) {
-                *known = record;
+            let selected = runs.entry(slot).or_insert(record);
+            if priority(record) >= priority(selected) {
+                *selected = record;
             }
         }
     }
@@ -273,7 +279,7 @@ fn kinds(runs: &BTreeMap<Slot, &Record>, cells: &[Row]) -> Vec<Kind> {
         let Some(signature) = &record.kind else { continue };
         let system = record.cell.system();
         let kind = kinds.entry((system.clone(), signature)).or_insert_with(|| Kind {
-            runs: decided(cells, &system),
+            runs: conclusive_runs(cells, &system),
             system,
             signature: signature.clone(),
             violations: 0,
@@ -292,10 +298,10 @@ fn kinds(runs: &BTreeMap<Slot, &Record>, cells: &[Row]) -> Vec<Kind> {
     kinds
 }
 
-/// How many runs of a store have a verdict for or against it.
-pub(super) fn decided(cells: &[Row], system: &str) -> u64 {
-    let of_it = cells.iter().filter(|row| row.cell.system() == system);
-    of_it.map(|row| row.counts.valid + row.counts.violations).sum()
+/// Returns the number of runs of `system` that ended VALID or VIOLATION.
+pub(super) fn conclusive_runs(cells: &[Row], system: &str) -> u64 {
+    let rows = cells.iter().filter(|row| row.cell.system() == system);
+    rows.map(|row| row.counts.valid + row.counts.violations).sum()
 }
 
 fn doubts(runs: &BTreeMap<Slot, &Record>) -> Vec<Doubt> {
@@ -333,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_told_by_kind_with_the_least_seed() {
+    fn violations_are_grouped_by_kind_with_the_lowest_seed() {
         let plan = plan(&["raft", "paxos"], 100);
         let all = (1..=100).rev().flat_map(|seed| {
             let ending = if seed > 90 { Ending::Violation } else { Ending::Valid };
@@ -341,18 +347,19 @@ mod tests {
         });
         let summary = Summary::of(&plan, Shard::WHOLE, &all.collect::<Vec<_>>());
         assert_eq!((summary.verdict, summary.counts.violations), (Ending::Violation, 10));
-        let told = |kind: &Kind| (kind.signature.cause.clone(), kind.violations, kind.first.seed);
-        let told: Vec<_> = summary.kinds.iter().map(told).collect();
-        assert_eq!(told, [("lost-update".into(), 5, 91), ("stale-read".into(), 5, 92)]);
-        assert_eq!(summary.kinds[0].runs, 100, "those of the other store say nothing");
+        let describe =
+            |kind: &Kind| (kind.signature.cause.clone(), kind.violations, kind.first.seed);
+        let kinds: Vec<_> = summary.kinds.iter().map(describe).collect();
+        assert_eq!(kinds, [("lost-update".into(), 5, 91), ("stale-read".into(), 5, 92)]);
+        assert_eq!(summary.kinds[0].runs, 100, "runs of the other store do not count");
     }
 
     #[test]
-    fn nothing_masks_a_violation_and_no_verdict_is_not_valid() {
+    fn violation_takes_priority_and_inconclusive_runs_are_not_valid() {
         let plan = plan(&["raft"], 3);
         let verdict = |endings: &[Ending]| {
             let record =
-                |(place, ending): (usize, &Ending)| record(&plan, 0, place as u64 % 3 + 1, *ending);
+                |(index, ending): (usize, &Ending)| record(&plan, 0, index as u64 % 3 + 1, *ending);
             let records: Vec<Record> = endings.iter().enumerate().map(record).collect();
             Summary::of(&plan, Shard::WHOLE, &records).verdict
         };
@@ -362,14 +369,14 @@ mod tests {
         assert_eq!(verdict(&[Valid, Unknown, Valid]), Unknown);
         assert_eq!(verdict(&[Valid, Unknown, Infrastructure]), Infrastructure);
         assert_eq!(verdict(&[Violation, Bug, Infrastructure]), Violation);
-        // The same run again: what failed is replaced, a violation is not.
+        // A rerun replaces an infrastructure failure, but never a violation.
         assert_eq!(verdict(&[Infrastructure, Valid, Valid, Valid]), Valid);
         assert_eq!(verdict(&[Violation, Valid, Valid, Valid]), Violation);
         assert_eq!(verdict(&[Valid, Valid, Valid, Infrastructure]), Valid);
     }
 
     #[test]
-    fn what_tested_nothing_is_no_doubt_of_what_others_tested() {
+    fn untested_run_is_ignored_if_its_cell_has_a_valid_run() {
         let plan = plan(&["raft"], 2);
         let untested = |seed| Record { untested: true, ..record(&plan, 0, seed, Ending::Unknown) };
         let verdict = |records: &[Record]| Summary::of(&plan, Shard::WHOLE, records).verdict;
@@ -378,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_is_valid_without_the_cells_of_others() {
+    fn shard_verdict_ignores_cells_of_other_shards() {
         let plan = Plan { shards: 2, ..plan(&["raft", "paxos"], 1) };
         let shard = Shard { index: 1, count: 2 };
         let own: Vec<Record> = plan
@@ -391,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_add_up_to_what_one_process_would_have_said() {
+    fn merged_shards_equal_an_unsharded_campaign() {
         let count = 4;
         let plan = Plan { shards: count, ..plan(&["raft", "paxos", "single"], 10) };
         let record = |slot: Slot| {

@@ -1,30 +1,31 @@
-//! What has changed since an earlier campaign.
+//! Compares a campaign with an earlier one.
 //!
-//! A violation that is not seen any more may be gone, or rare. With the rate that it had, so many runs would
-//! miss it with a certain chance; only if that is small is it called gone.
+//! A violation that has stopped appearing may be fixed or merely rare. Its earlier rate gives the
+//! probability that all new runs would miss it, and it is reported as gone only if that probability
+//! is small.
 
 use serde::{Deserialize, Serialize};
 
-use super::summary::{Kind, Row, Summary, decided};
+use super::summary::{Kind, Row, Summary, conclusive_runs};
 
-/// What has become of a kind of violation.
+/// The status of a kind of violation, compared with an earlier campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Trend {
-    /// The earlier campaign did not have it.
+    /// The earlier campaign did not find it.
     New,
-    /// Both have it.
+    /// Both campaigns found it.
     Ongoing,
-    /// It is not seen any more, and so many runs would hardly have missed it.
+    /// Not found again, and there were enough runs to make a miss unlikely.
     Gone,
-    /// It is not seen any more, but so many runs might have missed it.
+    /// Not found again, but there were too few runs to rule it out.
     Rare,
-    /// The store was not run.
+    /// The cell that showed it has no conclusive run in this campaign.
     Untested,
 }
 
 impl Trend {
-    /// The word for it.
+    /// Returns the label shown in reports.
     pub fn as_str(self) -> &'static str {
         match self {
             Trend::New => "new",
@@ -36,24 +37,24 @@ impl Trend {
     }
 }
 
-/// A kind of violation that only the earlier campaign has.
+/// A kind of violation that only the earlier campaign found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Past {
-    /// As it was then.
+    /// The violation's entry in the earlier summary.
     pub kind: Kind,
-    /// What may have become of it.
+    /// Whether it is gone, possibly rare, or untested.
     pub trend: Trend,
-    /// How many runs of its store there are now.
+    /// Number of comparable runs in the current campaign.
     pub runs_now: u64,
-    /// The chance that so many runs would have missed it.
+    /// Probability that `runs_now` runs would all miss it at its earlier rate.
     pub missed: f64,
 }
 
-/// What is gone was seen so often that this campaign would have missed it with this chance at most.
-const GONE: f64 = 0.05;
+/// A violation counts as gone if the probability of having missed it is at most this value.
+const MAX_MISS_PROBABILITY: f64 = 0.05;
 
 impl Summary {
-    /// Compares it with an earlier one.
+    /// Fills in the trends by comparing this summary with `before`.
     #[must_use]
     pub fn against(mut self, before: &Summary) -> Self {
         let is_same = |one: &Kind, other: &Kind| {
@@ -65,12 +66,12 @@ impl Summary {
         }
         let is_past = |old: &&Kind| !self.kinds.iter().any(|kind| is_same(kind, old));
         let past = before.kinds.iter().filter(is_past).map(|kind| {
-            let runs_now = self.runs_like(before, kind);
+            let runs_now = self.comparable_runs(before, kind);
             let rate = kind.violations as f64 / kind.runs.max(1) as f64;
             let missed = (1.0 - rate).powf(runs_now as f64);
             let trend = match runs_now {
                 0 => Trend::Untested,
-                _ if missed <= GONE => Trend::Gone,
+                _ if missed <= MAX_MISS_PROBABILITY => Trend::Gone,
                 _ => Trend::Rare,
             };
             Past { kind: kind.clone(), trend, runs_now, missed }
@@ -79,11 +80,11 @@ impl Summary {
         self
     }
 
-    /// How many runs there are that might have shown what an earlier campaign found: those that it had too, if the
-    /// one that showed it first is among them.
-    fn runs_like(&self, before: &Summary, kind: &Kind) -> u64 {
+    /// Counts the runs that could have reproduced `kind`: those of its store in cells that both
+    /// campaigns share. Returns 0 unless the cell that first showed it has a conclusive run.
+    fn comparable_runs(&self, before: &Summary, kind: &Kind) -> u64 {
         let is_in = |rows: &[Row], row: &Row| rows.iter().any(|it| it.cell == row.cell);
-        let both: Vec<Row> =
+        let shared: Vec<Row> =
             self.cells.iter().filter(|row| is_in(&before.cells, row)).cloned().collect();
         let is_first = |row: &Row| {
             let (cell, first) = (&row.cell, &kind.first);
@@ -91,7 +92,7 @@ impl Summary {
                 && (&cell.workload, &cell.faults) == (&first.workload, &first.faults)
                 && row.counts.valid + row.counts.violations > 0
         };
-        if both.iter().any(is_first) { decided(&both, &kind.system) } else { 0 }
+        if shared.iter().any(is_first) { conclusive_runs(&shared, &kind.system) } else { 0 }
     }
 }
 
@@ -102,7 +103,7 @@ mod tests {
     use super::super::{Plan, Shard};
     use super::*;
 
-    /// A campaign of which every so many runs have a violation.
+    /// Returns the summary of a campaign in which every `every`th seed has a violation.
     fn campaign(plan: &Plan, every: u64) -> Summary {
         let run = |slot: super::super::Slot| {
             let cell = &plan.parts[slot.part].cell;
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_would_hardly_be_missed_is_called_gone() {
+    fn violation_is_gone_only_if_a_miss_is_unlikely() {
         let none = u64::MAX;
         let now = |stores: &[&str], seeds, every, before: &Summary| {
             campaign(&plan(stores, seeds), every).against(before)
@@ -137,6 +138,6 @@ mod tests {
         let mut other = plan(&["raft"], 1000);
         other.parts[0].cell.workload = "set".into();
         let other = campaign(&other, none).against(&often);
-        assert_eq!(past(other), [Trend::Untested], "runs of another workload say nothing");
+        assert_eq!(past(other), [Trend::Untested], "runs of another workload do not count");
     }
 }

@@ -1,7 +1,8 @@
-//! Timelines whose faults are aimed at crash points. Times are in milliseconds.
+//! Generates timelines whose faults are triggered at crash points ("aimed" faults). Times are in
+//! milliseconds.
 //!
-//! Many steps wait at once and fire one at a time (`space crash-points`), so a run makes as many crashes as the
-//! store's recovery allows.
+//! Many steps are armed at once but fire one at a time (`space crash-points`), so a run has as many
+//! crashes as the store's recovery time allows.
 
 use std::collections::BTreeSet;
 
@@ -13,44 +14,46 @@ use rashomon_nemesis::{CrashPoint, FaultKind};
 use super::patterns::{self, between, election};
 use super::points::{Kind, Points};
 use super::space::Target;
-use super::trial::{Aim, Setup, Step, TAIL, Timeline, WARM_UP};
+use super::trial::{Aim, COOL_DOWN, Setup, Step, Timeline, WARM_UP};
 
-/// The background step that lets a node fall behind, as [`Timeline::background`] names it.
+/// Name, in [`Timeline::background`], of the step that makes a node fall behind.
 pub(super) const LAG: &str = "cut";
-/// The longest time that a thread is held.
+/// Maximum time that a thread is held at a crash point.
 const HOLD_MAX: f64 = 2_000.0;
-/// How long a node is down if no election is intended.
-const BRIEF: u64 = 50;
-/// How long a node is down in a background restart.
-const RESTART: u64 = 300;
-/// The least period of background restarts.
+/// Downtime of a node when the crash should not cause an election.
+const SHORT_DOWNTIME: u64 = 50;
+/// Downtime of a node in a background restart.
+const RESTART_DOWNTIME: u64 = 300;
+/// Minimum period of background restarts.
 const RESTART_PERIOD: u64 = 2_500;
-/// The number of least-tried points that a run waits for.
-const POINTS: usize = 28;
-/// The same in recovery, where each restart ends at its earliest point, so that many points would hide the late ones.
+/// Number of least-tried crash points that a run arms.
+const POINTS_PER_RUN: usize = 28;
+/// Number of crash points armed during recovery. It is lower because each restart ends at the first
+/// armed point it reaches, so early points would hide later ones.
 const RECOVERY_POINTS: usize = 10;
-/// How often a run tries a disk call again, with another hold, and how many times at most.
+/// Interval between extra attempts at a disk call, each with a new hold time.
 const REPEAT_INTERVAL: usize = 400;
 const REPEATS_MAX: usize = 20;
-/// The times for which a node works between two crashes.
+/// Possible times for which a node runs between two crashes.
 const SPACINGS: [u64; 4] = [20, 100, 250, 500];
-/// The least and the greatest length of a run.
+/// Minimum and maximum length of a run.
 const LENGTHS: (u64, u64) = (11_000, 25_000);
-/// The length of a run that only lists points, or that crashes a node in its first start.
+/// Length of a run that only lists crash points.
 const SHORT_LENGTH: u64 = 3_500;
 
-/// The choices of one aimed run.
-pub(super) struct Aimed<'a> {
+/// Parameters of one run with faults at crash points.
+pub(super) struct CrashPointRun<'a> {
     pub(super) target: &'a Target,
     pub(super) setup: &'a Setup,
-    /// The background steps, as [`Timeline::background`] names them.
+    /// The background steps, by their names in [`Timeline::background`].
     pub(super) background: BTreeSet<String>,
     pub(super) kind: Kind,
     pub(super) seed: u64,
 }
 
-impl Aimed<'_> {
-    /// Returns a timeline that aims at the least-tried of `points`. If none is known, it only lists points.
+impl CrashPointRun<'_> {
+    /// Returns a timeline that targets the least-tried of `points`. If no point is known yet, the
+    /// timeline only lists points.
     pub(super) fn timeline(
         &self,
         points: &Points,
@@ -59,11 +62,11 @@ impl Aimed<'_> {
     ) -> Timeline {
         let (target, run) = (self.target, (self.setup, &self.background));
         let is_recovery = self.kind.follows_restarts();
-        let count = if is_recovery { RECOVERY_POINTS } else { POINTS };
+        let count = if is_recovery { RECOVERY_POINTS } else { POINTS_PER_RUN };
         let chosen = points.choose(self.kind, run, excluded, count, rng);
         let fails_calls = self.kind == Kind::Calls && rng.random_bool(0.2);
         let restarts = is_recovery || fails_calls || chosen.is_empty();
-        // Each crash of the leader costs an election. Background faults must stay with one node.
+        // Each leader crash costs an election, and background faults must always hit the same node.
         let follows_leader = target.profile.has_leader
             && target.nodes > 1
             && !restarts
@@ -80,14 +83,14 @@ impl Aimed<'_> {
             true => Vec::from_iter((1..=target.nodes).map(|it| format!("n{it}"))).join(", "),
             false => node.clone(),
         };
-        let crash_step = Step::new(0, format!("{crash} {victims}"), Some(BRIEF));
-        // Points of recovery are armed while the node is down for the first time.
-        let start = if is_recovery { 2 * WARM_UP + RESTART / 2 } else { WARM_UP };
+        let crash_step = Step::new(0, format!("{crash} {victims}"), Some(SHORT_DOWNTIME));
+        // Recovery points are armed during the node's first downtime.
+        let start = if is_recovery { 2 * WARM_UP + RESTART_DOWNTIME / 2 } else { WARM_UP };
         let mut timed: Vec<_> = chosen.into_iter().map(|point| (start, point)).collect();
         if !is_recovery && !timed.is_empty() {
-            // These come later, because they would leave no chance to the rare points.
+            // Arm the frequent calls later, or they would always fire before the rare points.
             let first = if self.kind == Kind::Calls { length / 4 } else { length / 2 };
-            let times = (first..length - TAIL).step_by(REPEAT_INTERVAL).map(|at| at / 10 * 10);
+            let times = (first..length - COOL_DOWN).step_by(REPEAT_INTERVAL).map(|at| at / 10 * 10);
             let again = |at| Some((at, points.likely_call(run, excluded, rng)?));
             timed.extend(times.take(REPEATS_MAX).filter_map(again));
         }
@@ -101,10 +104,11 @@ impl Aimed<'_> {
             };
             steps.push(Step { at, aim: Some(aim), ..step });
         }
-        let spacing = if is_recovery { 0 } else { *SPACINGS.choose(rng).expect("there are some") };
+        let spacing =
+            if is_recovery { 0 } else { *SPACINGS.choose(rng).expect("SPACINGS is not empty") };
         let spacing = (!steps.is_empty()).then_some(spacing);
         if restarts {
-            let restart = Step::new(2 * WARM_UP, format!("{crash} {node}"), Some(RESTART));
+            let restart = Step::new(2 * WARM_UP, format!("{crash} {node}"), Some(RESTART_DOWNTIME));
             steps.push(restart.repeated((target.pace / 2).max(RESTART_PERIOD)));
         }
         steps.extend(self.background.iter().map(|it| self.background_step(it, &node, rng)));
@@ -115,7 +119,8 @@ impl Aimed<'_> {
             .with_length(length)
     }
 
-    /// Returns what happens at a point: mostly `crash`. The longer an election takes, the fewer steps wait for one.
+    /// Chooses the action at a crash point, usually `crash`. Actions that wait for an election are
+    /// rarer for stores with slow elections.
     fn action(&self, aim: &mut Aim, crash: &Step, rng: &mut ChaCha8Rng) -> Step {
         let (target, node) = (self.target, &aim.node);
         let can = |kind| target.nodes > 1 && target.can(kind);
@@ -128,9 +133,9 @@ impl Aimed<'_> {
             }
             2 if can(FaultKind::Pause) => long(format!("pause {node}"), rng),
             3 if can(FaultKind::Kill) => long(crash.action.clone(), rng),
-            // A clean shutdown saves state, which may be half-updated here.
+            // A clean shutdown persists state, which may be half-updated at this point.
             8 | 9 if target.can(FaultKind::Restart) => {
-                Step::new(0, format!("stop {node}"), Some(BRIEF))
+                Step::new(0, format!("stop {node}"), Some(SHORT_DOWNTIME))
             }
             4..=7 if is_log && can(FaultKind::Partition) => long(format!("cut {node} | rest"), rng),
             _ => crash.clone(),
@@ -147,7 +152,7 @@ impl Aimed<'_> {
         if let Some(action) = disruptive.find(|it| name.strip_prefix("admin ") == Some(it)) {
             return patterns::disruption(self.target, action, rng);
         }
-        // Each action must come often while the points are armed.
+        // The action must run often while the crash points are armed.
         let period = between(200, 1_000, rng);
         Step::new(period, format!("{name} on {node}"), None).repeated(period)
     }
@@ -166,7 +171,7 @@ pub(super) fn first_start(
     Timeline::new(seed, vec![Step { aim, is_first_start: true, ..step }]).with_length(WARM_UP)
 }
 
-/// Returns no time, or 1 ms to 2 s on a logarithmic scale.
+/// Returns a random hold time: zero, or between 1 ms and 2 s on a logarithmic scale.
 fn hold(rng: &mut ChaCha8Rng) -> u64 {
     if rng.random_bool(0.2) { 0 } else { HOLD_MAX.powf(rng.random()).round() as u64 }
 }

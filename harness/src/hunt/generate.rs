@@ -1,4 +1,4 @@
-//! Generates the trial of a seed, given what the hunt knows so far.
+//! Generates the trial for a seed, based on the hunt's results so far.
 
 use std::collections::BTreeSet;
 
@@ -7,29 +7,30 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{CrashPoint, FaultKind};
 
-use super::SEEDS;
-use super::aimed::{self, Aimed, LAG};
+use super::SEEDS_PER_HUNT;
+use super::aimed::{self, CrashPointRun, LAG};
 use super::patterns::{self, AT_ONCE, CATCH_UP, CRASH_POINTS, DAMAGE, NO_FAULTS, TIMED, between};
 use super::points::Kind;
 use super::space::{Space, Target, weights};
 use super::state::Hunt;
-use super::trial::{POWER_LOSS, QUIET_LENGTH, Setup, Step, Timeline, Trial};
-use super::tried::{Tried, least_tried};
+use super::trial::{FAULT_FREE_LENGTH, POWER_LOSS, Setup, Step, Timeline, Trial};
+use super::tried::{TestCounts, least_tried};
 use crate::workload::WorkloadName;
 
-/// The stream of random numbers, which no [`Stream`](crate::streams::Stream) uses.
+/// ID of the random stream, distinct from every [`Stream`](crate::streams::Stream).
 const STREAM: u64 = 300;
-/// How many trials are generated, at most, to find one without the trigger of a known finding.
+/// Maximum number of attempts to generate a trial that does not trigger a known finding.
 const ATTEMPTS: usize = 24;
-/// Rates and numbers of clients. No store keeps up with the last.
+/// Load levels, as (operations per second, clients). The last one saturates every store.
 const LOADS: [(u32, u16); 3] = [(200, 10), (1_000, 10), (20_000, 24)];
 /// A workload with at least this weight gets a first run without faults.
 const MAIN_WEIGHT: u32 = 4;
-/// The chance that a run of a cluster has a certain disruptive action.
+/// Probability that a multi-node run includes a given disruptive action.
 const DISRUPTION_CHANCE: f64 = 0.3;
-/// The turns of timed runs in which all nodes lose power: with the user's settings, and with the last variant.
+/// Indices of the timed runs that cut power to all nodes: one with the user's settings and one with
+/// the last stress variant.
 const PROBES: [usize; 2] = [2, 4];
-/// The time that aimed runs may take, as a multiple of the time of the others.
+/// Maximum total time of crash point runs, as a multiple of the time of all other runs.
 const AIMED_RATIO: f64 = 1.0;
 /// The kinds of crash point, each with its weight.
 const KINDS: [(Kind, u32); 6] = [
@@ -42,23 +43,24 @@ const KINDS: [(Kind, u32); 6] = [
 ];
 
 impl Hunt {
-    /// Returns the run that has `seed`. It avoids the triggers of known findings if it can.
+    /// Generates the trial for `seed`, avoiding the triggers of known findings where possible.
     pub fn trial(&self, space: &Space, seed: u64) -> Trial {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(STREAM);
         let groups = self.groups();
         let excluded = groups.iter().filter_map(|group| group.point().cloned()).collect();
         let mut generator = Generator { space, hunt: self, excluded, seed, rng };
-        // Runs with timed and with aimed faults take turns.
-        let kinds = 1 + u64::from(space.targets.iter().any(Target::can_aim));
-        let (turn, mut aims) = ((seed % SEEDS / kinds) as usize, seed % SEEDS % kinds == 1);
+        // Alternate between runs with timed faults and runs with faults at crash points.
+        let kinds = 1 + u64::from(space.targets.iter().any(Target::supports_crash_points));
+        let (turn, mut aims) =
+            ((seed % SEEDS_PER_HUNT / kinds) as usize, seed % SEEDS_PER_HUNT % kinds == 1);
         if !aims && let Some(trial) = generator.durability_probe(turn) {
             return trial;
         }
-        let place = turn - PROBES.iter().filter(|it| **it < turn).count();
-        let mut workload = space.rotation[place % space.rotation.len()];
-        let is_first = !space.rotation.iter().take(place).any(|it| *it == workload);
-        // Where aimed runs are slow, they must not take most of the time.
+        let index = turn - PROBES.iter().filter(|it| **it < turn).count();
+        let mut workload = space.rotation[index % space.rotation.len()];
+        let is_first = !space.rotation.iter().take(index).any(|it| *it == workload);
+        // Do not let slow crash point runs use up most of the time.
         let time = |is_aimed: bool| -> f64 {
             let entries =
                 self.entries().filter(|it| (it.note.trial.pattern == CRASH_POINTS) == is_aimed);
@@ -68,19 +70,19 @@ impl Hunt {
             aims = false;
             workload = *space.rotation.choose(&mut generator.rng).expect("there are workloads");
         }
-        // A trigger is only a guess, so a few runs ignore it.
+        // Triggers are only guesses, so a few runs ignore them.
         let attempts = if generator.rng.random_bool(0.1) { 0 } else { ATTEMPTS };
         let mut attempt = 0;
         loop {
-            // The least-tried choices may be just those that trigger a known finding.
-            let is_free = !groups.is_empty() && attempts == 0 || attempt >= ATTEMPTS / 6;
+            // The least-tried choices may be exactly the ones that trigger a known finding.
+            let ignores_history = !groups.is_empty() && attempts == 0 || attempt >= ATTEMPTS / 6;
             let trial = match aims {
                 true => generator.aimed(turn),
-                false => generator.timed(workload, is_first, attempt, is_free),
+                false => generator.timed(workload, is_first, attempt, ignores_history),
             };
-            let nearby: usize = groups.iter().map(|group| group.runs_like(&trial)).sum();
+            let nearby: usize = groups.iter().map(|group| group.similar_runs(&trial)).sum();
             let is_avoided = groups.iter().any(|group| group.is_triggered_by(&trial))
-                || self.excuses(&trial)
+                || self.repeats_documented_violation(&trial)
                 || generator.rng.random_range(0..=nearby * nearby) > 0;
             if !is_avoided || attempt >= attempts {
                 return trial;
@@ -103,61 +105,66 @@ struct Generator<'a> {
 }
 
 impl<'a> Generator<'a> {
-    /// Generates a trial with faults at fixed times. The first of a main workload has all the stress and no faults.
-    /// If it `is_free`, its pattern does not depend on earlier runs.
+    /// Generates a trial with faults at fixed times. The first trial of a main workload has all
+    /// stress settings and no faults. If `ignores_history`, the pattern is chosen independently of
+    /// earlier runs.
     fn timed(
         &mut self,
         workload: WorkloadName,
         is_first: bool,
         attempt: usize,
-        is_free: bool,
+        ignores_history: bool,
     ) -> Trial {
         let is_first = is_first && attempt == 0;
         let level = self.untested_level(workload).filter(|_| attempt == 0 && !is_first);
-        let is_quiet = is_first && weights(workload).0 >= MAIN_WEIGHT || level.is_some();
-        let tried = if is_free { Tried::default() } else { Tried::of(self.hunt, workload) };
+        let is_fault_free = is_first && weights(workload).0 >= MAIN_WEIGHT || level.is_some();
+        let tried = if ignores_history {
+            TestCounts::default()
+        } else {
+            TestCounts::of(self.hunt, workload)
+        };
         let mut target =
-            level.unwrap_or_else(|| self.target(workload, is_quiet, |target| target.weight));
+            level.unwrap_or_else(|| self.target(workload, is_fault_free, |target| target.weight));
         let rng = &mut self.rng;
         let fits =
-            |it: &&patterns::Pattern| (it.fits)(target) && (!is_quiet || it.name == NO_FAULTS);
+            |it: &&patterns::Pattern| (it.fits)(target) && (!is_fault_free || it.name == NO_FAULTS);
         let patterns: Vec<_> = TIMED.iter().filter(fits).collect();
-        // A single node has few kinds of fault, and most of its bugs are races between clients.
+        // A single node supports few fault kinds, and most of its bugs are races between clients.
         let weight = |it: &patterns::Pattern| match it.name == NO_FAULTS && target.nodes == 1 {
             true => 4 * it.weight,
             false => it.weight,
         };
-        let pattern = match is_free {
+        let pattern = match ignores_history {
             true => patterns.choose_weighted(rng, |it| weight(it)).ok().copied(),
             false => tried.least(patterns, |it| (it.name, weight(it)), rng),
         };
-        let pattern = pattern.expect("no faults always fits");
+        let pattern = pattern.expect("the `no faults` pattern fits every target");
         if pattern.name == CATCH_UP && !target.truncates_logs() {
-            let like = |it: &&Target| {
+            let is_suitable = |it: &&Target| {
                 it.nodes == target.nodes && it.truncates_logs() && it.supports(workload)
             };
-            // The first has the fewest other settings.
-            target = self.space.targets.iter().find(like).unwrap_or(target);
+            // The first match has the fewest other settings.
+            target = self.space.targets.iter().find(is_suitable).unwrap_or(target);
         }
         let mut steps = (pattern.steps)(target, &tried, rng);
-        for action in some_of(&target.admin_actions, is_quiet, rng) {
+        for action in random_subset(&target.admin_actions, is_fault_free, rng) {
             let node = if rng.random_bool(0.5) { patterns::leader(target) } else { "random 1" };
-            let (least, most) =
-                if !is_quiet && rng.random_bool(0.4) { (150, 500) } else { (1_000, 3_000) };
-            let period = between(least, most, rng);
+            let (min, max) =
+                if !is_fault_free && rng.random_bool(0.4) { (150, 500) } else { (1_000, 3_000) };
+            let period = between(min, max, rng);
             steps.push(
                 Step::new(period, format!("admin {action} on {node}"), None).repeated(period),
             );
         }
-        // With less redundancy, damage could cost the quorum.
-        if !is_quiet && pattern.name != DAMAGE && pattern.name != CATCH_UP {
+        // A disruptive action reduces redundancy, so file damage could then cost the quorum.
+        if !is_fault_free && pattern.name != DAMAGE && pattern.name != CATCH_UP {
             for action in disruptions(target, rng) {
                 steps.push(patterns::disruption(target, action, rng));
             }
         }
         let loads = match pattern.name {
             NO_FAULTS => [0, 0, 1],
-            // Under full load, an action that fills the log is too slow.
+            // Under full load, the action that fills the log is too slow.
             CATCH_UP if target.can_compact_log() => [1, 2, 0],
             CATCH_UP => [0, 2, 1],
             _ => [3, 4, 3],
@@ -165,14 +172,16 @@ impl<'a> Generator<'a> {
         let setup = self.setup(target, workload, loads);
         let mut timeline = Timeline::new(self.seed, steps);
         if pattern.name == NO_FAULTS {
-            // A cluster that is slow to start is worth a longer run.
-            let length = (2 * target.pace).clamp(QUIET_LENGTH, 2 * QUIET_LENGTH);
-            timeline = timeline.with_length(if is_first { length } else { length + QUIET_LENGTH });
+            // Run for longer if the cluster is slow to start.
+            let length = (2 * target.pace).clamp(FAULT_FREE_LENGTH, 2 * FAULT_FREE_LENGTH);
+            timeline =
+                timeline.with_length(if is_first { length } else { length + FAULT_FREE_LENGTH });
         }
         Trial { setup, pattern: pattern.name.to_owned(), timeline }
     }
 
-    /// Returns a target with an isolation level that `workload` has not tested yet, if it is the one for that.
+    /// Returns a target whose isolation level has not been tested yet. Only the `list-append`
+    /// workload is used for this.
     fn untested_level(&self, workload: WorkloadName) -> Option<&'a Target> {
         let (targets, level) = (&self.space.targets, |it: &Target| it.profile.guarantees.isolation);
         let is_tested = |store: &String| {
@@ -180,21 +189,24 @@ impl<'a> Generator<'a> {
             setups.any(|it| it.store == *store && it.workload == workload.name)
         };
         targets.iter().filter(|_| workload.name == "list-append").find(|it| {
-            let is_other =
+            let is_different_level =
                 targets.iter().all(|own| own.store != targets[0].store || level(own) != level(it));
-            is_other && it.supports(workload) && !is_tested(&it.store)
+            is_different_level && it.supports(workload) && !is_tested(&it.store)
         })
     }
 
-    /// Generates the plainest test of durability, which no hunt should leave to chance, if this is its turn.
+    /// Generates the basic durability test, a power loss on all nodes, if `turn` is one of
+    /// [`PROBES`]. Every hunt includes it.
     fn durability_probe(&mut self, turn: usize) -> Option<Trial> {
-        let is_own = PROBES.iter().position(|it| *it == turn)? == 0;
+        let uses_user_settings = PROBES.iter().position(|it| *it == turn)? == 0;
         let space = self.space;
         let workload =
             *space.workloads.iter().max_by_key(|it| (it.name == "set", weights(**it).1))?;
-        let store = &if is_own { space.targets.first() } else { space.targets.last() }?.store;
-        // A single node has no replica that could have kept a write.
-        let weight = |it: &Target| u32::from(it.store == *store && (is_own || it.nodes == 1));
+        let store =
+            &if uses_user_settings { space.targets.first() } else { space.targets.last() }?.store;
+        // On a single node, no replica can mask a lost write.
+        let weight =
+            |it: &Target| u32::from(it.store == *store && (uses_user_settings || it.nodes == 1));
         let target = self.target(workload, true, weight);
         let steps = target
             .can_lose_power()
@@ -204,8 +216,9 @@ impl<'a> Generator<'a> {
         Some(Trial { setup, pattern: AT_ONCE.to_owned(), timeline })
     }
 
-    /// Generates a trial with aimed faults. The first has all the stress, the second none, and the third a single
-    /// node, which shows what each point needs. The fourth crashes a single node in its recovery.
+    /// Generates a trial with faults at crash points. The first trial has all stress settings, the
+    /// second none, and the third a single node; together they show the conditions under which each
+    /// point is reached. The fourth crashes a single node during recovery.
     fn aimed(&mut self, turn: usize) -> Trial {
         if turn > 3
             && let Some(trial) = self.first_start()
@@ -214,8 +227,9 @@ impl<'a> Generator<'a> {
         }
         let (space, points, excluded, rng) =
             (self.space, self.hunt.points(), &self.excluded, &mut self.rng);
-        let is_open = |(kind, _): &(Kind, u32)| points.least_tried(*kind, excluded, rng).is_some();
-        let kinds: Vec<_> = KINDS.into_iter().filter(is_open).collect();
+        let has_candidates =
+            |(kind, _): &(Kind, u32)| points.least_tried(*kind, excluded, rng).is_some();
+        let kinds: Vec<_> = KINDS.into_iter().filter(has_candidates).collect();
         let timelines = || self.hunt.entries().map(|it| &it.note.trial.timeline);
         let runs = |kind: Kind| timelines().filter(|it| it.kind == Some(kind)).count() as f64;
         let kind = least_tried(kinds, rng, |(kind, weight)| (runs(*kind), *weight));
@@ -225,11 +239,13 @@ impl<'a> Generator<'a> {
             3 => Kind::Recovery,
             _ => kind,
         };
-        // Some runs go where the least-tried point is. The others explore, and find new points.
+        // Some runs recreate the conditions of the least-tried point. The others explore for new
+        // points.
         let is_rare = matches!(kind, Kind::RareFunctions | Kind::Logs);
-        let follows = turn > 3 && (is_rare || rng.random_bool(0.4));
-        let needs = follows.then(|| points.least_tried(kind, excluded, rng)).flatten();
-        // Runs often share their workload and settings by chance, so these needs are doubted.
+        let targets_least_tried = turn > 3 && (is_rare || rng.random_bool(0.4));
+        let needs = targets_least_tried.then(|| points.least_tried(kind, excluded, rng)).flatten();
+        // Runs often share a workload or settings by coincidence, so apply these conditions only
+        // sometimes.
         let needed_workload =
             needs.and_then(|it| it.workload.as_ref()).filter(|_| rng.random_bool(0.4));
         let needed_store = needs.and_then(|it| it.store.as_ref()).filter(|_| rng.random_bool(0.6));
@@ -241,10 +257,14 @@ impl<'a> Generator<'a> {
         let (has_peers, own) = (needs.is_some_and(|it| it.has_peers), &space.targets[0].store);
         let needed_store = needed_store.or((turn == 1).then_some(own));
         let weight = |it: &Target| match it.nodes {
-            _ if !it.can_aim() || needed_store.is_some_and(|store| *store != it.store) => 0,
+            _ if !it.supports_crash_points()
+                || needed_store.is_some_and(|store| *store != it.store) =>
+            {
+                0
+            }
             1 if has_peers => 0,
             2.. if turn == 2 || turn == 3 => 0,
-            // A single node has no replica to hide its losses, and restarts without an election.
+            // A single node has no replica to mask data loss, and restarts without an election.
             1 if turn > 1 && kind.follows_restarts() => 60 * it.weight,
             1 if turn > 1 => (it.pace / 500).clamp(10, 20) as u32 * it.weight,
             3 => 2 * it.weight,
@@ -254,26 +274,26 @@ impl<'a> Generator<'a> {
         // Under full load, nodes are slow to recover.
         let setup = self.setup(target, workload, [6, 3, 1]);
         let (possible, rng) = (background_steps(target), &mut self.rng);
-        let mut background = some_of(&possible, turn == 0 || turn == 2, rng);
+        let mut background = random_subset(&possible, turn == 0 || turn == 2, rng);
         background.extend(disruptions(target, rng).iter().map(|it| format!("admin {it}")));
         background.extend(needs.iter().flat_map(|it| it.background.iter().cloned()));
         let is_disruptive = |it: &str| {
             target.disruptive_actions.iter().any(|action| it.strip_prefix("admin ") == Some(action))
         };
         background.retain(|it| turn != 1 && (possible.contains(it) || is_disruptive(it)));
-        let aimed = Aimed { target, setup: &setup, background, kind, seed: self.seed };
+        let aimed = CrashPointRun { target, setup: &setup, background, kind, seed: self.seed };
         let mut timeline = aimed.timeline(points, &self.excluded, rng);
         timeline.lists_points |= turn < 4;
         Trial { setup, pattern: CRASH_POINTS.to_owned(), timeline }
     }
 
-    /// Sometimes generates a trial that crashes a node in its first start.
+    /// Occasionally generates a trial that crashes a node during its first start.
     fn first_start(&mut self) -> Option<Trial> {
         let rng = &mut self.rng;
         let (point, known) = self.hunt.points().first_start(&self.excluded, rng)?;
-        let is_it = |it: &&Target| it.store == known.store && it.nodes == known.nodes;
-        let target = self.space.targets.iter().find(is_it)?;
-        // The first of the workloads is the simplest.
+        let matches_setup = |it: &&Target| it.store == known.store && it.nodes == known.nodes;
+        let target = self.space.targets.iter().find(matches_setup)?;
+        // The first workload is the simplest.
         let workload = *self.space.workloads.iter().find(|it| target.supports(**it))?;
         (target.resumes_first_start && rng.random_bool(0.08)).then(|| Trial {
             setup: Setup {
@@ -287,8 +307,8 @@ impl<'a> Generator<'a> {
         })
     }
 
-    /// Chooses a target that supports `workload`, by `weight`. If it `is_usual`, that is the last of the usual size
-    /// that has any weight, and so the one with the most stress settings.
+    /// Chooses a random target that supports `workload`, weighted by `weight`. If `is_usual`, takes
+    /// the last eligible target of the default cluster size, which has the most stress settings.
     fn target(
         &mut self,
         workload: WorkloadName,
@@ -302,7 +322,7 @@ impl<'a> Generator<'a> {
         usual.filter(|_| is_usual).or(chosen).unwrap_or(&targets[0])
     }
 
-    /// Returns a setup with one of [`LOADS`], which have these weights.
+    /// Returns a setup with a load from [`LOADS`], chosen according to `weights`.
     fn setup(&mut self, target: &Target, workload: WorkloadName, weights: [u32; 3]) -> Setup {
         let rng = &mut self.rng;
         let load = [0, 1, 2].choose_weighted(rng, |it| weights[*it]).expect("a load has weight");
@@ -319,20 +339,21 @@ impl<'a> Generator<'a> {
     }
 }
 
-/// Returns the background steps that an aimed run of `target` can have.
+/// Returns the background steps available to a crash point run of `target`.
 fn background_steps(target: &Target) -> Vec<String> {
     let lag = (target.nodes >= 3 && target.can(FaultKind::Partition)).then(|| LAG.to_owned());
     target.admin_actions.iter().map(|action| format!("admin {action}")).chain(lag).collect()
 }
 
-/// Returns a few of the disruptive actions, which are all about replicas.
+/// Picks a random subset of the disruptive actions. They all affect replication, so a single node
+/// gets none.
 fn disruptions<'a>(target: &'a Target, rng: &mut ChaCha8Rng) -> Vec<&'a String> {
     let is_taken = |_: &&String| target.nodes > 1 && rng.random_bool(DISRUPTION_CHANCE);
     target.disruptive_actions.iter().filter(is_taken).collect()
 }
 
-/// Returns all of `actions`, none, or some: one action can mask what another does.
-fn some_of(actions: &[String], takes_all: bool, rng: &mut ChaCha8Rng) -> BTreeSet<String> {
+/// Picks all, some or none of `actions`, because one action can mask the effect of another.
+fn random_subset(actions: &[String], takes_all: bool, rng: &mut ChaCha8Rng) -> BTreeSet<String> {
     let share = if takes_all { 1.0 } else { [0.0, 0.4, 0.4, 1.0][rng.random_range(0..4)] };
     actions.iter().filter(|_| rng.random_bool(share)).cloned().collect()
 }

@@ -1,35 +1,39 @@
-//! Shortens the timeline of a violation by running it again, and measures how often the result reproduces it.
+//! Minimises the timeline of a violation by rerunning it, and measures how often the result
+//! reproduces the violation.
 //!
-//! Live runs are slow and never the same twice. So few candidates are tried, a candidate with few steps repeats
-//! them, and the rate comes from fresh runs: the run that selected a candidate would flatter it.
+//! Live runs are slow and nondeterministic, so only a few candidates are tried, and a candidate
+//! with few steps repeats them. The reproduction rate is measured with fresh runs, because counting
+//! the run that selected a candidate would bias it upwards.
 
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Outcome;
-use super::trial::{QUIET_LENGTH, Step, TAIL, Timeline, WARM_UP};
+use super::trial::{COOL_DOWN, FAULT_FREE_LENGTH, Step, Timeline, WARM_UP};
 
-/// The most candidates that are tried.
+/// Maximum number of candidate timelines to try.
 const CANDIDATES_MAX: usize = 16;
-/// The number of runs that measure a rate.
+/// Number of runs used to measure the reproduction rate.
 const MEASUREMENTS: u32 = 8;
-/// A timeline that fails this often is tried at twice its length, unless it is longer than [`DOUBLED_MAX`].
+/// After this many failures to reproduce, a timeline is retried at twice its length, unless it is
+/// longer than [`DOUBLED_MAX`].
 const FAILURES_MAX: u32 = 2;
 const DOUBLED_MAX: u64 = 24_000;
-/// The longest pause between steps of a candidate, in milliseconds.
-const GAP: u64 = 1_000;
-/// A candidate repeats its steps while it stays within this length, in milliseconds.
+/// Maximum pause between the steps of a candidate, in milliseconds.
+const MAX_GAP: u64 = 1_000;
+/// A candidate repeats its steps as long as they fit in this many milliseconds.
 const REPEAT_SPAN: u64 = 12_000;
 const REPEATS_MAX: u64 = 4;
-/// The time that a spaced candidate allows for each crash, beside the hold, in milliseconds.
+/// Time that a spaced candidate allows for each crash in addition to the hold time, in
+/// milliseconds.
 const CRASH_TIME: u64 = 400;
 
-/// Why a timeline is run.
+/// The purpose of a rerun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Phase {
-    /// To find out whether it still shows the violation.
+    /// Testing whether a shorter timeline still reproduces the violation.
     Search,
-    /// To measure how often it does.
+    /// Measuring the reproduction rate.
     Measure,
 }
 
@@ -39,19 +43,19 @@ pub trait Attempts {
     fn attempt(&mut self, timeline: &Timeline, phase: Phase) -> Option<bool>;
 }
 
-/// A timeline that has shown a violation, and how often it did so when it was run again.
+/// A minimised timeline and its measured reproduction rate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Minimised {
-    /// The timeline.
+    /// The shortest timeline found.
     pub timeline: Timeline,
-    /// How many of the runs showed the violation.
+    /// Number of measurement runs that reproduced the violation.
     pub reproduced: u32,
-    /// How many runs measured that; 0 if there was no time.
+    /// Number of measurement runs; 0 if there was no time for any.
     pub runs: u32,
 }
 
-/// Minimises `original`, a timeline whose run had a violation and this `outcome`.
+/// Minimises `original`, a timeline that caused a violation in a run with the given `outcome`.
 pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attempts) -> Minimised {
     let best = outcome.trimmed(original);
     let (background, mut faults): (Vec<Step>, Vec<Step>) =
@@ -62,7 +66,7 @@ pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attem
         faults.clone_from(&fired);
     }
     let mut search = Search { attempts, best, faults, background, tried: Vec::new() };
-    // `None` only means that the search was cut short.
+    // `None` only means that the search ran out of time or candidates.
     let _ = search.run(&fired);
     let Search { attempts, best, .. } = search;
     let mut last = Minimised { timeline: best, reproduced: 0, runs: 0 };
@@ -76,7 +80,7 @@ pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attem
         unreliable.push(std::mem::replace(&mut last, longer));
     }
     measure(&mut last, FAILURES_MAX, attempts);
-    // The shortest of the best. A rate from few runs counts for less.
+    // Pick the best rate, preferring shorter timelines. Rates based on few runs are discounted.
     let mut best = last;
     for shorter in unreliable.into_iter().rev() {
         if shorter.reproduced * (best.runs + 1) >= best.reproduced * (shorter.runs + 1) {
@@ -87,18 +91,20 @@ pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attem
     best
 }
 
-/// Runs the timeline until it has been measured, or has failed to show the violation `failures` times.
-fn measure(it: &mut Minimised, failures: u32, attempts: &mut dyn Attempts) {
-    while it.runs < MEASUREMENTS
-        && it.runs - it.reproduced < failures
-        && let Some(shows) = attempts.attempt(&it.timeline, Phase::Measure)
+/// Reruns the timeline until there are [`MEASUREMENTS`] runs, or `failures` runs without the
+/// violation.
+fn measure(result: &mut Minimised, failures: u32, attempts: &mut dyn Attempts) {
+    while result.runs < MEASUREMENTS
+        && result.runs - result.reproduced < failures
+        && let Some(reproduced) = attempts.attempt(&result.timeline, Phase::Measure)
     {
-        it.reproduced += u32::from(shows);
-        it.runs += 1;
+        result.reproduced += u32::from(reproduced);
+        result.runs += 1;
     }
 }
 
-/// Returns the timeline at twice the length: steps that repeat go on, and the others come again.
+/// Returns the timeline at twice its length. Periodic steps continue, and the other steps run a
+/// second time.
 fn doubled(timeline: &Timeline) -> Timeline {
     let (mut steps, length) = (timeline.steps.clone(), timeline.length);
     for step in &mut steps {
@@ -119,7 +125,7 @@ enum Part {
 
 struct Search<'a> {
     attempts: &'a mut dyn Attempts,
-    /// The last timeline that showed the violation.
+    /// The latest timeline that reproduced the violation.
     best: Timeline,
     /// The steps that `best` was built from, at their original times.
     faults: Vec<Step>,
@@ -133,14 +139,15 @@ impl Search<'_> {
             return Some(());
         }
         if self.best.spacing.is_some() {
-            // A violation ends the run, but not before it is seen.
+            // The run stops only once the violation is detected, so the culprit may be the
+            // second-to-last step.
             for step in fired.iter().rev().take(2) {
                 if self.try_steps(vec![step.clone()], self.background.clone())? {
                     break;
                 }
             }
         } else if let Some(last) = fired.last() {
-            // The last step that took effect, with those that were still active then.
+            // Try the last effective step, together with the faults that were still active then.
             let overlaps =
                 |step: &&Step| step.at <= last.at && step.end() > last.at || *step == last;
             let faults = self.faults.iter().filter(overlaps).cloned().collect();
@@ -153,7 +160,8 @@ impl Search<'_> {
         Some(())
     }
 
-    /// Drops ever smaller chunks of the steps of `part`, earlier ones first.
+    /// Tries removing chunks of the steps in `part`, earliest first, halving the chunk size each
+    /// round.
     fn reduce(&mut self, part: Part) -> Option<()> {
         let count = |search: &Self| match part {
             Part::Faults => search.faults.len(),
@@ -175,7 +183,8 @@ impl Search<'_> {
         Some(())
     }
 
-    /// Runs these steps, unless that was done before, and adopts them if they show the violation.
+    /// Runs a candidate with these steps, unless it was already tried, and adopts it if it
+    /// reproduces the violation.
     fn try_steps(&mut self, faults: Vec<Step>, background: Vec<Step>) -> Option<bool> {
         let candidate = self.candidate(&faults, &background);
         if candidate != self.best {
@@ -194,7 +203,8 @@ impl Search<'_> {
         Some(true)
     }
 
-    /// Builds a timeline of these steps without long pauses. One or two steps are repeated.
+    /// Builds a timeline from these steps with long pauses removed. If there are only one or two
+    /// steps, they are repeated.
     fn candidate(&self, faults: &[Step], background: &[Step]) -> Timeline {
         if self.best.spacing.is_some() {
             return self.spaced_candidate(faults, background);
@@ -202,12 +212,12 @@ impl Search<'_> {
         let mut sorted = faults.to_vec();
         sorted.sort_by_key(|step| step.at);
         let mut steps = Vec::new();
-        // `end` is in original time, and `cut` is how much of that has been left out.
+        // `end` is in original time, and `cut` is the total time removed so far.
         let (mut end, mut cut) = (0, 0);
         for (index, step) in sorted.iter().enumerate() {
-            // A step such as `heal` ends an earlier fault, whose length must stay.
-            if !is_end(step) || index == 0 {
-                cut += step.at.saturating_sub(end + if index == 0 { WARM_UP } else { GAP });
+            // A step such as `heal` ends an earlier fault, whose duration must be preserved.
+            if !ends_fault(step) || index == 0 {
+                cut += step.at.saturating_sub(end + if index == 0 { WARM_UP } else { MAX_GAP });
             }
             end = end.max(step.end());
             steps.push(step.moved_to(step.at - cut));
@@ -216,18 +226,18 @@ impl Search<'_> {
         let can_repeat =
             |step: &Step| step.every.is_none() && (step.lasts.is_some() || step.aim.is_some());
         if (1..=2).contains(&steps.len()) && steps.iter().all(can_repeat) {
-            let (cycle, period) = (steps.clone(), end - steps[0].at + GAP);
+            let (cycle, period) = (steps.clone(), end - steps[0].at + MAX_GAP);
             for round in 1..(REPEAT_SPAN / period).min(REPEATS_MAX) {
                 steps.extend(cycle.iter().map(|step| step.moved_to(step.at + round * period)));
                 end += period;
             }
         }
-        // A fault that nothing ends needs time to show its effect.
-        let is_open = |step: &Step| step.lasts.is_none() && step.aim.is_none() && !is_end(step);
+        // A fault that is never healed needs time to have an effect.
+        let is_open = |step: &Step| step.lasts.is_none() && step.aim.is_none() && !ends_fault(step);
         let length = match steps.last() {
-            None => QUIET_LENGTH.min(self.best.length),
-            Some(last) if is_open(last) => end + QUIET_LENGTH,
-            Some(_) => end + TAIL,
+            None => FAULT_FREE_LENGTH.min(self.best.length),
+            Some(last) if is_open(last) => end + FAULT_FREE_LENGTH,
+            Some(_) => end + COOL_DOWN,
         };
         steps.extend_from_slice(background);
         Timeline::new(self.best.seed, steps).with_length(length)
@@ -248,6 +258,6 @@ impl Search<'_> {
     }
 }
 
-fn is_end(step: &Step) -> bool {
+fn ends_fault(step: &Step) -> bool {
     ["heal", "restart", "resume", "steady", "clear"].contains(&step.verb())
 }

@@ -1,4 +1,5 @@
-//! What a run shows: a finding, a documented weakness, or neither; and which of its steps took effect.
+//! Classifies a run's result as a finding, a documented weakness or neither, and determines which
+//! steps took effect.
 
 use std::collections::BTreeSet;
 
@@ -21,32 +22,33 @@ use crate::system::System;
 pub struct Weakness {
     /// The anomaly's name.
     pub anomaly: String,
-    /// What the run showed.
+    /// One sentence that describes the anomaly in this run.
     pub why: String,
-    /// The documentation's statement with its source. Empty if the store only gives no such guarantee.
+    /// Statements from the store's documentation, with their sources. Empty if the store simply
+    /// does not claim the guarantee.
     pub sources: Vec<String>,
 }
 
-/// What a hunt learns from the results of a run.
+/// The parts of a run's results that guide a hunt.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Outcome {
-    /// The weaknesses that it showed.
+    /// The weaknesses observed in the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub weaknesses: Vec<Weakness>,
-    /// Whether it had a violation that is documented.
+    /// Whether the run had a violation that the store's documentation describes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_excused: bool,
-    /// The indices of the steps that took effect, in order of time.
+    /// Indices of the steps that took effect, in chronological order.
     pub effective: Vec<usize>,
-    /// When the last fault began, in milliseconds, if a violation ended the run early.
+    /// Start time of the last fault in milliseconds, if the run was stopped early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_after: Option<u64>,
 }
 
 impl Outcome {
-    /// Reads the `results` of a run with this `timeline`. If its violation is documented, changes `record` to
-    /// report what else went wrong, or else to be valid.
+    /// Extracts the outcome from the `results` of a run of `timeline`. If the violation is
+    /// documented, updates `record` to report any other violation, or else to be valid.
     pub fn of(
         timeline: &Timeline,
         directory: &RunDir,
@@ -62,18 +64,18 @@ impl Outcome {
         };
         let documented = Caveat::explaining(directory, results);
         if results.verdict == VerdictWord::Valid {
-            outcome.weaknesses = allowed(results, &documented);
+            outcome.weaknesses = permitted_anomalies(results, &documented);
         }
         let Some(signature) = record.kind.clone() else { return outcome };
-        // After a power loss that the store does not claim to survive, anything may follow.
-        let undurable = Caveat::about_power_loss(directory, results);
-        let (sources, other) = match (undurable.is_empty(), documented.is_empty()) {
+        // After a power loss that the store does not claim to survive, every anomaly is excused.
+        let power_loss_caveats = Caveat::about_power_loss(directory, results);
+        let (sources, other) = match (power_loss_caveats.is_empty(), documented.is_empty()) {
             (true, true) => return outcome,
             (true, false) if signature.guarantee == "recovery" => (documented, None),
             (true, false) => (documented, Some(without_guarantees(results))),
-            (false, _) => (undurable, None),
+            (false, _) => (power_loss_caveats, None),
         };
-        // Lost data says more than what follows from it, such as replicas that differ.
+        // Report data loss rather than its consequences, such as diverged replicas.
         let loss = results.guarantees.iter().find(|row| is_loss(row) && other.is_none());
         let (anomaly, why) = match loss {
             Some(row) => (signature_of(row, results), row.why.clone().unwrap_or_default()),
@@ -93,9 +95,9 @@ impl Outcome {
         outcome
     }
 
-    /// Treats the violation in `record` as a weakness if it followed damage to files that `system` does not claim to
-    /// survive. A store with checksums must keep its guarantees and equal replicas after a flipped bit, but the
-    /// damaged node may stop.
+    /// Reclassifies the violation in `record` as a weakness if it followed file damage that
+    /// `system` does not claim to survive. After a bit flip, a store with checksums may stop the
+    /// damaged node, but its guarantees must hold and its replicas must stay equal.
     pub fn excuse_damage(&mut self, timeline: &Timeline, system: &dyn System, record: &mut Record) {
         let has = |verb: &str| self.steps(timeline).any(|step| step.verb() == verb);
         let Some(signature) = record.kind.as_ref().filter(|_| has(FLIP) || has(TRUNCATE)) else {
@@ -115,8 +117,8 @@ impl Outcome {
             format!("after damage that the store does not claim to survive: {}", record.why);
     }
 
-    /// Returns `timeline` without the steps that cannot have mattered: those after the run had ended, and the spaced
-    /// steps that did not fire.
+    /// Returns `timeline` without the steps that cannot have mattered: steps after the end of the
+    /// run, and spaced steps that did not fire.
     pub fn trimmed(&self, timeline: &Timeline) -> Timeline {
         let matters = |(index, step): &(usize, &Step)| match timeline.spacing.and(step.aim.as_ref())
         {
@@ -135,12 +137,13 @@ impl Outcome {
     }
 }
 
-/// Returns the indices of the steps that took effect or reached their crash point, in order of time.
+/// Returns the indices of the steps that took effect or reached their crash point, in chronological
+/// order.
 fn effective(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
-    let actions: Vec<String> = timeline.steps.iter().map(|step| printed(&step.action)).collect();
+    let actions: Vec<String> = timeline.steps.iter().map(|step| canonical(&step.action)).collect();
     let mut indices = Vec::new();
     for fault in faults {
-        let is_it = |index: &usize| {
+        let matches_fault = |index: &usize| {
             let (step, action) = (&timeline.steps[*index], &actions[*index]);
             let matches = match &step.aim {
                 Some(aim) => {
@@ -152,16 +155,16 @@ fn effective(timeline: &Timeline, faults: &[FaultSpan]) -> Vec<usize> {
                     fault.took_effect && asked.ends_with(action)
                 }
             };
-            // Steps are late when earlier ones take long, but never early.
+            // A step can be delayed by earlier steps, but never runs early.
             matches && fault.from_ns / 1_000_000 + 1 >= step.at && !indices.contains(index)
         };
-        indices.extend((0..timeline.steps.len()).find(is_it));
+        indices.extend((0..timeline.steps.len()).find(matches_fault));
     }
     indices
 }
 
-/// Returns an action as the history prints it.
-fn printed(action: &str) -> String {
+/// Returns an action in the canonical form used in histories.
+fn canonical(action: &str) -> String {
     action.parse::<rashomon_nemesis::Fault>().map_or(action.to_owned(), |fault| fault.to_string())
 }
 
@@ -182,8 +185,9 @@ fn signature_of(row: &Row, results: &Results) -> Signature {
     Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
 }
 
-/// Returns the anomalies of a valid run: the one that its verdict mentions, and lost data.
-fn allowed(results: &Results, documented: &[String]) -> Vec<Weakness> {
+/// Returns the permitted anomalies of a valid run: the one that its verdict mentions, and any data
+/// loss.
+fn permitted_anomalies(results: &Results, documented: &[String]) -> Vec<Weakness> {
     let explained = results.explained().map(|row| &row.guarantee);
     let mut listed = BTreeSet::new();
     let rows = results.guarantees.iter().filter(|row| {

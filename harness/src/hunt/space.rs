@@ -1,4 +1,4 @@
-//! The choices that a store offers a hunt.
+//! The search space of a hunt: the settings, sizes, workloads and faults that a store supports.
 
 use std::collections::BTreeSet;
 
@@ -10,22 +10,23 @@ use crate::plan::profile;
 use crate::system::{Profile, System, Unsuitable};
 use crate::workload::WorkloadName;
 
-/// The cluster sizes that are tried where a store allows them, and the weight of each.
+/// Cluster sizes to try if the store allows them, each with its weight.
 const SIZES: [(u16, u32); 3] = [(1, 1), (3, 4), (5, 1)];
-/// The administrative action after which a node starts with its second program.
+/// The admin action that makes a node use the second binary at its next start.
 pub(super) const UPGRADE: &str = "upgrade";
-/// The administrative action after which a node that lags needs a snapshot.
+/// The admin action that discards old log entries, so that a lagging node needs a snapshot.
 pub(super) const COMPACT_LOG: &str = "compact-log";
-/// The administrative action that makes its node the leader.
+/// The admin action that makes its node the leader.
 pub(super) const TRANSFER_LEADER: &str = "transfer-leader";
-/// The weight of a store's usual size, if it is none of [`SIZES`].
-const USUAL_WEIGHT: u32 = 4;
-/// A single node holds no election, so its faults are paced by at most this time, in milliseconds.
-const ALONE_MAX: u64 = 3_000;
+/// Weight of a store's default cluster size, if that is not in [`SIZES`].
+const DEFAULT_SIZE_WEIGHT: u32 = 4;
+/// Cap on the election time used to pace faults on a single node, which holds no elections. In
+/// milliseconds.
+const SINGLE_NODE_ELECTION_MAX: u64 = 3_000;
 
-/// Workloads, how often each is run with faults at fixed times, and how often with aimed faults. The others have
-/// the weight 1. Workloads that use the same requests share their weight, and those that show lost writes best get
-/// the aimed faults.
+/// Workload weights, as (name, weight with timed faults, weight with faults at crash points).
+/// Unlisted workloads have weight 1. Workloads that send the same requests split their weight, and
+/// those best at detecting lost writes get the most crash point runs.
 const WORKLOADS: [(&str, u32, u32); 9] = [
     ("list-append", 6, 10),
     ("long-watch", 8, 3),
@@ -38,19 +39,20 @@ const WORKLOADS: [(&str, u32, u32); 9] = [
     ("watch", 1, 3),
 ];
 
-/// The weights of a system's own workloads.
-const OWN_WEIGHTS: (u32, u32) = (6, 10);
+/// Weights of a system's custom workloads.
+const CUSTOM_WEIGHTS: (u32, u32) = (6, 10);
 
-/// Returns the weights of a workload with timed and with aimed faults.
+/// Returns a workload's weight with timed faults and with faults at crash points.
 pub(super) fn weights(workload: WorkloadName) -> (u32, u32) {
     if workload.custom().is_some() {
-        return OWN_WEIGHTS;
+        return CUSTOM_WEIGHTS;
     }
     let listed = WORKLOADS.iter().find(|(name, ..)| *name == workload.name);
     listed.map_or((1, 1), |(_, timed, aimed)| (*timed, *aimed))
 }
 
-/// Returns a sequence that has each workload as often as its weight says, evenly spread, and the heaviest first.
+/// Returns a sequence in which each workload appears as many times as its weight, evenly spread and
+/// starting with the heaviest.
 fn rotation(workloads: &[WorkloadName]) -> Vec<WorkloadName> {
     let turns = |workload: &WorkloadName| {
         let (workload, weight) = (*workload, weights(*workload).0);
@@ -61,26 +63,27 @@ fn rotation(workloads: &[WorkloadName]) -> Vec<WorkloadName> {
     turns.into_iter().map(|(_, workload)| workload).collect()
 }
 
-/// A store with certain settings, at one cluster size.
+/// A store with specific settings and cluster size.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
     pub(super) store: String,
     pub(super) nodes: u16,
     pub(super) weight: u32,
     pub(super) profile: Profile,
-    /// Those that can be repeated often.
+    /// Admin actions that are safe to repeat often.
     pub(super) admin_actions: Vec<String>,
-    /// The others, apart from [`UPGRADE`].
+    /// The remaining admin actions, except [`UPGRADE`].
     pub(super) disruptive_actions: Vec<String>,
     pub(super) custom_faults: Vec<String>,
     pub(super) can_upgrade: bool,
     pub(super) can_transfer_leader: bool,
     pub(super) resumes_first_start: bool,
-    /// In milliseconds.
+    /// Time to allow for an election, in milliseconds.
     pub(super) election_time: u64,
-    /// The election time that a cluster would have. Stores that elect slowly mostly start slowly too.
+    /// The store's election time regardless of cluster size, in milliseconds. Also used to estimate
+    /// start-up time, since stores that elect slowly usually start slowly.
     pub(super) pace: u64,
-    /// Whether its nodes can be supervised.
+    /// Whether the nodes run on separate hosts, which crash points require.
     pub(super) has_hosts: bool,
     pub(super) has_client_processes: bool,
 }
@@ -90,25 +93,26 @@ impl Target {
         self.profile.mixed_faults().0.contains(&kind)
     }
 
-    pub(super) fn can_aim(&self) -> bool {
+    pub(super) fn supports_crash_points(&self) -> bool {
         self.has_hosts && self.can(FaultKind::Kill)
     }
 
-    /// Whether power can be cut, and the store claims to keep what it acknowledged.
+    /// Returns whether power loss can be injected and the store claims that acknowledged writes are
+    /// durable.
     pub(super) fn can_lose_power(&self) -> bool {
         let guarantees = &self.profile.guarantees;
         let is_durable = guarantees.linearizable
             || guarantees.isolation.is_some()
             || guarantees.names().contains("no-lost-");
-        is_durable && (self.can_aim() || self.can(FaultKind::Disk))
+        is_durable && (self.supports_crash_points() || self.can(FaultKind::Disk))
     }
 
-    /// Whether the files of a node can be damaged, while a majority keeps the data.
+    /// Returns whether one node's files can be damaged while a majority keeps the data.
     pub(super) fn can_be_damaged(&self) -> bool {
-        self.can_aim() && self.nodes >= 3
+        self.supports_crash_points() && self.nodes >= 3
     }
 
-    /// Whether a node that lags for seconds can need a snapshot.
+    /// Returns whether a node that lags by a few seconds may need a snapshot.
     pub(super) fn truncates_logs(&self) -> bool {
         self.store.contains("snapshots=frequent") || self.can_compact_log()
     }
@@ -127,36 +131,36 @@ impl Target {
     }
 }
 
-/// Every way to run a store.
+/// All configurations in which a hunt can run a store.
 #[derive(Clone, Debug)]
 pub struct Space {
     pub(super) targets: Vec<Target>,
     pub(super) workloads: Vec<WorkloadName>,
-    /// The order in which runs with timed faults take the workloads.
+    /// The order in which runs with timed faults use the workloads.
     pub(super) rotation: Vec<WorkloadName>,
 }
 
 impl Space {
-    /// Collects the choices of a store, which comes first in `systems`, and of its stress variants.
+    /// Builds the search space for a store, `systems[0]`, and its stress variants.
     ///
     /// # Errors
-    /// When there is no cluster size or no workload to run.
+    /// Fails if there is no usable cluster size or workload.
     pub fn of(systems: &[&dyn System]) -> Result<Self, Unsuitable> {
         Self::of_size(systems, None)
     }
 
-    /// Like [`Space::of`], but with only one cluster size if `nodes` is given.
+    /// Like [`Space::of`], but restricted to one cluster size if `nodes` is given.
     ///
     /// # Errors
-    /// When the store cannot have that size, or there is no workload to run.
+    /// Fails if the store does not support that size or has no usable workload.
     pub fn of_size(systems: &[&dyn System], nodes: Option<u16>) -> Result<Self, Unsuitable> {
         let mut targets = Vec::new();
-        for (place, system) in systems.iter().enumerate() {
+        for (index, system) in systems.iter().enumerate() {
             let pace = (system.election_time().as_millis() as u64).max(100);
             let mut sizes = if nodes.is_some() { Vec::new() } else { SIZES.to_vec() };
             let usual = profile(*system, nodes)?.0;
             if sizes.iter().all(|(nodes, _)| *nodes != usual) {
-                sizes.push((usual, USUAL_WEIGHT));
+                sizes.push((usual, DEFAULT_SIZE_WEIGHT));
             }
             for (nodes, weight) in sizes {
                 let Ok((_, profile)) = profile(*system, Some(nodes)) else { continue };
@@ -167,8 +171,8 @@ impl Space {
                     .partition(|it| it == UPGRADE);
                 let (disruptive_actions, admin_actions) =
                     actions.into_iter().partition(|it: &String| system.is_disruptive(it));
-                // The user's settings, and all stress settings together.
-                let is_main = place == 0 || place + 1 == systems.len();
+                // Favour the user's own settings and the variant that combines all stress settings.
+                let is_main = index == 0 || index + 1 == systems.len();
                 targets.push(Target {
                     store: system.name(),
                     nodes,
@@ -180,7 +184,11 @@ impl Space {
                     can_upgrade: !upgrade.is_empty(),
                     can_transfer_leader: system.admin_actions().contains(&TRANSFER_LEADER.into()),
                     resumes_first_start: system.resumes_first_start(),
-                    election_time: if nodes == 1 { pace.min(ALONE_MAX) } else { pace },
+                    election_time: if nodes == 1 {
+                        pace.min(SINGLE_NODE_ELECTION_MAX)
+                    } else {
+                        pace
+                    },
                     pace,
                     has_hosts: system.needs_hosts(),
                     has_client_processes: system.has_client_processes(),
@@ -201,7 +209,7 @@ impl Space {
         Ok(Space { targets, rotation: rotation(&workloads), workloads })
     }
 
-    /// Returns the choices by name.
+    /// Returns the names of all choices in this space.
     pub fn choices(&self) -> Choices {
         let targets = || self.targets.iter();
         Choices {
@@ -215,7 +223,7 @@ impl Space {
     }
 }
 
-/// The names of choices: those that a store offers, or those that were tested.
+/// Named test choices: either all that a store supports, or those that were tested.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Choices {
@@ -225,9 +233,9 @@ pub struct Choices {
     pub workloads: BTreeSet<String>,
     /// Cluster sizes.
     pub sizes: BTreeSet<String>,
-    /// Patterns of faults.
+    /// Fault patterns.
     pub patterns: BTreeSet<String>,
-    /// The verbs of faults.
+    /// Fault verbs, such as `kill`.
     pub faults: BTreeSet<String>,
     /// Administrative actions.
     pub admin_actions: BTreeSet<String>,

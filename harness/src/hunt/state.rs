@@ -1,4 +1,4 @@
-//! What a hunt knows: the entries of its log, and the findings that they form.
+//! The state of a hunt: its log entries, grouped into findings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,56 +12,56 @@ use super::space::Choices;
 use super::trial::{Timeline, Trial};
 use crate::campaign::{Ending, Record, Signature};
 
-/// A line of a hunt's log. A finding's line is written again when it has been minimised.
+/// A line of a hunt's log. A finding's line is appended again after it has been minimised.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Entry {
-    /// What any campaign records.
+    /// The fields that every campaign records.
     #[serde(flatten)]
     pub record: Record,
-    /// What a hunt adds.
+    /// The hunt-specific fields.
     #[serde(rename = "hunt")]
     pub note: Note,
 }
 
-/// What a hunt records of a run, beside its [`Record`].
+/// The data that a hunt records about a run in addition to its [`Record`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Note {
-    /// What was run.
+    /// The run's setup and faults.
     pub trial: Trial,
-    /// What it showed.
+    /// The run's weaknesses and effective steps.
     pub outcome: Outcome,
-    /// The crash points that it reached, unless that added nothing to what the hunt knew.
+    /// The crash points that the run reached, omitting those that added no new information.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<SeenPoint>,
-    /// The choices that the store offers. Only a hunt's first line has them.
+    /// The choices that the store supports. Present only on the first line, or when they change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub choices: Option<Choices>,
-    /// How long the hunt had worked when the run ended, in seconds.
+    /// The hunt's elapsed time when the run ended, in seconds.
     #[serde(default)]
     pub ended_after: f64,
-    /// The result of minimising its violation.
+    /// The result of minimising the run's violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reproduction: Option<Reproduction>,
 }
 
-/// A short schedule for a violation, and how well it works.
+/// A minimised schedule that reproduces a violation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Reproduction {
-    /// The schedule and its rate.
+    /// The schedule and its reproduction rate.
     pub minimised: Minimised,
-    /// The command that runs it.
+    /// The command that runs the schedule.
     pub command: String,
-    /// The directory of a run of that command which showed the violation, if one did.
+    /// The directory of a run of `command` that reproduced the violation, if any did.
     pub run: Option<String>,
     /// Other violations that were seen while minimising, each with the directory of its run.
     pub others: Vec<(Signature, String)>,
 }
 
 impl Reproduction {
-    /// Creates a reproduction without runs.
+    /// Creates a reproduction that refers to no run directories.
     pub fn new(minimised: Minimised, command: String) -> Self {
         Reproduction { minimised, command, run: None, others: Vec::new() }
     }
@@ -76,20 +76,20 @@ impl Entry {
         self
     }
 
-    /// Returns the crash points at which its steps fired, in order.
+    /// Returns the crash points at which the run's steps fired, in order.
     pub(super) fn hits(&self) -> impl Iterator<Item = &CrashPoint> {
         let steps = self.note.outcome.steps(&self.note.trial.timeline);
         steps.filter_map(|step| Some(&step.aim.as_ref()?.point))
     }
 
-    /// Returns the shortest timeline that is known to show its violation.
+    /// Returns the shortest timeline known to reproduce the run's violation.
     pub(super) fn timeline(&self) -> Timeline {
         let Note { trial, outcome, reproduction, .. } = &self.note;
         let minimised = reproduction.as_ref().map(|it| it.minimised.timeline.clone());
         minimised.unwrap_or_else(|| outcome.trimmed(&trial.timeline))
     }
 
-    /// Returns the last crash point that fired, of those which minimising has kept.
+    /// Returns the last crash point that fired and was not removed by minimising.
     fn point(&self) -> Option<&CrashPoint> {
         let timeline = self.timeline();
         self.hits().filter(|hit| timeline.points().any(|kept| kept == *hit)).last()
@@ -100,7 +100,7 @@ impl Entry {
 #[derive(Debug)]
 pub(super) struct Group<'a> {
     pub(super) signature: &'a Signature,
-    /// The run that stands for them comes first.
+    /// The representative run comes first.
     pub(super) entries: Vec<&'a Entry>,
 }
 
@@ -109,7 +109,7 @@ impl Group<'_> {
         self.entries[0].point()
     }
 
-    /// Whether a violation with the same signature belongs to this finding.
+    /// Returns whether `entry`, which has the same signature, belongs to this finding.
     fn includes(&self, entry: &Entry) -> bool {
         match self.point() {
             Some(point) if entry.note.reproduction.is_some() => entry.point() == Some(point),
@@ -118,7 +118,8 @@ impl Group<'_> {
         }
     }
 
-    /// Whether this finding needs no fault, but may need settings that a run with faults did not have.
+    /// Returns whether `entry` may be a different bug: it has faults, whereas this finding needs
+    /// none but was seen only with settings that `entry` lacks.
     fn may_hide(&self, entry: &Entry) -> bool {
         let store = &entry.note.trial.setup.store;
         !self.entries[0].timeline().has_faults()
@@ -129,9 +130,9 @@ impl Group<'_> {
                 .all(|known| !has_settings_of(store, &known.note.trial.setup.store))
     }
 
-    /// Returns the number of its runs if `trial` aims at crash points in the same circumstances, and else 0. One bug
-    /// can often be reached by many points.
-    pub(super) fn runs_like(&self, trial: &Trial) -> usize {
+    /// Returns this finding's number of runs if `trial` targets crash points under the same
+    /// conditions, and 0 otherwise. One bug can often be triggered at many points.
+    pub(super) fn similar_runs(&self, trial: &Trial) -> usize {
         let first = self.entries[0];
         let (own, timeline) = (first.timeline(), &trial.timeline);
         let is_like = self.point().is_some()
@@ -143,29 +144,30 @@ impl Group<'_> {
         if is_like { self.entries.len() } else { 0 }
     }
 
-    /// Whether `trial` would probably show this finding again. Crash points are left out one by one instead.
+    /// Returns whether `trial` would probably reproduce this finding. Always `false` for findings
+    /// at a crash point, which are avoided by excluding the point.
     pub(super) fn is_triggered_by(&self, trial: &Trial) -> bool {
         if self.point().is_some() {
             return false;
         }
         let (needed, present) =
-            (self.entries[0].timeline().ingredients(), trial.timeline.ingredients());
+            (self.entries[0].timeline().action_kinds(), trial.timeline.action_kinds());
         let setups = self.entries.iter().map(|entry| &entry.note.trial.setup);
         let workloads: BTreeSet<&String> =
             setups.filter(|it| it.store == trial.setup.store).map(|it| &it.workload).collect();
-        // Faults that break several workloads probably break all.
+        // Faults that cause a violation in several workloads probably do so in all.
         let is_general = workloads.len() > 1 && !needed.is_empty();
         let is_repeat = |entry: &&Entry| {
             let setup = &entry.note.trial.setup;
             has_settings_of(&trial.setup.store, &setup.store)
                 && setup.workload == trial.setup.workload
-                && entry.timeline().ingredients().is_subset(&present)
+                && entry.timeline().action_kinds().is_subset(&present)
         };
         is_general && needed.is_subset(&present) || self.entries.iter().any(is_repeat)
     }
 }
 
-/// Whether `store` has every setting that `other` has.
+/// Returns whether `store` has every setting that `other` has.
 fn has_settings_of(store: &str, other: &str) -> bool {
     other.split([':', ',']).all(|setting| store.split([':', ',']).any(|it| it == setting))
 }
@@ -173,14 +175,15 @@ fn has_settings_of(store: &str, other: &str) -> bool {
 /// The state of a hunt.
 #[derive(Clone, Debug, Default)]
 pub struct Hunt {
-    /// By seed, without their crash points.
+    /// Entries by seed. Their crash points are moved to `points`.
     entries: BTreeMap<u64, Entry>,
     points: Points,
     choices: Option<Choices>,
 }
 
 impl Hunt {
-    /// Returns the entry of a run that reached the crash points `seen`. `choices` are those of the store.
+    /// Builds the log entry for a run that reached the crash points `seen`. `choices` are those
+    /// that the store supports.
     pub fn entry(
         &self,
         record: Record,
@@ -188,7 +191,7 @@ impl Hunt {
         mut seen: Vec<SeenPoint>,
         choices: &Choices,
     ) -> Entry {
-        self.points.retain_news(&trial, &mut seen);
+        self.points.retain_informative(&trial, &mut seen);
         let choices = (self.choices.as_ref() != Some(choices)).then(|| choices.clone());
         Entry {
             record,
@@ -203,7 +206,8 @@ impl Hunt {
         }
     }
 
-    /// Adds a line of the log. Of several lines with one seed, a violation stands, and else the last verdict.
+    /// Adds a log entry. Among entries with the same seed, a violation takes priority, then the
+    /// latest verdict.
     pub fn add(&mut self, mut entry: Entry) {
         self.choices = entry.note.choices.take().or(self.choices.take());
         let seen = std::mem::take(&mut entry.note.points);
@@ -212,11 +216,11 @@ impl Hunt {
         if entry.record.ending.is_verdict() && !is_counted {
             self.points.add(&entry.note.trial, &seen, entry.hits());
         }
-        let weight = |Entry { record, note }: &Entry| {
+        let priority = |Entry { record, note }: &Entry| {
             let is_violation = record.ending == Ending::Violation;
             (is_violation, note.reproduction.is_some(), record.ending.is_verdict())
         };
-        if known.is_none_or(|known| weight(&entry) >= weight(known)) {
+        if known.is_none_or(|known| priority(&entry) >= priority(known)) {
             self.entries.insert(entry.record.seed, entry);
         }
     }
@@ -226,19 +230,19 @@ impl Hunt {
         self.entries.values()
     }
 
-    /// Returns a run of each finding that has not been minimised, and whether its symptom is new. New symptoms
-    /// come first.
+    /// Returns the representative run of each finding that has not been minimised, and whether its
+    /// symptom is new. New symptoms come first.
     pub fn unminimised(&self) -> Vec<(&Entry, bool)> {
         let mut symptoms = BTreeSet::new();
         let groups = self.groups().into_iter();
-        let mut open: Vec<_> =
+        let mut pending: Vec<_> =
             groups.map(|it| (it.entries[0], symptoms.insert(it.signature))).collect();
-        open.retain(|(entry, _)| entry.note.reproduction.is_none());
-        open.sort_by_key(|(_, is_new)| !is_new);
-        open
+        pending.retain(|(entry, _)| entry.note.reproduction.is_none());
+        pending.sort_by_key(|(_, is_new)| !is_new);
+        pending
     }
 
-    /// Returns how long the hunt has worked, in seconds.
+    /// Returns the hunt's elapsed time, in seconds.
     pub fn age(&self) -> f64 {
         self.entries().map(|entry| entry.note.ended_after).fold(0.0, f64::max)
     }
@@ -256,7 +260,7 @@ impl Hunt {
         self.choices.as_ref()
     }
 
-    /// Groups the violations by symptom and crash point. Minimised ones come first.
+    /// Groups the violations by symptom and crash point, with minimised ones first.
     pub(super) fn groups(&self) -> Vec<Group<'_>> {
         let mut violations: Vec<(&Signature, &Entry)> =
             self.entries().filter_map(|it| Some((it.record.kind.as_ref()?, it))).collect();
@@ -271,12 +275,12 @@ impl Hunt {
         groups
     }
 
-    /// Whether `trial` would probably end in a documented violation that was already seen.
-    pub(super) fn excuses(&self, trial: &Trial) -> bool {
+    /// Returns whether `trial` would probably repeat a documented violation that was already seen.
+    pub(super) fn repeats_documented_violation(&self, trial: &Trial) -> bool {
         let excused = self.entries().filter(|entry| entry.note.outcome.is_excused);
         excused.map(|entry| &entry.note.trial).any(|Trial { setup, timeline, .. }| {
             let is_same = setup.workload == trial.setup.workload
-                && timeline.ingredients().is_subset(&trial.timeline.ingredients());
+                && timeline.action_kinds().is_subset(&trial.timeline.action_kinds());
             let both_lose_power = timeline.has_power_loss() && trial.timeline.has_power_loss();
             setup.store == trial.setup.store && (is_same || both_lose_power)
         })

@@ -1,4 +1,4 @@
-//! The result of a hunt: a function of its log alone.
+//! The summary of a hunt, computed purely from its log.
 
 use std::collections::BTreeMap;
 
@@ -14,54 +14,54 @@ use crate::campaign::{self, Counts, Doubt, Ending, Shard, Signature};
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Summary {
-    /// The version of this form.
+    /// Version of the file format.
     pub schema: u32,
-    /// The verdict of the campaign, in which a documented weakness is no violation.
+    /// The overall verdict. Documented weaknesses do not count as violations.
     pub verdict: Ending,
-    /// How the runs ended, without those that minimised findings.
+    /// Number of runs with each outcome, excluding the runs used for minimising.
     #[serde(flatten)]
     pub counts: Counts,
     /// The distinct findings.
     pub findings: Vec<Finding>,
     /// The documented weaknesses that were seen.
     pub weaknesses: Vec<WeaknessSeen>,
-    /// Runs without a verdict.
+    /// Groups of inconclusive runs.
     pub doubts: Vec<Doubt>,
-    /// What was and was not tested.
+    /// The tested and untested parts of the search space.
     pub coverage: Covered,
-    /// Shards that are not complete.
+    /// Shards that have not finished.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Shard>,
 }
 
-/// The violations that have one symptom and one crash point.
+/// A group of violations with the same symptom and crash point.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Finding {
-    /// The symptom.
+    /// The violated guarantee and the anomaly.
     #[serde(flatten)]
     pub signature: Signature,
     /// The crash point, if there is one.
     pub point: Option<String>,
-    /// The verdict of the run that found it, in a sentence.
+    /// One sentence that describes the violation.
     pub why: String,
-    /// The number of the hunt's runs that showed it.
+    /// Number of runs that showed the violation.
     pub seen: usize,
-    /// How long the hunt had worked when the first of them ended, in seconds.
+    /// The hunt's elapsed time when the first such run ended, in seconds.
     pub found_after: f64,
-    /// The cluster and the clients of the command.
+    /// The cluster and client settings used by `command`.
     pub setup: Setup,
-    /// The shortest schedule that showed it.
+    /// The shortest schedule that showed the violation.
     pub schedule: Vec<String>,
     /// The command that runs that schedule.
     pub command: String,
-    /// How many further runs of the command showed it.
+    /// Number of reruns of `command` that reproduced the violation.
     pub reproduced: u32,
-    /// How many further runs were made.
+    /// Total number of reruns of `command`.
     pub attempts: u32,
-    /// The directory of a run that showed it, below that of the hunt.
+    /// The directory of a run with the violation, relative to the hunt's directory.
     pub run: Option<String>,
-    /// Other violations that were seen while minimising it, each with the directory of its run.
+    /// Other violations seen while minimising, each with the directory of its run.
     pub others: Vec<(Signature, String)>,
 }
 
@@ -69,14 +69,14 @@ pub struct Finding {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct WeaknessSeen {
-    /// The weakness, as the first run showed it.
+    /// The weakness as observed in the first run.
     #[serde(flatten)]
     pub weakness: Weakness,
-    /// The number of runs.
+    /// Number of runs that showed the weakness.
     pub seen: usize,
-    /// How long the hunt had worked when the first run ended, in seconds.
+    /// The hunt's elapsed time when the first such run ended, in seconds.
     pub found_after: f64,
-    /// The cluster and the clients of the first run.
+    /// The cluster and client settings of the first run.
     pub setup: Setup,
     /// The schedule of the first run.
     pub schedule: Vec<String>,
@@ -84,21 +84,21 @@ pub struct WeaknessSeen {
     pub command: String,
 }
 
-/// What a hunt has tested. Only runs that were valid or had a violation count as tests.
+/// The test coverage of a hunt. Only runs that ended VALID or VIOLATION count.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Covered {
     /// The choices that were tested. Faults and administrative actions must have taken effect.
     pub tested: Choices,
-    /// The other choices that the store offers.
+    /// The supported choices that were not tested.
     pub untested: Choices,
     /// The number of steps that waited for a crash point.
     pub crashes_tried: usize,
-    /// How many of them reached it.
+    /// Number of those steps that reached their crash point.
     pub crashes_hit: usize,
-    /// The crash points that are disk calls.
+    /// Coverage of crash points at disk calls.
     pub disk_calls: PointCounts,
-    /// The crash points that are functions or log lines.
+    /// Coverage of crash points at functions and log lines.
     pub functions: PointCounts,
 }
 
@@ -108,7 +108,7 @@ pub struct Covered {
 pub struct PointCounts {
     /// Points that a node reached.
     pub seen: usize,
-    /// Of those, the ones reached only before the cluster first served.
+    /// Points reached only before the cluster first served requests.
     pub first_start_only: usize,
     /// Points that a step waited for.
     pub tried: usize,
@@ -119,7 +119,7 @@ pub struct PointCounts {
 impl Finding {
     fn of(group: &Group<'_>) -> Self {
         let entry = group.entries[0];
-        let (record, short) = (&entry.record, entry.note.reproduction.as_ref());
+        let (record, reproduction) = (&entry.record, entry.note.reproduction.as_ref());
         Finding {
             signature: group.signature.clone(),
             point: group.point().map(ToString::to_string),
@@ -132,17 +132,17 @@ impl Finding {
                 .fold(f64::MAX, f64::min),
             setup: entry.note.trial.setup.clone(),
             schedule: entry.timeline().lines(),
-            command: short.map_or(&record.command, |it| &it.command).clone(),
-            reproduced: short.map_or(0, |it| it.minimised.reproduced),
-            attempts: short.map_or(0, |it| it.minimised.runs),
-            run: short.and_then(|it| it.run.clone()).or_else(|| record.run.clone()),
-            others: short.map_or(Vec::new(), |it| it.others.clone()),
+            command: reproduction.map_or(&record.command, |it| &it.command).clone(),
+            reproduced: reproduction.map_or(0, |it| it.minimised.reproduced),
+            attempts: reproduction.map_or(0, |it| it.minimised.runs),
+            run: reproduction.and_then(|it| it.run.clone()).or_else(|| record.run.clone()),
+            others: reproduction.map_or(Vec::new(), |it| it.others.clone()),
         }
     }
 }
 
 impl Hunt {
-    /// Returns the result of the hunt, whose records add up to `campaign`.
+    /// Summarises the hunt. `campaign` is the campaign summary of the same records.
     pub fn summary(&self, campaign: &campaign::Summary) -> Summary {
         let mut weaknesses: BTreeMap<(&String, &Vec<String>), WeaknessSeen> = BTreeMap::new();
         for entry in self.entries() {
@@ -172,7 +172,7 @@ impl Hunt {
         }
     }
 
-    /// Returns what has been tested so far.
+    /// Returns the coverage so far.
     pub fn coverage(&self) -> Covered {
         let (mut tested, mut crashes_tried, mut crashes_hit) = (Choices::default(), 0, 0);
         for entry in self.entries() {

@@ -1,4 +1,4 @@
-//! Tests of hunts, without processes.
+//! Tests of hunts that start no processes.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -13,7 +13,7 @@ use crate::guarantees::Guarantees;
 use crate::run::run_dir::RunDir;
 use crate::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 
-/// A store that can be planned for, and not started.
+/// A fake store that supports planning but cannot be started.
 struct Store {
     has_hosts: bool,
     guarantees: Guarantees,
@@ -79,7 +79,7 @@ impl System for Store {
         _: &'a crate::plan::Plan,
         _: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        Box::pin(async { Err(SystemError::Missing("it cannot be started".into())) })
+        Box::pin(async { Err(SystemError::Missing("the fake store cannot be started".into())) })
     }
 }
 
@@ -106,7 +106,8 @@ fn reached(trial: &Trial) -> Vec<SeenPoint> {
     if trial.timeline.lists_points { points } else { Vec::new() }
 }
 
-/// Hunts with made-up results: a run has a violation if `fails`. Returns the state and the log.
+/// Runs a hunt with fake results, in which a trial has a violation if `fails`. Returns the state
+/// and the log.
 fn hunt(store: &Store, runs: u64, fails: impl Fn(&Trial) -> bool) -> (Hunt, Vec<Entry>) {
     hunt_in(&Space::of(&[store]).unwrap(), runs, fails)
 }
@@ -146,7 +147,8 @@ fn every_trial_can_be_planned_and_all_choices_are_made() {
         let damaging = log.iter().map(|it| &it.note.trial).filter(|it| it.pattern == "damage");
         assert!(damaging.into_iter().all(|it| !it.timeline.background().contains("admin rescale")));
         let Covered { tested, mut untested, .. } = hunt.coverage();
-        // With hosts, only half of the runs have timed faults. The other store covers the rare ones.
+        // With hosts, only half of the runs have timed faults, so rare faults are checked only for
+        // the other store.
         untested
             .faults
             .retain(|it| !store.has_hosts || !["drift", "reset", "slow"].contains(&&**it));
@@ -156,7 +158,7 @@ fn every_trial_can_be_planned_and_all_choices_are_made() {
             log[..4 * tested.workloads.len()].iter().map(|it| &it.note.trial.setup.workload);
         assert_eq!(early.cloned().collect::<BTreeSet<_>>(), tested.workloads);
         let probes = log[..10].iter().map(|it| &it.note.trial);
-        let probes = probes.filter(|it| it.timeline.ingredients().contains("power-loss everyone"));
+        let probes = probes.filter(|it| it.timeline.action_kinds().contains("power-loss everyone"));
         assert!(BTreeSet::from_iter(probes.map(|it| it.setup.nodes)).is_superset(&[1, 3].into()));
         let first = &log[0].note.trial;
         assert_eq!((&*first.pattern, first.setup.rate), ("no faults", 20_000));
@@ -164,7 +166,7 @@ fn every_trial_can_be_planned_and_all_choices_are_made() {
 }
 
 #[test]
-fn patterns_and_kinds_of_point_are_not_left_to_chance() {
+fn early_trials_cover_the_main_patterns_and_point_kinds() {
     let (_, log) = hunt(&store(true), 60, |_| false);
     let trials = || log.iter().map(|entry| &entry.note.trial);
     let patterns = BTreeSet::from_iter(trials().map(|it| &*it.pattern));
@@ -213,7 +215,7 @@ fn each_isolation_level_gets_an_early_run_without_faults() {
 }
 
 #[test]
-fn a_given_size_is_the_only_one() {
+fn an_explicit_cluster_size_is_used_for_all_trials() {
     let store = store(true);
     let space = Space::of_size(&[&store], Some(1)).unwrap();
     assert!((0..40).all(|seed| Hunt::default().trial(&space, seed).setup.nodes == 1));
@@ -238,7 +240,7 @@ fn every_point_that_can_be_armed_is_tried_where_it_is_reached() {
         |point: CrashPoint| timelines().filter(move |it| it.points().any(|it| *it == point));
     assert!(aiming_at(function("defrag")).any(|it| it.background().contains("admin defrag")));
     assert!(aiming_at(call(99)).all(Timeline::crashes_first_start));
-    // Only a point that is armed while its node is down can fire in the recovery.
+    // A point can fire during recovery only if it is armed while its node is down.
     for timeline in aiming_at(function("replay")) {
         assert_eq!(timeline.spacing, Some(0), "{timeline:?}");
         assert!(timeline.steps.iter().any(|step| step.is_background_fault), "{timeline:?}");
@@ -271,7 +273,7 @@ fn a_hunt_without_runs_is_not_valid() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
 fn the_trigger_of_a_finding_becomes_rare() {
-    let fails = |trial: &Trial| trial.timeline.ingredients() == BTreeSet::from(["cut".to_owned()]);
+    let fails = |trial: &Trial| trial.timeline.action_kinds() == BTreeSet::from(["cut".to_owned()]);
     let count = |log: Vec<Entry>| log.iter().filter(|entry| fails(&entry.note.trial)).count();
     let usual = count(hunt(&store(false), 1_000, |_| false).1);
     let (hunt, log) = hunt(&store(false), 1_000, fails);
@@ -396,7 +398,7 @@ fn spaced_steps_that_did_not_fire_are_dropped_without_a_run() {
 }
 
 #[test]
-fn a_rate_counts_only_runs_that_were_made() {
+fn reproduction_rate_counts_only_executed_runs() {
     let (timeline, outcome) = six_crashes();
     let late = minimise(&timeline, &outcome, &mut |_: &Timeline, _: Phase| None);
     assert_eq!((&late.timeline, late.runs), (&timeline, 0));

@@ -1,5 +1,5 @@
-//! One run of a hunt. Steps keep their times as numbers and the rest as schedule text, so that they can be moved,
-//! dropped and repeated whatever they do.
+//! One run of a hunt. Steps store their times as numbers and their action as schedule text, so any
+//! step can be moved, dropped or repeated.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,16 +13,16 @@ use crate::plan::{Nemesis, Plan, Request};
 use crate::shell::quote;
 use crate::system::{System, Unsuitable};
 
-/// The verb of a power loss.
+/// Schedule verb for a power loss.
 pub(super) const POWER_LOSS: &str = "power-loss";
-/// How long clients work before the first fault, in milliseconds.
+/// Time that clients run before the first fault, in milliseconds.
 pub(super) const WARM_UP: u64 = 1_000;
-/// How long clients work after the last fault has ended, in milliseconds.
-pub(super) const TAIL: u64 = 1_500;
+/// Time that clients run after the last fault has ended, in milliseconds.
+pub(super) const COOL_DOWN: u64 = 1_500;
 /// The length of a run without faults, in milliseconds.
-pub(super) const QUIET_LENGTH: u64 = 6_000;
+pub(super) const FAULT_FREE_LENGTH: u64 = 6_000;
 
-/// The cluster and the clients of a run.
+/// The cluster and client settings of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Setup {
@@ -36,7 +36,7 @@ pub struct Setup {
     pub concurrency: u16,
     /// Operations per second.
     pub rate: u32,
-    /// Whether clients change their node with each operation.
+    /// Whether clients switch to another node for each operation.
     pub roam: bool,
 }
 
@@ -47,20 +47,20 @@ pub(super) struct Step {
     /// The period, if the step repeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) every: Option<u64>,
-    /// When it stops repeating, or stops waiting for its crash point.
+    /// Time at which the step stops repeating or stops waiting for its crash point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) until: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) aim: Option<Aim>,
     /// The fault without its times: `kill n2`.
     pub(super) action: String,
-    /// The time after `for`.
+    /// Duration of the fault, written after `for`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lasts: Option<u64>,
-    /// Whether it is a fault that repeats throughout the run, so that crash points are reached.
+    /// Whether this fault repeats throughout the run to make crash points reachable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_background_fault: bool,
-    /// Whether it waits for a point of the cluster's first start.
+    /// Whether the step waits for a crash point during the cluster's first start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_first_start: bool,
 }
@@ -74,8 +74,8 @@ pub(super) struct Aim {
 }
 
 impl Aim {
-    /// Reads what stands between `when` and `then`.
-    fn of_text(text: &str) -> Option<Self> {
+    /// Parses the text between `when` and `then`.
+    fn parse_clause(text: &str) -> Option<Self> {
         let held = text.rsplit_once(" hold ").and_then(|(it, time)| Some((it, ms(time)?)));
         let (text, hold) = held.unwrap_or((text, 0));
         let start =
@@ -84,7 +84,7 @@ impl Aim {
     }
 }
 
-/// Reads a time of a schedule, in milliseconds.
+/// Parses a schedule time into milliseconds.
 fn ms(word: &str) -> Option<u64> {
     word.parse().ok().map(|Moment(time)| time.as_millis() as u64)
 }
@@ -94,8 +94,8 @@ impl Step {
         Step { at, action: action.into(), lasts, ..Step::default() }
     }
 
-    /// Reads a line that [`Schedule::lines`] printed.
-    fn of_line(line: &str) -> Option<Self> {
+    /// Parses a line produced by [`Schedule::lines`].
+    fn parse_line(line: &str) -> Option<Self> {
         let (at, rest) = line.strip_prefix("at ")?.split_once(' ')?;
         let is_first_start = at == "start";
         let at = if is_first_start { 0 } else { ms(at)? };
@@ -107,13 +107,13 @@ impl Step {
         let (action, lasts) = lasting.unwrap_or((rest, None));
         let aimed = action.strip_prefix("when ").and_then(|it| it.rsplit_once(" then "));
         let (aim, action) = match aimed {
-            Some((aim, action)) => (Some(Aim::of_text(aim)?), action),
+            Some((aim, action)) => (Some(Aim::parse_clause(aim)?), action),
             None => (None, action),
         };
         Some(Step { until, aim, is_first_start, ..Step::new(at, action, lasts) })
     }
 
-    /// Returns the latest time at which its fault ends.
+    /// Returns the latest time at which the step's fault can end.
     pub(super) fn end(&self) -> u64 {
         let hold = self.aim.as_ref().map_or(0, |aim| aim.hold);
         self.until.unwrap_or(self.at) + hold + self.lasts.unwrap_or(0)
@@ -124,12 +124,12 @@ impl Step {
         Step { at, until: self.until.map(|until| until - self.at + at), ..self.clone() }
     }
 
-    /// Returns the name of the administrative action, if it is one.
+    /// Returns the name of the step's admin action, if it has one.
     pub(super) fn admin_action(&self) -> Option<&str> {
         self.action.strip_prefix("admin ")?.split(' ').next()
     }
 
-    /// Whether it is an administrative action or a fault that repeats throughout the run.
+    /// Returns whether the step is an admin action or fault that repeats throughout the run.
     pub(super) fn is_background(&self) -> bool {
         self.is_background_fault || self.every.is_some() && self.admin_action().is_some()
     }
@@ -140,8 +140,8 @@ impl Step {
         Step { every: Some(period), is_background_fault, ..self }
     }
 
-    /// Whether it does the same as `other`, whatever the time.
-    fn is_like(&self, other: &Step) -> bool {
+    /// Returns whether the step equals `other` apart from its timing.
+    fn same_action(&self, other: &Step) -> bool {
         (&self.aim, &self.action, self.lasts) == (&other.aim, &other.action, other.lasts)
     }
 
@@ -149,8 +149,9 @@ impl Step {
         self.action.split(' ').next().unwrap_or_default()
     }
 
-    /// Returns what the step does, without times and single nodes: `kill`, `kill everyone`, `admin compact`.
-    fn ingredient(&self) -> String {
+    /// Returns the kind of action without times or node names: `kill`, `kill everyone`, `admin
+    /// compact`.
+    fn action_kind(&self) -> String {
         match (self.admin_action(), &self.aim) {
             (Some(name), _) => format!("admin {name}"),
             (None, Some(_)) => format!("{} at a crash point", self.verb()),
@@ -172,7 +173,7 @@ impl fmt::Display for Time {
     }
 }
 
-/// Writes what stands before `then`, with the space.
+/// Formats the `when` clause, with a trailing space.
 impl fmt::Display for Aim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "when {} {} ", self.node, self.point)?;
@@ -204,15 +205,15 @@ pub struct Timeline {
     /// The seed of the schedule's random choices.
     pub(super) seed: u64,
     pub(super) steps: Vec<Step>,
-    /// How long the clients work, in milliseconds.
+    /// Time that the clients run, in milliseconds.
     pub(super) length: u64,
     /// Whether the nodes list their crash points.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) lists_points: bool,
-    /// The time of `space crash-points by`, in milliseconds.
+    /// The argument of `space crash-points by`, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) spacing: Option<u64>,
-    /// The kind of crash point that it was generated for.
+    /// The kind of crash point that the timeline targets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) kind: Option<Kind>,
 }
@@ -221,13 +222,14 @@ impl Timeline {
     /// Returns a timeline of these steps, which ends soon after the last of them.
     pub(super) fn new(seed: u64, steps: Vec<Step>) -> Self {
         let ends = steps.iter().filter(|step| !step.is_background()).map(Step::end);
-        let length = ends.max().map_or(QUIET_LENGTH, |end| end + TAIL);
+        let length = ends.max().map_or(FAULT_FREE_LENGTH, |end| end + COOL_DOWN);
         Timeline { seed, steps, length, lists_points: false, spacing: None, kind: None }
             .with_length(length)
     }
 
-    /// Returns the timeline of any plan, with times rounded down to milliseconds. An administrative action that
-    /// occurs three times or more repeats at its average period, and so does any step of a spaced schedule.
+    /// Extracts the timeline of any plan, with times rounded down to milliseconds. An admin action
+    /// that occurs three or more times becomes one periodic step with the average period, and so
+    /// does any such step of a spaced schedule.
     pub fn of(plan: &Plan) -> Self {
         let schedule = match &plan.faults {
             FaultPlan::Given(schedule) => schedule.clone(),
@@ -236,14 +238,15 @@ impl Timeline {
             }
         };
         let length = plan.time_limit().as_millis() as u64;
-        let lines: Vec<Step> = schedule.lines().iter().filter_map(|it| Step::of_line(it)).collect();
+        let lines: Vec<Step> =
+            schedule.lines().iter().filter_map(|it| Step::parse_line(it)).collect();
         let spacing = schedule.spacing().map(|it| it.as_millis() as u64);
         let mut steps: Vec<Step> = Vec::new();
         for mut step in lines.iter().cloned() {
             if step.admin_action().is_some() || spacing.is_some() {
-                let same = lines.iter().filter(|it| it.is_like(&step));
+                let same = lines.iter().filter(|it| it.same_action(&step));
                 if let [first, between @ .., _, last] = &*Vec::from_iter(same) {
-                    if steps.iter().any(|it| it.is_like(&step)) {
+                    if steps.iter().any(|it| it.same_action(&step)) {
                         continue;
                     }
                     let period = (last.at - first.at) / (between.len() as u64 + 2);
@@ -275,26 +278,27 @@ impl Timeline {
         text.parse().map_err(|error| Unsuitable(format!("cannot parse `{text}`: {error}")))
     }
 
-    /// Returns `plan` with these faults and this length.
+    /// Returns `plan` with this timeline's faults and length.
     ///
     /// # Errors
-    /// When the timeline is not a valid schedule.
+    /// Fails if the timeline is not a valid schedule.
     pub fn apply_to(&self, plan: &Plan) -> Result<Plan, Unsuitable> {
         let time_limit_s = Duration::from_millis(self.length).as_secs_f64();
         Ok(Plan { faults: FaultPlan::Given(self.schedule()?), time_limit_s, ..plan.clone() })
     }
 
-    /// Rewrites a `command` that repeats `plan`, which has this timeline, so that `every` is not expanded.
+    /// Shortens `command`, which reproduces `plan`, by using this timeline's text, in which `every`
+    /// is not expanded.
     pub fn shorten_command(&self, command: &str, plan: &Plan) -> String {
         command.replace(&plan.faults.arguments(), &format!("--schedule {}", quote(self.text())))
     }
 
-    /// Makes background steps, and repeated steps with crash points, last for the whole run.
+    /// Sets the run's length, and extends background steps and repeated crash point steps to match.
     pub(super) fn with_length(mut self, length: u64) -> Self {
         for step in &mut self.steps {
             if step.is_background_fault || step.every.is_some() && step.aim.is_some() {
                 let lasts = step.lasts.filter(|_| step.is_background_fault).unwrap_or(0);
-                step.until = Some(length.saturating_sub(TAIL.max(lasts)).max(step.at));
+                step.until = Some(length.saturating_sub(COOL_DOWN.max(lasts)).max(step.at));
             } else if step.is_background() {
                 step.until = Some(length);
             }
@@ -302,16 +306,17 @@ impl Timeline {
         Timeline { length, ..self }
     }
 
-    /// Returns what its steps do.
-    pub(super) fn ingredients(&self) -> BTreeSet<String> {
-        self.steps.iter().map(Step::ingredient).collect()
+    /// Returns the kinds of action in the timeline.
+    pub(super) fn action_kinds(&self) -> BTreeSet<String> {
+        self.steps.iter().map(Step::action_kind).collect()
     }
 
-    /// Returns what its background steps do, apart from restarts, which aimed faults cause anyway.
+    /// Returns the kinds of action of the background steps, except restarts, which faults at crash
+    /// points cause anyway.
     pub(super) fn background(&self) -> BTreeSet<String> {
         let counts =
             |step: &&Step| step.is_background() && !matches!(step.verb(), "kill" | POWER_LOSS);
-        self.steps.iter().filter(counts).map(Step::ingredient).collect()
+        self.steps.iter().filter(counts).map(Step::action_kind).collect()
     }
 
     pub(super) fn points(&self) -> impl Iterator<Item = &CrashPoint> {
@@ -335,19 +340,19 @@ impl Timeline {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Trial {
-    /// The cluster and the clients.
+    /// The cluster and client settings.
     pub setup: Setup,
-    /// The name of the pattern that its faults follow.
+    /// Name of the fault pattern.
     pub pattern: String,
     /// The faults. Their seed is the run's seed.
     pub timeline: Timeline,
 }
 
 impl Trial {
-    /// Returns the plan of the run. `system` is the store that its setup names.
+    /// Returns the plan for this trial. `system` must be the store named in its setup.
     ///
     /// # Errors
-    /// When the system cannot be tested like this.
+    /// Fails if the system does not support the trial.
     pub fn plan(&self, system: &dyn System, bug: Option<&str>) -> Result<Plan, Unsuitable> {
         let Trial { setup, timeline, .. } = self;
         let workload = crate::plan::workload(system, &setup.workload)?;

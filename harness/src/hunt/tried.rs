@@ -1,5 +1,6 @@
-//! How often each choice has been tested. A hunt has time for few runs, so it takes the least-tried choice in
-//! proportion to its weight, where random draws would repeat some choices and miss others.
+//! Counts how often each choice has been tested. A hunt has time for only a few runs, and random
+//! selection would repeat some choices and miss others, so it picks the choice least tried relative
+//! to its weight.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +13,21 @@ use super::state::Hunt;
 use crate::campaign::Ending;
 use crate::workload::WorkloadName;
 
-/// How much a test with another workload counts for a workload of weight 1. Those with few runs thus share the
-/// patterns among them, and each main workload gets the main patterns first.
+/// Fraction that a test with a different workload counts for, given a workload of weight 1. Rarely
+/// run workloads thus split the patterns between them, while each main workload gets the main
+/// patterns first.
 const OTHER_WORKLOAD: f64 = 0.12;
 
-/// The patterns, faults and admin actions of the runs with timed faults, counted for one workload.
+/// Test counts of patterns, faults and admin actions in runs with timed faults, for one workload.
 #[derive(Debug, Default)]
-pub(super) struct Tried(BTreeMap<String, f64>);
+pub(super) struct TestCounts(BTreeMap<String, f64>);
 
-impl Tried {
-    /// A violation may have hidden another, so its run does not count for its workload.
+impl TestCounts {
+    /// Counts the tests for `workload`. A run with a violation counts like a run of another
+    /// workload, because one violation can hide another.
     pub(super) fn of(hunt: &Hunt, workload: WorkloadName) -> Self {
         let other = OTHER_WORKLOAD / f64::from(weights(workload).0.pow(2));
-        let mut tried = Tried::default();
+        let mut tried = TestCounts::default();
         for entry in hunt.entries().filter(|it| it.note.trial.pattern != CRASH_POINTS) {
             let trial = &entry.note.trial;
             let is_same =
@@ -56,7 +59,7 @@ impl Tried {
     }
 }
 
-/// Returns the option with the lowest count for its weight. Chance decides between those that are close.
+/// Returns the option with the lowest count relative to its weight. Near-ties are broken randomly.
 pub(super) fn least_tried<T>(
     options: impl IntoIterator<Item = T>,
     rng: &mut ChaCha8Rng,
