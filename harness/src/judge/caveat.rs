@@ -1,4 +1,4 @@
-//! Anomalies that a system's documentation describes, and whether a run shows one of them.
+//! Matches a run's violation against anomalies that the system's documentation describes.
 
 use std::collections::BTreeSet;
 use std::{fs, io};
@@ -70,15 +70,15 @@ impl Caveat {
         Caveat { trigger: Some(trigger), ..self }
     }
 
-    /// Stores the caveats of a system in the directory of its run.
+    /// Saves a system's caveats in the run directory.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// Fails if the file cannot be written.
     pub fn save(caveats: &[Caveat], directory: &RunDir) -> io::Result<()> {
         fs::write(directory.caveats(), serde_json::to_vec(caveats)?)
     }
 
-    /// Returns the texts of the run's caveats that describe the anomaly which `results` report.
+    /// Returns the texts of the saved caveats that match the anomaly in `results`.
     pub(crate) fn explaining(directory: &RunDir, results: &Results) -> Vec<String> {
         matching(directory, results)
     }
@@ -99,13 +99,13 @@ fn load(directory: &RunDir) -> Vec<Caveat> {
     serde_json::from_slice(&file).unwrap_or_default()
 }
 
-/// Returns the texts of the run's caveats that describe the anomaly which `results` report.
+/// Returns the texts of the saved caveats that match the anomaly in `results`.
 pub(super) fn matching(directory: &RunDir, results: &Results) -> Vec<String> {
     let cause = results.finding.as_ref().map(|finding| finding.explanation.cause);
     let symptom = results.explained().and_then(|row| symptom(row, cause, &results.guarantees));
     let is_stuck = results.recovery.missing.is_some()
         && results.findings().decisive().is_some_and(|it| it.kind == FindingKind::NotRecovered)
-        && 2 * most_down(&results.coverage) > usize::from(results.plan.nodes);
+        && 2 * max_nodes_down(&results.coverage) > usize::from(results.plan.nodes);
     let symptom = if is_stuck { Some(Symptom::NoRecovery) } else { symptom };
     let applies = |caveat: &Caveat| {
         Some(caveat.symptom) == symptom
@@ -114,7 +114,7 @@ pub(super) fn matching(directory: &RunDir, results: &Results) -> Vec<String> {
     load(directory).into_iter().filter(applies).map(|caveat| caveat.text).collect()
 }
 
-/// Classifies the violation in `row`. `cause` is that of the counterexample to linearizability.
+/// Classifies the violation in `row`. `cause` comes from the linearizability counterexample.
 fn symptom(row: &Row, cause: Option<Cause>, rows: &[Row]) -> Option<Symptom> {
     if row.verdict != Kept::Violated {
         return None;
@@ -142,8 +142,8 @@ fn symptom(row: &Row, cause: Option<Cause>, rows: &[Row]) -> Option<Symptom> {
     (is_stale && violated().all(|row| !row.given || is_recency(row))).then_some(Symptom::StaleRead)
 }
 
-/// Returns the most nodes that were down at the same time.
-fn most_down(coverage: &Coverage) -> usize {
+/// Returns the maximum number of nodes that were down at the same time.
+fn max_nodes_down(coverage: &Coverage) -> usize {
     let mut outages = Vec::new();
     for fault in &coverage.faults {
         if let Ok(Action::Shutdown(_, nodes)) = fault.done.parse() {
@@ -211,7 +211,7 @@ mod tests {
             let mut earlier = covering(second, &[]).faults.remove(0);
             (earlier.from_ns, earlier.to_ns) = (0, end);
             coverage.faults.push(earlier);
-            assert_eq!(most_down(&coverage), expected, "{second} until {end:?}");
+            assert_eq!(max_nodes_down(&coverage), expected, "{second} until {end:?}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Figures about a history: its faults and leaders, and the counts and latencies of its operations.
+//! Statistics of a history: its faults, leaders, and operation counts and latencies.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub fn coverage(history: &History) -> Coverage {
     if faults.is_empty() {
         faults = jepsen::faults(events);
     }
-    let spans = under_faults(&faults);
+    let spans = fault_intervals(&faults);
     let mut overlapping = 0;
     let mut successful_reads = 0;
     for operation in history.operations() {
@@ -35,8 +35,9 @@ pub fn coverage(history: &History) -> Coverage {
 }
 
 impl Coverage {
-    /// Removes the leaders from the start of the final reads in `history` up to `time_limit`. The run itself makes
-    /// each node lead in turn then, and reports count every leader within the time limit as elected.
+    /// Removes the leader changes between the start of the final reads and `time_limit`. The run
+    /// itself transfers leadership to each node then, and reports would count those transfers as
+    /// elections.
     pub fn forget_transfers(&mut self, history: &History, time_limit: Duration) {
         let start = history.named_events().iter().find(|event| &*event.f == FINAL_READS);
         if let Some(start) = start.and_then(|event| event.time) {
@@ -46,7 +47,7 @@ impl Coverage {
     }
 }
 
-/// Returns a sentence that says so if faults were aimed at a leader that the run never knew.
+/// Returns a note if faults targeted the leader but no leader was ever known.
 pub(super) fn random_targets(plan: &Plan, coverage: &Coverage) -> Option<String> {
     let leaderless = Cluster::new(plan.nodes);
     let needs_leader = |fault: &&FaultSpan| {
@@ -58,7 +59,7 @@ pub(super) fn random_targets(plan: &Plan, coverage: &Coverage) -> Option<String>
     Some(format!("no leader was known, so {} aimed at it hit a random node", many(aimed, "fault")))
 }
 
-/// Returns a sentence that says so if the leader was cut off from a majority, but never replaced.
+/// Returns a note if the leader was cut off from a majority but never replaced.
 pub(super) fn missed_failover(nodes: u16, limit: Duration, coverage: &Coverage) -> Option<String> {
     let (limit, name) = (nanoseconds(limit), &coverage.leaders.first()?.node);
     if coverage.leaders.iter().any(|leader| leader.time_ns <= limit && leader.node != *name) {
@@ -83,13 +84,16 @@ pub(super) fn missed_failover(nodes: u16, limit: Duration, coverage: &Coverage) 
     ))
 }
 
-/// When a fault stood.
-pub(super) fn under_faults(faults: &[FaultSpan]) -> Vec<(u64, u64)> {
-    join(faults.iter().map(|fault| (fault.from_ns, fault.to_ns.unwrap_or(u64::MAX))).collect())
+/// Returns the merged intervals during which any fault was active.
+pub(super) fn fault_intervals(faults: &[FaultSpan]) -> Vec<(u64, u64)> {
+    merge_intervals(
+        faults.iter().map(|fault| (fault.from_ns, fault.to_ns.unwrap_or(u64::MAX))).collect(),
+    )
 }
 
-/// Stretches of time joined where they touch, in order: a run of days has thousands of faults.
-fn join(mut spans: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
+/// Sorts intervals and merges those that touch, to allow binary search: a run of several days has
+/// thousands of faults.
+fn merge_intervals(mut spans: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
     spans.sort_unstable();
     spans.dedup_by(|next, last| {
         let touches = next.0 <= last.1;
@@ -101,14 +105,14 @@ fn join(mut spans: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
     spans
 }
 
-/// Whether a stretch of time has something in common with one of these.
+/// Returns whether `from..=to` overlaps any of `spans`, which must be sorted and disjoint.
 pub(super) fn overlap(spans: &[(u64, u64)], from: u64, to: u64) -> bool {
-    // The first that is not over yet.
+    // Find the first interval that does not end before `from`.
     let next = spans.partition_point(|span| span.1 < from);
     spans.get(next).is_some_and(|span| span.0 <= to)
 }
 
-/// Counts and latencies of every function, by name.
+/// Returns the outcome counts and latencies of each operation type, sorted by name.
 pub fn functions(history: &History) -> Vec<FunctionSummary> {
     let mut names: Vec<&str> = history.functions().collect();
     names.sort_unstable();
@@ -140,7 +144,8 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Returns the coverage of a run with one fault from 2 s on, and with leaders from the given seconds on.
+    /// Returns the coverage of a run with one fault starting at 2 s, and leaders elected at the
+    /// given seconds.
     pub(in crate::judge) fn covering(fault: &str, leaders: &[(u64, &str)]) -> Coverage {
         let leader = |(second, node): &(u64, &str)| serde_json::json!({ "time_ns": second * 1_000_000_000, "node": node, "term": second });
         let coverage = serde_json::json!({
@@ -175,7 +180,7 @@ pub(super) mod tests {
 
     proptest! {
         #[test]
-        fn joined_stretches_have_all_that_the_single_ones_have(
+        fn merging_intervals_preserves_overlaps(
             lengths in vec((0_u64..30, 0_u64..8), 0..6),
             from in 0_u64..40,
             length in 0_u64..6,
@@ -183,7 +188,7 @@ pub(super) mod tests {
             let spans: Vec<_> = lengths.into_iter().map(|(from, length)| (from, from + length)).collect();
             let to = from + length;
             let expected = spans.iter().any(|span| span.0 <= to && from <= span.1);
-            prop_assert_eq!(overlap(&join(spans), from, to), expected);
+            prop_assert_eq!(overlap(&merge_intervals(spans), from, to), expected);
         }
     }
 }

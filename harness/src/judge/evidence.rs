@@ -1,10 +1,11 @@
-//! Whether a run tested enough for a valid verdict: reads and writes succeeded while clients were working, and a
-//! requested fault took effect.
+//! Checks that a run tested enough for a VALID verdict: reads and writes succeeded during the
+//! workload, and a requested fault took effect.
 //!
-//! If the work ends under a fault, an operation that is still pending is no evidence: it may owe its success to the
-//! final heal.
+//! If the workload ends while a fault is active, operations still pending do not count, because
+//! they may have succeeded only after the final heal.
 //!
-//! These rules need the plan, so a run records their findings in its history, where `rashomon check` finds them.
+//! These rules need the plan, so a run records their findings in its history for `rashomon check`
+//! to read.
 
 use std::collections::BTreeMap;
 
@@ -17,28 +18,29 @@ use crate::operation::{is_read, tells};
 use crate::plan::Plan;
 use crate::run::chronicle::{self, FaultSpan};
 
-/// Collects the evidence of a run event by event.
+/// Incrementally collects evidence that a run tested something.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
     counter: OutcomeCounter,
-    succeeded: Succeeded,
+    succeeded: SuccessTimes,
     named: Vec<Event>,
     has_work_ended: bool,
 }
 
-/// When a read and a write were seen to succeed, in nanoseconds since the run began.
+/// Times of the first successful read and write, in nanoseconds since the start of the run.
 #[derive(Clone, Debug, Default)]
-struct Succeeded {
+struct SuccessTimes {
     read: Option<u64>,
     write: Option<u64>,
-    /// The same for each function. In a system's own workload, the name does not say whether it reads.
+    /// Time of the first success of each operation type. Needed for custom workloads, where the
+    /// name does not reveal whether an operation reads.
     functions: BTreeMap<String, u64>,
-    /// When the last operation succeeded.
+    /// Time of the last successful operation.
     last: u64,
 }
 
-impl Succeeded {
-    /// Keeps the time of the first read and the first write that are added.
+impl SuccessTimes {
+    /// Records a successful operation.
     fn add(&mut self, f: &str, value: impl Fn() -> Value, time: Option<u64>) {
         let time = time.unwrap_or(0);
         self.last = self.last.max(time);
@@ -70,7 +72,7 @@ impl Evidence {
         }
     }
 
-    /// Ignores successes from now on, for a run that is stopped before its time limit.
+    /// Ignores all later successes. Used when a run is stopped before its time limit.
     pub(crate) fn end_work(&mut self) {
         self.has_work_ended = true;
     }
@@ -79,20 +81,20 @@ impl Evidence {
         self.counter.outcomes()
     }
 
-    /// Returns what the run has not tested.
+    /// Returns a finding for each thing that the run failed to test.
     pub(crate) fn findings(&self, plan: &Plan) -> Vec<Finding> {
         missing(plan, &self.succeeded, self.outcomes(), &chronicle::faults(&self.named))
     }
 }
 
-/// Returns what the run with this whole history has not tested.
+/// Returns a finding for each thing that the run failed to test, given its complete history.
 pub(super) fn findings(
     plan: &Plan,
     history: &History,
     outcomes: &Outcomes,
     faults: &[FaultSpan],
 ) -> Vec<Finding> {
-    let mut succeeded = Succeeded::default();
+    let mut succeeded = SuccessTimes::default();
     let deadline = deadline(plan, faults);
     let is_in_time = |time: Option<u64>| time.is_none_or(|time| time < deadline);
     let working = history.working_operations();
@@ -109,7 +111,7 @@ pub(super) fn findings(
 
 fn missing(
     plan: &Plan,
-    succeeded: &Succeeded,
+    succeeded: &SuccessTimes,
     outcomes: &Outcomes,
     faults: &[FaultSpan],
 ) -> Vec<Finding> {
@@ -118,7 +120,8 @@ fn missing(
         matches!(plan.workload.model.parse(), Ok(Collection::Echo | Collection::UniqueIds));
     let is_late = |time: Option<u64>| time.is_none_or(|time| time >= deadline(plan, faults));
     let (no_reads, no_writes) = match plan.workload.custom() {
-        // A write such as `acquire` may observe the state too. The checker says whether any operation did.
+        // A write such as `acquire` may also observe state, so the checker decides whether anything
+        // was observed.
         Some(custom) if !custom.writes.is_empty() => {
             (false, is_late(succeeded.first_of(&custom.writes)))
         }

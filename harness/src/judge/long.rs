@@ -1,8 +1,7 @@
-//! The results of a run of days, whose history fits into no memory.
+//! Results for long runs whose history does not fit in memory.
 //!
-//! The verdict is that of [`rashomon_checker::online`] or of [`ByKey`](super::ByKey).
-//! Everything else is counted here while the events pass, and the
-//! latest of them are kept for the timeline.
+//! The verdict comes from [`rashomon_checker::online`] or [`ByKey`](super::ByKey). This module
+//! computes the statistics from the event stream, and keeps the latest events for the timeline.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use rashomon_checker::consistency::FINAL_READS;
 use rashomon_checker::history::{Event, EventType, History, Process, Value};
 use rashomon_checker::verdict::{Findings, Report};
 
-use super::coverage::{coverage, overlap, under_faults};
+use super::coverage::{coverage, fault_intervals, overlap};
 use super::evidence::Evidence;
 use super::{End, Found, JudgeError, Judged, Scope, conclude};
 use crate::figures::count;
@@ -21,19 +20,20 @@ use crate::plan::Plan;
 use crate::results::{Coverage, FunctionSummary, Latency};
 use crate::run::{Recovery, chronicle};
 
-/// What is kept of a history.
+/// A streaming summary of a history: statistics and the most recent events.
 #[derive(Debug, Default)]
 pub struct Digest {
-    /// So many events of clients are kept.
+    /// Maximum number of client events to keep.
     window: usize,
     latest: VecDeque<Event>,
-    /// Whether the final reads have begun. They are many, and would push the work out of the timeline.
-    is_ending: bool,
-    /// Faults, leaders and memory.
+    /// Whether the final reads have started. They are not kept, because they would push the
+    /// workload out of the timeline.
+    in_final_reads: bool,
+    /// Non-client events: faults, leader changes and memory samples.
     named: Vec<Event>,
-    /// When the operation began that each process is busy with.
-    busy: BTreeMap<u64, u64>,
-    /// From when to when operations were under way that are not yet held against the faults.
+    /// Invocation time of each process's pending operation.
+    pending: BTreeMap<u64, u64>,
+    /// Intervals of completed operations that have not yet been checked for overlap with faults.
     spans: Vec<(u64, u64)>,
     overlapping: usize,
     functions: BTreeMap<Arc<str>, (FunctionSummary, Histogram<u64>)>,
@@ -41,19 +41,19 @@ pub struct Digest {
 }
 
 impl Digest {
-    /// Keeps the latest so many operations.
+    /// Creates a digest that keeps the latest `operations` operations.
     pub fn new(operations: usize) -> Self {
         Digest { window: 2 * operations, ..Digest::default() }
     }
 
-    /// Takes the next event.
+    /// Adds the next event.
     pub fn add(&mut self, event: &Event) {
         self.evidence.add(event);
         let Process::Client(process) = event.process else {
-            self.is_ending |= &*event.f == FINAL_READS;
+            self.in_final_reads |= &*event.f == FINAL_READS;
             return self.named.push(event.clone());
         };
-        if !self.is_ending {
+        if !self.in_final_reads {
             if self.latest.len() >= self.window {
                 self.latest.pop_front();
             }
@@ -61,25 +61,29 @@ impl Digest {
         }
         let now = event.time.unwrap_or(0);
         if event.kind == EventType::Invoke {
-            self.busy.insert(process, now);
-        } else if let Some(began) = self.busy.remove(&process) {
-            self.count(event, began, now);
+            self.pending.insert(process, now);
+        } else if let Some(invoked) = self.pending.remove(&process) {
+            self.count(event, invoked, now);
         }
     }
 
-    /// How many operations have ended.
+    /// Returns the number of completed operations.
     pub fn operations(&self) -> usize {
         self.functions.values().map(|(it, _)| it.ok + it.fail + it.info).sum()
     }
 
-    fn count(&mut self, end: &Event, began: u64, now: u64) {
-        let fresh =
-            || (FunctionSummary::new(&end.f), Histogram::new(3).expect("it can have three digits"));
+    fn count(&mut self, end: &Event, invoked: u64, now: u64) {
+        let fresh = || {
+            (
+                FunctionSummary::new(&end.f),
+                Histogram::new(3).expect("three significant digits are supported"),
+            )
+        };
         let (summary, latencies) = self.functions.entry(end.f.clone()).or_insert_with(fresh);
         match end.kind {
             EventType::Ok => {
                 summary.ok += 1;
-                *latencies += now.saturating_sub(began);
+                *latencies += now.saturating_sub(invoked);
             }
             EventType::Fail => summary.fail += 1,
             _ => summary.info += 1,
@@ -87,19 +91,20 @@ impl Digest {
         if self.spans.len() >= self.window {
             self.count_overlaps();
         }
-        self.spans.push((began, now));
+        self.spans.push((invoked, now));
     }
 
     fn count_overlaps(&mut self) {
-        let faults = under_faults(&chronicle::faults(&self.named));
+        let faults = fault_intervals(&chronicle::faults(&self.named));
         self.overlapping +=
             self.spans.drain(..).filter(|(from, to)| overlap(&faults, *from, *to)).count();
     }
 
-    /// The results of the run. A violation is judged and explained again, from the whole history of its key.
+    /// Returns the run's results. A violation is rechecked and explained using the whole history of
+    /// its key.
     ///
     /// # Errors
-    /// When the events are no history.
+    /// Fails if the events do not form a valid history.
     pub fn judge(
         self,
         plan: &Plan,
@@ -124,9 +129,13 @@ impl Digest {
         events.sort_by_key(|event| event.index);
         events.dedup_by_key(|event| event.index);
         let history = History::from_events(&events)?;
-        let which = if rows.is_some() { "the last of the work" } else { "those of the key" };
+        let which = if rows.is_some() {
+            "the last of the workload"
+        } else {
+            "those on the key with the violation"
+        };
         let shown = format!("the timeline has {} operations: {which}", count(history.len()));
-        // One key says nothing of whether weaker guarantees held.
+        // The history of one key cannot show whether weaker guarantees held.
         let spec = Scope { all: false, ..Scope::live() }.spec(plan)?;
         let subject = plan.workload.model.parse()?;
         let report = match rows {
@@ -144,13 +153,13 @@ impl Digest {
         Ok(judged)
     }
 
-    /// The latest events, without the ends of operations that began before them.
+    /// Takes the latest events, dropping completions whose invocation was not kept.
     fn take_latest(&mut self) -> Vec<Event> {
         let mut seen = BTreeSet::new();
-        let is_whole = |event: &Event| {
+        let has_invocation = |event: &Event| {
             !seen.insert(event.process.to_string()) || event.kind == EventType::Invoke
         };
-        self.latest.drain(..).filter(is_whole).collect()
+        self.latest.drain(..).filter(has_invocation).collect()
     }
 
     fn figures(self, shown: &History) -> (Coverage, Vec<FunctionSummary>) {

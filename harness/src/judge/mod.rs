@@ -1,7 +1,7 @@
-//! The results of a run: the checker's report on its history, with the run's own findings and figures.
+//! Builds a run's results from the checker's report and the run's own findings and statistics.
 //!
-//! A live run is checked from its history file, so `rashomon check` on that file gives the same verdict. A
-//! simulated run is checked from its events.
+//! A live run is checked from its history file, so `rashomon check` on that file gives the same
+//! verdict. A simulated run is checked from its events.
 
 mod caveat;
 mod coverage;
@@ -30,33 +30,36 @@ pub use caveat::{Caveat, Trigger};
 pub use coverage::{coverage, functions};
 pub use long::Digest;
 
-/// A judged run.
+/// A checked run: its results and its history.
 #[derive(Debug)]
 pub struct Judged {
-    /// What came out.
+    /// The verdict and statistics.
     pub results: Results,
     /// The operations, for the report's timeline.
     pub history: History,
 }
 
-/// How thoroughly a run is judged.
+/// Options that control how thoroughly a run is checked.
 #[derive(Clone, Debug)]
 pub struct Scope {
-    /// Whether it is also judged by guarantees that the system does not give, if it is not linearizable.
+    /// Whether to also check guarantees that the system does not claim, if the history is not
+    /// linearizable.
     pub all: bool,
-    /// What the verdict may cost.
+    /// Resource limits for the checker.
     pub limits: Options,
 }
 
 impl Scope {
-    /// For a live run: by every guarantee, within a minute or so.
+    /// Returns the options for a live run: all guarantees, with a time limit of about a minute.
     pub fn live() -> Self {
         Scope { all: true, limits: Options::within(Duration::from_secs(60)) }
     }
 
-    /// For a simulated run. The same seed has the same verdict on any machine, so no clock may decide.
+    /// Returns the options for a simulated run. There is no time limit, so a seed gives the same
+    /// verdict on any machine.
     pub fn simulated(all: bool) -> Self {
-        // Without a bound, listing the states that a long list could have had takes as long as a hundred runs.
+        // Without this limit, enumerating the possible states of a long list takes as long as a
+        // hundred runs.
         let explanation_limit = Limit::Steps(100_000);
         let limits =
             Options { limit: Limit::Steps(u64::MAX), explanation_limit, ..Options::default() };
@@ -65,9 +68,10 @@ impl Scope {
 
     fn spec(&self, plan: &Plan) -> Result<Spec, JudgeError> {
         let extra = match self.all {
-            // A solution of an exercise has no use for examples of guarantees that were not asked for.
+            // For Maelstrom exercises, counterexamples to guarantees that were not requested are
+            // just noise.
             _ if models::is_maelstrom(&plan.store) => Extra::Nothing,
-            // The weaker guarantees know only the operations of built-in workloads.
+            // The checkers for weaker guarantees support only the operations of built-in workloads.
             _ if plan.workload.custom().is_some() => Extra::Nothing,
             true => Extra::Everything,
             false => Extra::Linearizability,
@@ -93,10 +97,10 @@ fn check(plan: &Plan, spec: &Spec, history: &History) -> Result<Report, JudgeErr
     }
 }
 
-/// Checks the history of a finished run. `stopped_by` names the signal that ended it early, if one did.
+/// Checks the history of a finished run. `stopped_by` names the signal that ended it early, if any.
 ///
 /// # Errors
-/// When the history cannot be read.
+/// Fails if the history cannot be read.
 pub fn judge(
     plan: &Plan,
     directory: &RunDir,
@@ -107,7 +111,8 @@ pub fn judge(
     complete(judged, directory, stopped_by)
 }
 
-/// How a run ended: its recovery, and findings that the history may lack, because the disk was full for instance.
+/// The final state of a run: its recovery result, and findings that may be missing from the history
+/// (for example because the disk was full).
 pub(crate) type End = (Recovery, Findings);
 
 pub(crate) fn judge_file(
@@ -116,15 +121,15 @@ pub(crate) fn judge_file(
     end: End,
     scope: &Scope,
 ) -> Result<Judged, JudgeError> {
-    // Operations take far less memory than their events.
+    // Load operations directly, because they take far less memory than their events.
     let loaded = load_file(&directory.history(), ReadOptions::default())?;
     judge_history(plan, loaded.history, end, scope)
 }
 
-/// Adds the remarks that the cluster left in the run's directory.
+/// Adds the remarks and matching caveats saved in the run directory to the results.
 ///
 /// # Errors
-/// When they cannot be read.
+/// Fails if the remarks cannot be parsed.
 pub fn complete(
     mut judged: Judged,
     directory: &RunDir,
@@ -148,7 +153,8 @@ pub fn complete(
     Ok(judged)
 }
 
-/// Reads the cluster's remarks. A file that a full disk cut off counts as none, so that it masks no verdict.
+/// Reads the cluster's remarks. A file truncated by a full disk is treated as empty, so that it
+/// cannot mask the verdict.
 pub(crate) fn remarks(directory: &RunDir) -> Result<Remarks, serde_json::Error> {
     match serde_json::from_slice(&fs::read(directory.remarks()).unwrap_or_default()) {
         Err(error) if error.is_eof() => Ok(Remarks::default()),
@@ -159,7 +165,7 @@ pub(crate) fn remarks(directory: &RunDir) -> Result<Remarks, serde_json::Error> 
 /// Checks the events of a run that has no directory yet.
 ///
 /// # Errors
-/// When they are not a history of the workload's model.
+/// Fails if the events are not a valid history for the workload's model.
 pub fn judge_events(
     plan: &Plan,
     events: &[Event],
@@ -169,17 +175,18 @@ pub fn judge_events(
     judge_history(plan, History::from_events(events)?, (recovery, Findings::default()), scope)
 }
 
-/// Whether the history of a run that is under way has a violation that stands whatever follows.
+/// Returns whether the history of a run in progress already has a violation that later events
+/// cannot undo.
 ///
 /// # Errors
-/// As [`judge`].
+/// See [`judge`].
 pub fn is_broken_already(plan: &Plan, history: &Path) -> Result<bool, JudgeError> {
     let history = load_file(history, ReadOptions::default())?.history;
     let spec = Scope::live().spec(plan)?.extra(Extra::Nothing);
     Ok(check(plan, &spec, &history)?.certain_violation().is_some())
 }
 
-/// Returns the specification that a live run is checked against while it is under way.
+/// Returns the specification for checking a live run while it is in progress.
 pub(crate) fn live_spec(plan: &Plan) -> Result<Spec, JudgeError> {
     Ok(Scope::live().spec(plan)?.extra(Extra::Nothing).certify(false))
 }
@@ -202,7 +209,7 @@ fn judge_history(
     Ok(conclude(plan, report, history, (recovery, findings), figures))
 }
 
-/// Assembles the results of a run. `history` is the part of it to show.
+/// Assembles the results of a run. `history` is the part to show in reports.
 fn conclude(
     plan: &Plan,
     mut report: Report,

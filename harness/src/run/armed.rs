@@ -1,4 +1,4 @@
-//! The live driver's part of crash points and administrative actions: their tasks, and the held threads.
+//! The live driver's tasks for crash points, admin actions and custom faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use tokio::time::timeout;
 use super::driver::Shared;
 use super::faults::{Report, Request};
 
-/// Dropping this releases every thread that is held.
+/// Tracks armed crash points and the threads held at them. Dropping it releases every held thread.
 pub(super) struct Armed {
     cluster: Shared,
-    /// The longest that an administrative action may take.
+    /// Timeout for an admin action or a custom fault.
     limit: Duration,
-    /// The tasks that wait for points, by step.
+    /// The tasks that wait for crash points, by step index.
     waiting: BTreeMap<usize, AbortHandle>,
     held: BTreeMap<usize, Hit>,
     sender: mpsc::UnboundedSender<(Report, Option<Hit>)>,
@@ -29,8 +29,9 @@ impl Armed {
         Armed { cluster, limit, waiting: BTreeMap::new(), held: BTreeMap::new(), sender, reports }
     }
 
-    /// Carries out `request`. Its task holds no lock while it waits, so that faults can be injected meanwhile.
-    pub(super) fn carry_out(&mut self, request: Request, tasks: &mut JoinSet<()>) {
+    /// Executes `request`. Its task holds no lock while it waits, so faults can be injected in the
+    /// meantime.
+    pub(super) fn execute(&mut self, request: Request, tasks: &mut JoinSet<()>) {
         let (cluster, sender, limit) = (self.cluster.clone(), self.sender.clone(), self.limit);
         match request {
             Request::Arm { step, nodes, point } => {
@@ -57,16 +58,16 @@ impl Armed {
             Request::Admin { fault, action, node } => {
                 tasks.spawn(async move {
                     let action = cluster.read().await.admin(&action, node);
-                    let late = |_| Err(format!("no answer within {} s", limit.as_secs_f64()));
-                    let result = timeout(limit, action).await.unwrap_or_else(late);
+                    let timed_out = |_| Err(format!("no answer within {} s", limit.as_secs_f64()));
+                    let result = timeout(limit, action).await.unwrap_or_else(timed_out);
                     let _ = sender.send((Report::Administered { fault, result }, None));
                 });
             }
             Request::Custom { fault, name, node, is_active } => {
                 tasks.spawn(async move {
                     let change = cluster.read().await.custom_fault(&name, node, is_active);
-                    let late = |_| Err(format!("no answer within {} s", limit.as_secs_f64()));
-                    let result = timeout(limit, change).await.unwrap_or_else(late);
+                    let timed_out = |_| Err(format!("no answer within {} s", limit.as_secs_f64()));
+                    let result = timeout(limit, change).await.unwrap_or_else(timed_out);
                     let _ = sender.send((Report::Custom { fault, result }, None));
                 });
             }

@@ -1,8 +1,8 @@
-//! What was done to the cluster, as the history tells it.
+//! Writes and reads the non-client events of a history: faults, leader changes and memory samples.
 //!
-//! Faults and leader changes stand in the same file as the operations, under the named processes
-//! `nemesis` and `monitor`. This module is both ends of that: it makes the entries, and reads them
-//! back, so that a history alone says which faults took effect and how many elections followed.
+//! These events are stored in the same file as the operations, under the named processes `nemesis`
+//! and `monitor`. The history alone therefore shows which faults took effect and how many elections
+//! followed.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -18,42 +18,42 @@ use super::crash_points::{ADMIN, CRASH_POINT, DISK_ERROR};
 use super::names::replace_words;
 use super::recorder::Entry;
 
-/// A fault from strike to heal.
+/// A fault, from injection to healing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultSpan {
-    /// Number within the run, from 1.
+    /// The fault's ID within the run, starting at 1.
     pub id: u64,
-    /// The kind: `cut`, `kill`, or a mishap such as `pause`.
+    /// The kind of fault, such as `cut`, `kill` or `pause`.
     pub kind: String,
-    /// What the schedule asked for, such as `cut leader | rest`.
+    /// The fault as written in the schedule, such as `cut leader | rest`.
     pub asked: String,
-    /// What it came to, in the same language: `cut n3 | n1, n2, n4, n5`.
+    /// The fault with its nodes resolved: `cut n3 | n1, n2, n4, n5`.
     pub done: String,
-    /// The same for people: `no messages between n3 (leader) and n1, n2, n4, n5`.
+    /// A readable description: `no messages between n3 (leader) and n1, n2, n4, n5`.
     pub sentence: String,
-    /// When it struck, in nanoseconds since the run began.
+    /// Time of injection, in nanoseconds since the start of the run.
     pub from_ns: u64,
-    /// When it was undone; `None` if the history ends before.
+    /// Time of healing; `None` if the history ends first.
     pub to_ns: Option<u64>,
-    /// Whether it was observed to take effect: a cut that no message ran into did not.
+    /// Whether the fault was observed to take effect. A partition that blocked no message did not.
     pub took_effect: bool,
-    /// When that was first observed, in nanoseconds since the run began; not known of trouble that nodes have by
-    /// themselves.
+    /// Time at which the effect was first observed, in nanoseconds since the start of the run.
+    /// Unknown for the simulator's random node faults.
     pub took_effect_ns: Option<u64>,
-    /// What was observed, such as `stopped 118 messages`.
+    /// The observed effect, such as `stopped 118 messages`.
     pub observed: String,
 }
 
-/// What a fault did, as data. Returned by [`FaultSpan::injected`].
+/// A structured description of a fault. Returned by [`FaultSpan::injected`].
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Injected {
     /// An action of the schedule language. The simulator's random pauses are recorded as such too.
     Action(Action),
-    /// One of the simulator's random node faults, a fault in another tool's history, or what a
-    /// [`Directive`](rashomon_nemesis::Directive) did other than an action.
+    /// One of the simulator's random node faults, a fault in another tool's history, or an effect
+    /// of a [`Directive`](rashomon_nemesis::Directive) that is not an action.
     Unscheduled {
-        /// How it affected the nodes.
+        /// The effect on the nodes.
         impact: Impact,
         /// The affected nodes. Other tools record free-form values, so for their faults this holds every
         /// word of the value: look up known node names in it.
@@ -61,21 +61,21 @@ pub enum Injected {
     },
 }
 
-/// How an [unscheduled](Injected::Unscheduled) fault affected a node.
+/// The effect of an [unscheduled](Injected::Unscheduled) fault on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Impact {
     /// The node was partitioned from others.
     Links,
-    /// Its process was down. Also assumed for faults of other tools that fit nothing else.
+    /// The node's process was down. Also the default for unrecognised faults of other tools.
     Down,
-    /// Its process was paused.
+    /// The node's process was paused.
     Paused,
-    /// Its process ran slowly.
+    /// The node's process ran slowly.
     Slow,
-    /// Its clock was wrong.
+    /// The node's clock was wrong.
     Clock,
-    /// Its disk was full, failing or damaged.
+    /// The node's disk was full, failing or damaged.
     Disk,
 }
 
@@ -94,12 +94,12 @@ impl FaultSpan {
     }
 }
 
-/// Parses a fault of links in a cluster that numbers its nodes from n0, which the schedule language does not have.
+/// Parses a link fault that mentions `n0`, a node name that the schedule language does not allow.
 fn link_fault_with_n0(text: &str) -> Option<Action> {
-    const STAND_IN: Node = Node(u16::MAX);
-    let text = replace_words(text, |word| (word == "n0").then(|| STAND_IN.to_string()));
+    const PLACEHOLDER: Node = Node(u16::MAX);
+    let text = replace_words(text, |word| (word == "n0").then(|| PLACEHOLDER.to_string()));
     let Action::Link(fault, grudge) = text.parse().ok()? else { return None };
-    let restored = |node| if node == STAND_IN { Node(0) } else { node };
+    let restored = |node| if node == PLACEHOLDER { Node(0) } else { node };
     let links = grudge.links().map(|(from, to)| (restored(from), restored(to)));
     Some(Action::Link(fault, links.collect()))
 }
@@ -108,7 +108,7 @@ impl Impact {
     fn of(kind: &str) -> Self {
         let mentions = |parts: &[&str]| parts.iter().any(|part| kind.contains(part));
         match kind {
-            // The nodes have names that the schedule language does not have.
+            // These link faults did not parse because their node names are not valid in a schedule.
             "cut" | "slow" | "lose" => Impact::Links,
             "pause" => Impact::Paused,
             "slow-cpu" | "custom" | CRASH_POINT | ADMIN => Impact::Slow,
@@ -123,27 +123,27 @@ impl Impact {
     }
 }
 
-/// Somebody became leader.
+/// A node became leader.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LeaderChange {
-    /// When it was noticed, in nanoseconds since the run began.
+    /// Time at which the change was observed, in nanoseconds since the start of the run.
     pub time_ns: u64,
-    /// The node, such as `n3`.
+    /// The new leader, such as `n3`.
     pub node: String,
-    /// Its term.
+    /// The new leader's term.
     pub term: u64,
 }
 
-/// How much memory the processes of a run had at a time.
+/// A sample of the memory use of a run's processes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MemoryUse {
-    /// When that was, in nanoseconds since the run began.
+    /// Time of the sample, in nanoseconds since the start of the run.
     pub time_ns: u64,
-    /// In bytes, by the name of the node; the test itself is called `rashomon`.
+    /// Bytes used by each node. The test process itself is listed as `rashomon`.
     pub bytes: BTreeMap<String, u64>,
 }
 
-/// Entry for a fault that has struck.
+/// Returns the entry for an injected fault.
 pub fn struck(id: u64, resolved: &Resolved) -> Entry {
     let value = map([
         ("fault", number(id)),
@@ -151,10 +151,10 @@ pub fn struck(id: u64, resolved: &Resolved) -> Entry {
         ("done", Value::text(resolved.action.to_string())),
         ("sentence", Value::text(resolved.sentence())),
     ]);
-    named("nemesis", resolved.asked.name(), value)
+    named_entry("nemesis", resolved.asked.name(), value)
 }
 
-/// Entry for trouble of this kind that a node has by itself.
+/// Returns the entry for a random node fault that is not part of the schedule.
 pub fn mishap(id: u64, kind: &'static str, node: impl Display, sentence: &str) -> Entry {
     let what = Value::text(format!("{kind} {node}"));
     let value = map([
@@ -163,10 +163,11 @@ pub fn mishap(id: u64, kind: &'static str, node: impl Display, sentence: &str) -
         ("done", what),
         ("sentence", Value::text(sentence)),
     ]);
-    named("nemesis", kind, value)
+    named_entry("nemesis", kind, value)
 }
 
-/// Entry for a held thread, a failed call or an administrative action, which the step `asked` caused at `node`.
+/// Returns the entry for a held thread, failed disk call or admin action that the step `asked`
+/// caused at `node`.
 pub(super) fn directed(
     id: u64,
     kind: &str,
@@ -180,58 +181,59 @@ pub(super) fn directed(
         ("done", Value::text(node.map_or(kind.to_owned(), |node| format!("{kind} {node}")))),
         ("sentence", Value::text(sentence)),
     ]);
-    named("nemesis", kind, value)
+    named_entry("nemesis", kind, value)
 }
 
-/// Entry for a fault that is first seen to take effect.
+/// Returns the entry for the first observed effect of a fault.
 pub fn took_effect(id: u64) -> Entry {
-    named("nemesis", "bite", map([("fault", number(id))]))
+    named_entry("nemesis", "bite", map([("fault", number(id))]))
 }
 
-/// Entry for a fault that was undone, with what it was seen to do.
+/// Returns the entry for a healed fault, with its observed effect.
 pub fn healed(id: u64, took_effect: bool, observed: &str) -> Entry {
     let value = map([
         ("fault", number(id)),
         ("bit", Value::Bool(took_effect)),
         ("observed", Value::text(observed)),
     ]);
-    named("nemesis", "heal", value)
+    named_entry("nemesis", "heal", value)
 }
 
-/// Entry for the beginning of the final reads: every fault is undone, and all clients are done.
+/// Returns the entry that marks the start of the final reads, when all faults are healed and all
+/// clients are idle.
 pub fn final_reads() -> Entry {
-    named("monitor", FINAL_READS, Value::Nil)
+    named_entry("monitor", FINAL_READS, Value::Nil)
 }
 
-/// Entry for a finding of the run, which `rashomon check` reads back.
+/// Returns the entry for a finding of the run, which `rashomon check` reads back.
 pub fn finding(finding: &Finding) -> Entry {
-    named(Finding::PROCESS, Finding::FUNCTION, finding.to_value())
+    named_entry(Finding::PROCESS, Finding::FUNCTION, finding.to_value())
 }
 
-/// Entry for a new leader.
+/// Returns the entry for a new leader.
 pub fn leads(node: &str, term: u64) -> Entry {
-    named("monitor", "leader", map([("node", Value::text(node)), ("term", number(term))]))
+    named_entry("monitor", "leader", map([("node", Value::text(node)), ("term", number(term))]))
 }
 
-/// Entry for the memory of processes, in bytes by their names.
+/// Returns the entry for a memory sample, given in bytes per process name.
 pub fn has_memory(bytes: impl IntoIterator<Item = (String, u64)>) -> Entry {
     let bytes = bytes.into_iter().map(|(name, bytes)| (Value::text(name), number(bytes)));
-    named("monitor", "memory", Value::map(bytes))
+    named_entry("monitor", "memory", Value::map(bytes))
 }
 
-/// Entry for a run that is ended because it takes too much.
+/// Returns the entry for a run that is stopped because it exceeded a resource limit.
 pub fn over_budget(why: &str) -> Entry {
-    named("monitor", "over-budget", Value::text(why))
+    named_entry("monitor", "over-budget", Value::text(why))
 }
 
-/// What a run took too much of, if it was ended for that.
+/// Returns the reason if the run was stopped for exceeding a resource limit.
 pub fn exceeded(events: &[Event]) -> Option<&str> {
-    of(events, "monitor").find(|event| &*event.f == "over-budget")?.value.as_text()
+    events_of(events, "monitor").find(|event| &*event.f == "over-budget")?.value.as_text()
 }
 
-/// How much memory the processes had, from time to time.
+/// Returns the memory samples in a history.
 pub fn memory(events: &[Event]) -> Vec<MemoryUse> {
-    let told = of(events, "monitor").filter(|event| &*event.f == "memory");
+    let samples = events_of(events, "monitor").filter(|event| &*event.f == "memory");
     let reading = |event: &Event| {
         let Value::Map(pairs) = &event.value else { return None };
         let bytes = pairs.iter().filter_map(|(name, bytes)| {
@@ -239,13 +241,13 @@ pub fn memory(events: &[Event]) -> Vec<MemoryUse> {
         });
         Some(MemoryUse { time_ns: event.time?, bytes: bytes.collect() })
     };
-    told.filter_map(reading).collect()
+    samples.filter_map(reading).collect()
 }
 
-/// Every fault in a history, in the order in which they struck.
+/// Returns all faults in a history, in order of injection.
 pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
     let mut spans: BTreeMap<u64, FaultSpan> = BTreeMap::new();
-    for event in of(events, "nemesis") {
+    for event in events_of(events, "nemesis") {
         let Some(id) = integer(&event.value, "fault") else { continue };
         match (&*event.f, spans.get_mut(&id)) {
             ("heal", Some(span)) => {
@@ -275,9 +277,9 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
     spans.into_values().collect()
 }
 
-/// Every change of leader that was noticed, the first election included.
+/// Returns all observed leader changes, including the first election.
 pub fn leader_changes(events: &[Event]) -> Vec<LeaderChange> {
-    let changes = of(events, "monitor").filter(|event| &*event.f == "leader");
+    let changes = events_of(events, "monitor").filter(|event| &*event.f == "leader");
     changes
         .map(|event| LeaderChange {
             time_ns: event.time.unwrap_or(0),
@@ -287,13 +289,13 @@ pub fn leader_changes(events: &[Event]) -> Vec<LeaderChange> {
         .collect()
 }
 
-pub(super) fn of<'a>(events: &'a [Event], name: &str) -> impl Iterator<Item = &'a Event> {
+pub(super) fn events_of<'a>(events: &'a [Event], name: &str) -> impl Iterator<Item = &'a Event> {
     events
         .iter()
         .filter(move |event| matches!(&event.process, Process::Named(own) if &**own == name))
 }
 
-fn named(process: &str, f: &str, value: Value) -> Entry {
+fn named_entry(process: &str, f: &str, value: Value) -> Entry {
     Entry {
         process: Process::Named(Arc::from(process)),
         kind: EventType::Info,
@@ -375,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_is_read_back() {
+    fn recorded_entries_are_read_back() {
         let events = [
             event(0, leads("n2", 1)),
             event(1, struck(1, &resolved("cut leader | rest", "cut n2 | n1, n3"))),

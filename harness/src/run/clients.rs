@@ -1,4 +1,4 @@
-//! Which client performs what when, and what the history says of it.
+//! Assigns operations to clients, and builds their history entries.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,35 +25,35 @@ pub(super) struct Clients {
     workload: WorkloadName,
     /// Number of nodes. Clients whose numbers are equal modulo this have the same home node.
     nodes: usize,
-    /// What every client is doing, if anything.
+    /// Each client's pending operation, if any.
     current: Vec<Option<Operation>>,
     busy: usize,
     ended: u64,
-    /// The keys that were used.
+    /// The keys used so far.
     keys: FxHashSet<Value>,
 }
 
-/// Where operations come from.
+/// The source of a run's operations.
 #[derive(Debug)]
 enum Source {
-    /// They were drawn up before the run: each has its time and its client.
-    Script { script: Script, due: usize, begun: Vec<usize> },
-    /// Every free client performs what the workload has next, at a rate.
-    Generator(Box<Paced>),
+    /// A fixed script, in which each operation has a time and a client.
+    Script { script: Script, due: usize, invoked: Vec<usize> },
+    /// A generator, whose operations go to idle clients at the plan's rate.
+    Generator(Box<PacedGenerator>),
 }
 
-/// The operations of a workload, at a rate.
+/// A rate-limited workload generator.
 #[derive(Debug)]
-struct Paced {
+struct PacedGenerator {
     generator: Box<dyn Generator>,
     rng: ChaCha8Rng,
     /// Mean time between two operations.
     interval: Duration,
-    /// When the next operation is due.
+    /// Time at which the next operation is due.
     due: Duration,
-    /// Whether it is overdue, because every client is busy.
+    /// Whether an operation is overdue because all clients are busy.
     overdue: bool,
-    /// The clients that have nothing to do, in the order in which they became free.
+    /// The idle clients, in the order in which they became idle.
     free: VecDeque<usize>,
 }
 
@@ -62,9 +62,9 @@ impl Clients {
         let (source, count) = match &plan.operations {
             Some(script) => {
                 let count = script.clients().max(plan.concurrency);
-                (Source::Script { script: script.clone(), due: 0, begun: Vec::new() }, count)
+                (Source::Script { script: script.clone(), due: 0, invoked: Vec::new() }, count)
             }
-            None => (Source::Generator(Box::new(Paced::new(plan))), plan.concurrency),
+            None => (Source::Generator(Box::new(PacedGenerator::new(plan))), plan.concurrency),
         };
         Clients {
             source,
@@ -84,15 +84,18 @@ impl Clients {
         }
     }
 
-    /// A copy that goes on with the script of another plan.
+    /// Returns a copy that continues with the script of `plan`.
     pub(super) fn replanned(&self, plan: &Plan) -> Option<Self> {
-        let Source::Script { due, begun, .. } = &self.source else { return None };
-        let source =
-            Source::Script { script: plan.operations.clone()?, due: *due, begun: begun.clone() };
+        let Source::Script { due, invoked, .. } = &self.source else { return None };
+        let source = Source::Script {
+            script: plan.operations.clone()?,
+            due: *due,
+            invoked: invoked.clone(),
+        };
         Some(Clients { source, current: self.current.clone(), keys: self.keys.clone(), ..*self })
     }
 
-    /// How many operations have ended.
+    /// Returns the number of completed operations.
     pub(super) fn count(&self) -> u64 {
         self.ended
     }
@@ -105,28 +108,28 @@ impl Clients {
         self.busy
     }
 
-    pub(super) fn begun(&self) -> &[usize] {
+    pub(super) fn invoked(&self) -> &[usize] {
         match &self.source {
-            Source::Script { begun, .. } => begun,
+            Source::Script { invoked, .. } => invoked,
             Source::Generator(_) => &[],
         }
     }
 
-    /// Reads of every key that was used, in the order of the keys.
+    /// Returns reads of all keys used so far, sorted by key.
     pub(super) fn reads(&self) -> Vec<Operation> {
         let mut keys: Vec<Value> = self.keys.iter().cloned().collect();
         keys.sort_unstable();
         self.workload.final_reads(&keys)
     }
 
-    /// Waits for the next operation, if there is one.
+    /// Sets a timer for the next operation, if there is one.
     pub(super) fn plan_next(&mut self, out: &mut Outbox) {
         let at = match &mut self.source {
             Source::Script { script, due, .. } => {
                 script.operations().get(*due).map(|planned| nanoseconds(planned.at))
             }
             Source::Generator(paced) => {
-                Some(nanoseconds(paced.slot(Duration::from_nanos(out.now))))
+                Some(nanoseconds(paced.next_time(Duration::from_nanos(out.now))))
             }
         };
         if let Some(at) = at {
@@ -134,14 +137,15 @@ impl Clients {
         }
     }
 
-    /// The next operation is due.
+    /// Starts the operation that is due, and schedules the next one.
     pub(super) fn due(&mut self, out: &mut Outbox) {
         let (client, operation) = match &mut self.source {
-            Source::Script { script, due, begun } => {
+            Source::Script { script, due, invoked } => {
                 let planned = &script.operations()[*due];
                 let own = usize::from(planned.client);
                 *due += 1;
-                // The lowest numbers first: few clients do most of the work, so their sessions are long.
+                // Prefer low client numbers, so that a few clients do most of the work and have
+                // long sessions.
                 let pool =
                     (own % self.nodes..script.pool().map_or(0, usize::from)).step_by(self.nodes);
                 let mut candidates = std::iter::once(own).chain(pool);
@@ -149,7 +153,7 @@ impl Clients {
                     out.detail(|| format!("left out, the client is busy: {planned}"));
                     return self.plan_next(out);
                 };
-                begun.push(*due - 1);
+                invoked.push(*due - 1);
                 (client, planned.operation.clone())
             }
             Source::Generator(paced) => {
@@ -174,7 +178,7 @@ impl Clients {
         self.plan_next(out);
     }
 
-    /// Lets a client begin an operation.
+    /// Invokes `operation` on `client`.
     pub(super) fn begin(&mut self, client: usize, operation: Operation, out: &mut Outbox) {
         if !operation.key.as_ref().is_some_and(|key| self.keys.contains(key)) {
             self.keys.extend(operation.keys());
@@ -184,14 +188,15 @@ impl Clients {
         out.push(Effect::Invoke { client, operation });
     }
 
-    /// One more client, for the last reads.
+    /// Adds a client for the final reads at `node`, and returns its index.
     pub(super) fn add_reader(&mut self, node: Node, out: &mut Outbox) -> usize {
         self.current.push(None);
         out.push(Effect::Reader(node));
         self.current.len() - 1
     }
 
-    /// A client's operation has ended; says how many have by now.
+    /// Handles the completion of a client's operation. Returns the total number of completed
+    /// operations.
     pub(super) fn ended(&mut self, client: usize, answer: &Answer, out: &mut Outbox) -> u64 {
         let Some(operation) = self.current[client].take() else { return self.ended };
         self.busy -= 1;
@@ -211,9 +216,9 @@ impl Clients {
     }
 }
 
-impl Paced {
+impl PacedGenerator {
     fn new(plan: &Plan) -> Self {
-        Paced {
+        PacedGenerator {
             generator: plan.workload.new_generator(),
             rng: stream(plan.seed, Stream::Workload),
             interval: Duration::from_secs_f64(1.0 / plan.rate),
@@ -223,53 +228,53 @@ impl Paced {
         }
     }
 
-    /// The next operation's time. Gaps vary between nothing and twice their mean, so that clients meet
-    /// in ever new ways. A backlog is not made up for: a burst after a stall would hide what the stall
-    /// cost.
-    fn slot(&mut self, now: Duration) -> Duration {
+    /// Returns the time of the next operation. Gaps are uniform between zero and twice the mean, to
+    /// vary how clients overlap. Missed operations are not made up for, because a burst after a
+    /// stall would hide the cost of the stall.
+    fn next_time(&mut self, now: Duration) -> Duration {
         let due = self.due.max(now);
         self.due = due + self.interval.mul_f64(self.rng.random_range(0.0..2.0));
         due
     }
 }
 
-/// The process that a client is at the moment, and what it writes into the history.
+/// Tracks a client's current process ID and builds its history entries.
 ///
-/// A process ends with an operation of unknown outcome, and its client goes on as another: the meaning
-/// of *info* is Jepsen's.
+/// As in Jepsen, a process ends with an indeterminate (`info`) operation, and its client continues
+/// under a new process ID.
 #[derive(Clone, Debug)]
 pub struct Worker {
     process: u64,
-    /// How far apart the processes of one client are numbered.
+    /// Difference between successive process IDs of one client.
     stride: u64,
-    /// What a read says of a key that nobody has written.
+    /// The value that a read returns for a key that was never written.
     initial: Value,
 }
 
 impl Worker {
-    /// The worker of a client, by its number among so many.
+    /// Creates the worker for client `number` out of `clients`.
     pub fn new(number: u64, clients: u64, workload: WorkloadName) -> Self {
         Worker { process: number, stride: clients, initial: (workload.initial)() }
     }
 
-    /// The worker of the client that reads at this node in the end.
+    /// Creates the worker for the client that performs the final reads at `node`.
     pub fn reader(node: Node, workload: WorkloadName) -> Self {
         let number = FINAL_READERS + u64::from(node.0) - 1;
         Worker::new(number, u64::from(u16::MAX), workload)
     }
 
-    /// The process that it is at the moment.
+    /// Returns the current process ID.
     pub fn process(&self) -> u64 {
         self.process
     }
 
-    /// What is recorded when an operation begins.
+    /// Returns the history entry for invoking `operation`.
     pub fn begins(&self, operation: &Operation, node: Arc<str>) -> Entry {
         self.entry(EventType::Invoke, operation, operation.value.clone(), node, None)
     }
 
-    /// What is recorded when it has ended. Says what its client is to be told: a read of a key that is
-    /// not there says what its first value is.
+    /// Returns the history entry for completing `operation`. If a read found no value, `answer` is
+    /// updated to hold the workload's initial value.
     pub fn ends(&mut self, operation: &Operation, answer: &mut Answer, node: Arc<str>) -> Entry {
         let argument = || operation.value.clone();
         let (kind, value, error) = match &mut answer.outcome {

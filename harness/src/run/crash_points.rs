@@ -1,4 +1,4 @@
-//! Crash points in the history: writes what a node reached, and reads it back.
+//! Records crash point hits in the history, and reads them back.
 
 use rashomon_checker::history::{Event, History, Value};
 use rashomon_nemesis::{CrashPoint, Node};
@@ -6,11 +6,11 @@ use rashomon_nemesis::{CrashPoint, Node};
 use super::chronicle::{self, FaultSpan};
 use super::recorder::Entry;
 
-/// The kind of the fault that lasts while a thread is held, and of a point that was not reached.
+/// Fault kind for a thread held at a crash point, and for a point that was never reached.
 pub(super) const CRASH_POINT: &str = "crash-point";
-/// The kind of the fault that `fail` injects.
+/// Fault kind for a disk error injected by `fail`.
 pub(super) const DISK_ERROR: &str = "disk-error";
-/// The kind of an administrative action.
+/// Fault kind for an admin action.
 pub(super) const ADMIN: &str = "admin";
 
 const STACK: &str = "stack: ";
@@ -23,13 +23,13 @@ const NO_STACK: &str = "the stack is unknown";
 pub struct RecordedHit {
     /// The index of its step in [`Schedule::steps`](rashomon_nemesis::Schedule::steps).
     pub step: usize,
-    /// The [`FaultSpan::id`] of the hold. What the step injects after that is a fault of its own.
+    /// The [`FaultSpan::id`] of the hold. The fault that the step then injects has a separate ID.
     pub fault: u64,
-    /// The point.
+    /// The crash point.
     pub point: CrashPoint,
     /// The node that reached it.
     pub node: Node,
-    /// When it did, in nanoseconds since the run began.
+    /// Time of the hit, in nanoseconds since the start of the run.
     pub time_ns: u64,
     /// The functions on the thread's stack, innermost first, as far as they are known.
     pub stack: Vec<String>,
@@ -54,7 +54,7 @@ pub fn hits_in(events: &[Event]) -> Vec<RecordedHit> {
             stack: stack.iter().filter_map(Value::as_text).map(str::to_owned).collect(),
         })
     };
-    let points = chronicle::of(events, "nemesis").filter(|event| &*event.f == CRASH_POINT);
+    let points = chronicle::events_of(events, "nemesis").filter(|event| &*event.f == CRASH_POINT);
     points.filter_map(hit).collect()
 }
 
@@ -79,7 +79,7 @@ pub(super) fn with_hit(
     entry
 }
 
-/// Returns the [`FaultSpan::observed`] of a hold, by which the stack reaches the results.
+/// Formats a stack for [`FaultSpan::observed`], which carries it into the results.
 pub(super) fn describe_stack(stack: &[String]) -> String {
     if stack.is_empty() { NO_STACK.to_owned() } else { format!("{STACK}{}", stack.join(CALLED_BY)) }
 }

@@ -1,7 +1,7 @@
-//! Drives a run in real time: the [`Run`] decides, and this carries it out.
+//! Drives a run in real time by executing the effects that [`Run`] requests.
 //!
-//! Every client is a task that records both ends of its operations itself, so that nothing else is in its
-//! latencies. Actions on the cluster are carried out one after the other by a task of their own.
+//! Each client is a task that records its own invocations and completions, so latencies include no
+//! other work. A separate task applies actions to the cluster one at a time.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -11,12 +11,12 @@ use rashomon_checker::verdict::{Finding, FindingKind, Findings};
 use rashomon_nemesis::KeptFaults;
 use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock, mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep_until, timeout};
 
 use super::armed::Armed;
 use super::clients::Worker;
 use super::limits::{Limits, within};
-use super::live::{Control, RunError, Tally, Watcher, raised};
+use super::live::{Control, RunError, Tally, Watcher, wait_until_set};
 use super::memory::MemoryWatch;
 use super::orders::Reply;
 use super::recorder::Recorder;
@@ -26,11 +26,11 @@ use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::system::{Applied, Client, Cluster, SystemError, Unsettled};
 
-/// After a request to stop, how long healing and the final reads may take.
+/// Time allowed for healing and the final reads after a stop request.
 const STOP_GRACE: Duration = Duration::from_secs(3);
-/// How long the run waits for recovery once a violation is certain.
+/// Time allowed for recovery once a violation is certain.
 const VIOLATION_GRACE: Duration = Duration::from_secs(3);
-/// How long the run waits for recovery before it says what it is waiting for, and how often it repeats that.
+/// Delay before the first progress message while waiting for recovery.
 const FIRST_REPORT: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -38,7 +38,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct Journal {
     recorder: Arc<Recorder>,
     findings: Mutex<Findings>,
-    /// The first failure of the test that the cluster reported, such as a node killed from outside.
+    /// The first infrastructure failure that the cluster reported, such as a node killed
+    /// externally.
     failure: OnceLock<String>,
 }
 
@@ -52,7 +53,7 @@ impl Journal {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).add(finding);
     }
 
-    /// Records the cluster's new findings, with the time.
+    /// Records the cluster's new findings, prefixed with the current time.
     pub(super) fn collect(&self, cluster: &dyn Cluster) {
         for mut finding in cluster.take_findings() {
             let seconds = self.recorder.began().elapsed().as_secs_f64();
@@ -64,12 +65,13 @@ impl Journal {
         }
     }
 
-    /// Fails if the cluster has reported a failure of the test. Whatever the nodes do afterwards proves nothing.
+    /// Fails if the cluster has reported an infrastructure failure, after which the nodes'
+    /// behaviour proves nothing.
     pub(super) fn check(&self) -> Result<(), RunError> {
         self.failure.get().map_or(Ok(()), |why| Err(SystemError::Missing(why.clone()).into()))
     }
 
-    /// Whether the cluster has reported a certain violation, such as a crash.
+    /// Returns whether the cluster has reported a certain violation, such as a crash.
     fn has_violation(&self) -> bool {
         let findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
         findings.iter().any(Finding::is_certain_violation)
@@ -82,43 +84,44 @@ impl Journal {
 
 pub(super) type Shared = Arc<RwLock<Box<dyn Cluster>>>;
 
-/// What a task tells the run.
-type News = Result<Input, SystemError>;
+/// A message from a task to the run.
+type TaskResult = Result<Input, SystemError>;
 
 /// An effect that changes the cluster.
 struct Change {
     effect: Effect,
     kept: KeptFaults,
-    /// Whether a thread is held at a crash point until this is done.
+    /// Whether a thread is held at a crash point until this change is applied.
     is_urgent: bool,
 }
 
 pub(super) struct Driver {
     limits: Limits,
-    /// The longest that a client may need for an operation.
-    patience: Duration,
+    /// Hard timeout for a client's operation.
+    operation_timeout: Duration,
     cluster: Shared,
     journal: Arc<Journal>,
     recorder: Arc<Recorder>,
     tally: Arc<Tally>,
     tasks: JoinSet<()>,
-    /// What clients are to perform, by their number.
+    /// Operation queues, indexed by client.
     clients: Vec<mpsc::UnboundedSender<Operation>>,
-    /// What is to be done with the cluster.
+    /// Queue of changes to apply to the cluster.
     commands: mpsc::UnboundedSender<Change>,
     armed: Armed,
-    /// Makes leader queries give way to an urgent change. A node with a held thread may not answer them.
+    /// Interrupts leader queries in favour of an urgent change, because a node with a held thread
+    /// may never respond.
     interrupt: Arc<Notify>,
-    news: mpsc::UnboundedSender<News>,
-    inbox: mpsc::UnboundedReceiver<News>,
-    /// Alarms by time; of one time, in the order in which they were set.
+    inputs: mpsc::UnboundedSender<TaskResult>,
+    inbox: mpsc::UnboundedReceiver<TaskResult>,
+    /// Pending timers, ordered by time and then by creation.
     alarms: BTreeMap<(u64, u64), Alarm>,
-    set: u64,
-    /// When the run was asked to stop, in nanoseconds since it began.
+    timers_set: u64,
+    /// Time of the stop request, in nanoseconds since the start of the run.
     stopped_at: Option<u64>,
     is_violated: bool,
     is_stopped_by_violation: bool,
-    /// The earliest time for the next report on what the run is waiting for.
+    /// Earliest time for the next progress message about recovery.
     next_report: u64,
 }
 
@@ -131,17 +134,17 @@ impl Driver {
         tally: Arc<Tally>,
     ) -> Self {
         let recorder = journal.recorder.clone();
-        let (news, inbox) = mpsc::unbounded_channel();
-        let (commands, commanded) = mpsc::unbounded_channel();
+        let (inputs, inbox) = mpsc::unbounded_channel();
+        let (commands, command_queue) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
         let interrupt = Arc::new(Notify::new());
-        tasks.spawn(command(
+        tasks.spawn(apply_changes(
             limits,
             cluster.clone(),
             journal.clone(),
-            commanded,
+            command_queue,
             interrupt.clone(),
-            news.clone(),
+            inputs.clone(),
         ));
         let (watched, findings) = (cluster.clone(), journal.clone());
         tasks.spawn(async move {
@@ -152,7 +155,7 @@ impl Driver {
         });
         let watch =
             MemoryWatch::of(plan).until_exceeded(cluster.clone(), recorder.clone(), tally.clone());
-        let stop = news.clone();
+        let stop = inputs.clone();
         tasks.spawn(async move {
             if watch.await {
                 let _ = stop.send(Ok(Input::Stop));
@@ -161,7 +164,7 @@ impl Driver {
         let clients = Vec::with_capacity(usize::from(plan.concurrency));
         Driver {
             limits,
-            patience: Duration::from_millis(plan.operation_timeout_ms) + limits.operation,
+            operation_timeout: Duration::from_millis(plan.operation_timeout_ms) + limits.operation,
             armed: Armed::new(cluster.clone(), limits.action),
             interrupt,
             cluster,
@@ -171,10 +174,10 @@ impl Driver {
             tasks,
             clients,
             commands,
-            news,
+            inputs,
             inbox,
             alarms: BTreeMap::new(),
-            set: 0,
+            timers_set: 0,
             stopped_at: None,
             is_violated: false,
             is_stopped_by_violation: false,
@@ -191,7 +194,8 @@ impl Driver {
     ) -> Result<Recovery, RunError> {
         let count = run.clients();
         for number in 0..count {
-            self.hire(number, Worker::new(number, count, plan.workload), &run.names).await?;
+            self.spawn_client(number, Worker::new(number, count, plan.workload), &run.names)
+                .await?;
         }
         let recorder = self.recorder.clone();
         let began = recorder.began();
@@ -200,7 +204,7 @@ impl Driver {
         run.step(0, Input::Begin);
         loop {
             while let Some(request) = run.out.requests.pop_front() {
-                self.armed.carry_out(request, &mut self.tasks);
+                self.armed.execute(request, &mut self.tasks);
             }
             while let Some(effect) = run.next_effect() {
                 match effect {
@@ -208,9 +212,9 @@ impl Driver {
                     Effect::Say(what) => watcher.say(began.elapsed(), &run.names.in_text(&what)),
                     Effect::Reader(node) => {
                         let worker = Worker::reader(node, plan.workload);
-                        self.hire(u64::from(node.0) - 1, worker, &run.names).await?;
+                        self.spawn_client(u64::from(node.0) - 1, worker, &run.names).await?;
                     }
-                    effect => self.carry_out(effect, &run),
+                    effect => self.execute(effect, &run),
                 }
             }
             self.reap();
@@ -231,7 +235,7 @@ impl Driver {
                 self.journal.add(Finding::new(FindingKind::Interrupted, why));
                 return Ok(Recovery { took_ms: None, missing: None });
             }
-            // What is due when a pause ends comes after that.
+            // Timers due exactly at the end of a pause fire after `PauseOver`.
             let alarm = self.alarms.first_entry().filter(|alarm| alarm.key().0 < run.pause());
             let next = alarm.as_ref().map_or(run.pause(), |alarm| alarm.key().0);
             if next <= now() {
@@ -239,19 +243,19 @@ impl Driver {
                 run.step(now(), input);
                 continue;
             }
-            let news = tokio::select! {
-                Some(news) = self.inbox.recv() => news?,
+            let input = tokio::select! {
+                Some(result) = self.inbox.recv() => result?,
                 Some(report) = self.armed.next_report() => {
                     run.report(now(), report);
                     continue;
                 }
-                () = tokio::time::sleep_until(instant(began, next.min(now() + tick))) => continue,
+                () = sleep_until(to_instant(began, next.min(now() + tick))) => continue,
                 lost = recorder.lost() => return Err(lost.into()),
-                () = raised(&mut control.stop), if self.stopped_at.is_none() => {
+                () = wait_until_set(&mut control.stop), if self.stopped_at.is_none() => {
                     self.stopped_at = Some(now());
                     Input::Stop
                 }
-                Some(found) = first(&mut control.violation), if !self.is_violated => {
+                Some(found) = first_violation(&mut control.violation), if !self.is_violated => {
                     self.is_violated = true;
                     let found = run.names.name_final_readers(&found.message);
                     watcher.say(began.elapsed(), &format!("a violation was found: {found}"));
@@ -262,25 +266,28 @@ impl Driver {
                     Input::Stop
                 }
             };
-            if matches!(news, Input::Stop) {
+            if matches!(input, Input::Stop) {
                 recorder.end_work();
             }
-            run.step(now(), news);
+            run.step(now(), input);
         }
     }
 
-    /// Reports what the run is waiting for. Returns the reason to end it now, if there is one.
+    /// Reports progress while waiting for recovery. Returns the reason to end the run now, if there
+    /// is one.
     fn supervise(&mut self, run: &Run, now: u64, watcher: &dyn Watcher) -> Option<String> {
         let has_passed = |time: Duration, since: u64| now >= since + nanoseconds(time);
         let waiting = run.waiting();
         if self.stopped_at.is_some_and(|since| has_passed(STOP_GRACE, since)) {
             let obstacle =
-                waiting.map_or("operations or faults were still under way", |it| it.obstacle);
+                waiting.map_or("operations or faults were still in progress", |it| it.obstacle);
             return Some(format!("the run was stopped before the store had recovered: {obstacle}"));
         }
         let Waiting { obstacle, since, limit } = waiting?;
         if self.is_violated && has_passed(VIOLATION_GRACE, since) {
-            return Some(format!("after the violation, recovery was not awaited: {obstacle}"));
+            return Some(format!(
+                "the run did not wait for recovery after the violation: {obstacle}"
+            ));
         }
         if has_passed(FIRST_REPORT, since) && now >= self.next_report {
             self.next_report = now + nanoseconds(REPORT_INTERVAL);
@@ -292,13 +299,14 @@ impl Driver {
         None
     }
 
-    /// Ends every task, so that nothing else uses the cluster. Returns whether a violation ended the work.
+    /// Stops all tasks, so that nothing else uses the cluster. Returns whether a violation ended
+    /// the workload.
     pub(super) async fn shut_down(mut self) -> bool {
         self.tasks.shutdown().await;
         self.is_stopped_by_violation
     }
 
-    /// Forgets the tasks that have ended.
+    /// Removes finished tasks, and propagates their panics.
     fn reap(&mut self) {
         while let Some(ended) = self.tasks.try_join_next() {
             if let Err(error) = ended
@@ -309,8 +317,8 @@ impl Driver {
         }
     }
 
-    /// Lets one more client work; its number spreads the clients over the nodes.
-    async fn hire(
+    /// Spawns a client task. `number` determines its home node.
+    async fn spawn_client(
         &mut self,
         number: u64,
         worker: Worker,
@@ -319,37 +327,38 @@ impl Driver {
         let home = u16::try_from(number).unwrap_or(u16::MAX);
         let client = self.cluster.read().await.client(home, worker.process())?;
         let (operations, work) = mpsc::unbounded_channel();
-        let place = self.clients.len();
+        let index = self.clients.len();
         self.clients.push(operations);
-        let (recorder, tally, news) =
-            (self.recorder.clone(), self.tally.clone(), self.news.clone());
-        let (patience, names) = (self.patience, names.clone());
+        let (recorder, tally, inputs) =
+            (self.recorder.clone(), self.tally.clone(), self.inputs.clone());
+        let (operation_timeout, names) = (self.operation_timeout, names.clone());
         self.tasks.spawn(async move {
-            let client = ClientTask { client, worker, names, patience, recorder, tally };
-            client.work(place, work, &news).await;
+            let client = ClientTask { client, worker, names, operation_timeout, recorder, tally };
+            client.work(index, work, &inputs).await;
         });
         Ok(())
     }
 
-    fn carry_out(&mut self, effect: Effect, run: &Run) {
+    fn execute(&mut self, effect: Effect, run: &Run) {
         match effect {
             Effect::Record(entry) => {
                 self.recorder.record(run.names.in_entry(entry));
             }
             Effect::Wake { at, alarm } => {
-                self.set += 1;
-                self.alarms.insert((at, self.set), alarm);
+                self.timers_set += 1;
+                self.alarms.insert((at, self.timers_set), alarm);
             }
             Effect::Invoke { client, operation } => {
-                // A client ends with the run only.
+                // Client tasks exit only when the run ends.
                 let _ = self.clients[client].send(operation);
             }
             Effect::Ask(query) => self.ask(query, run),
             Effect::Order { request, node, task } => {
                 let unknown = Input::Replied { request, reply: Reply::Unknown };
-                self.inquire(unknown, move |cluster| {
+                self.spawn_query(unknown, move |cluster| {
                     let ordered = cluster.order(node, task);
-                    // Faults go on while the node is at it.
+                    // Release the lock so that faults can be injected while the node handles the
+                    // request.
                     drop(cluster);
                     async move { Input::Replied { request, reply: ordered.await } }
                 });
@@ -365,30 +374,31 @@ impl Driver {
         match query {
             Query::Watch | Query::Strike => self.ask_for_leader(query, run.unproven().collect()),
             Query::Members { order, age, .. } => {
-                let nobody = Input::Members { order, age, members: Vec::new() };
-                self.inquire(nobody, move |cluster| async move {
+                let no_members = Input::Members { order, age, members: Vec::new() };
+                self.spawn_query(no_members, move |cluster| async move {
                     Input::Members { order, age, members: cluster.members().await }
                 });
             }
-            // That real nodes agree at one moment by chance is left to the simulator to find.
+            // Only the simulator checks agreement on a consistent snapshot.
             Query::Settled { thorough: true } => {
-                let _ = self.news.send(Ok(Input::Settled(Ok(()))));
+                let _ = self.inputs.send(Ok(Input::Settled(Ok(()))));
             }
             Query::Settled { thorough: false } => {
                 let nodes = run.living_members();
-                let why = "the system does not say whether its nodes agree".into();
-                let silent = Input::Settled(Err(Unsettled { why, state: 0 }));
-                self.inquire(silent, move |cluster| async move {
+                let why = "the system did not report in time whether its nodes agree".into();
+                let timed_out = Input::Settled(Err(Unsettled { why, state: 0 }));
+                self.spawn_query(timed_out, move |cluster| async move {
                     Input::Settled(cluster.settled(&nodes).await)
                 });
             }
         }
     }
 
-    /// Asks which node leads, and which of the `unproven` faults took effect. Starts over when it is interrupted.
+    /// Queries the leader, and which of the `unproven` faults took effect. Starts over if
+    /// interrupted.
     fn ask_for_leader(&mut self, query: Query, unproven: Vec<u64>) {
-        let (cluster, news, limit) =
-            (self.cluster.clone(), self.news.clone(), self.limits.question);
+        let (cluster, inputs, limit) =
+            (self.cluster.clone(), self.inputs.clone(), self.limits.question);
         let interrupt = self.interrupt.clone();
         self.tasks.spawn(async move {
             let (leader, took_effect) = loop {
@@ -406,46 +416,47 @@ impl Driver {
                     () = interrupted => {}
                 }
             };
-            let _ = news.send(Ok(Input::Leader { query, leader, took_effect }));
+            let _ = inputs.send(Ok(Input::Leader { query, leader, took_effect }));
         });
     }
 
-    /// Tells the run what the cluster answers; `otherwise` if it does not in time.
-    fn inquire<Answered>(
+    /// Runs a query against the cluster and sends the result to the run, or `fallback` on a
+    /// timeout.
+    fn spawn_query<F>(
         &mut self,
-        otherwise: Input,
-        question: impl FnOnce(OwnedRwLockReadGuard<Box<dyn Cluster>>) -> Answered + Send + 'static,
+        fallback: Input,
+        question: impl FnOnce(OwnedRwLockReadGuard<Box<dyn Cluster>>) -> F + Send + 'static,
     ) where
-        Answered: Future<Output = Input> + Send,
+        F: Future<Output = Input> + Send,
     {
-        let (cluster, news, limit) =
-            (self.cluster.clone(), self.news.clone(), self.limits.question);
+        let (cluster, inputs, limit) =
+            (self.cluster.clone(), self.inputs.clone(), self.limits.question);
         self.tasks.spawn(async move {
             let cluster = cluster.read_owned().await;
-            let input = timeout(limit, question(cluster)).await.unwrap_or(otherwise);
-            let _ = news.send(Ok(input));
+            let input = timeout(limit, question(cluster)).await.unwrap_or(fallback);
+            let _ = inputs.send(Ok(input));
         });
     }
 }
 
-/// Waits for the first violation. Returns `None` if none can come any more.
-async fn first(violation: &mut watch::Receiver<Option<Finding>>) -> Option<Finding> {
+/// Waits for the first violation. Returns `None` if the sender is dropped first.
+async fn first_violation(violation: &mut watch::Receiver<Option<Finding>>) -> Option<Finding> {
     violation.wait_for(Option::is_some).await.ok()?.clone()
 }
 
-/// Carries out what changes the cluster, one after the other.
-async fn command(
+/// Applies the queued changes to the cluster, one at a time.
+async fn apply_changes(
     limits: Limits,
     cluster: Shared,
     journal: Arc<Journal>,
     mut commands: mpsc::UnboundedReceiver<Change>,
     interrupt: Arc<Notify>,
-    news: mpsc::UnboundedSender<News>,
+    inputs: mpsc::UnboundedSender<TaskResult>,
 ) {
     while let Some(Change { effect, kept, is_urgent }) = commands.recv().await {
         let applied = match effect {
             Effect::Apply { action, fault, ends } => {
-                // The writer queues first, so that interrupted queries start over behind it.
+                // Queue for the write lock first, so that interrupted queries restart behind it.
                 let (mut cluster, ()) = tokio::join!(biased; cluster.write(), async {
                     if is_urgent {
                         interrupt.notify_waiters();
@@ -466,20 +477,20 @@ async fn command(
                 cluster.write().await.note(change);
                 continue;
             }
-            // Real surroundings do nothing by themselves that could be ended.
+            // A real cluster has no random environment faults to stop.
             _ => Ok(Applied::default()),
         };
-        let _ = news.send(applied.map(Input::Applied));
+        let _ = inputs.send(applied.map(Input::Applied));
     }
 }
 
-/// One client and the process that it is at the moment.
+/// A client and its current process ID.
 struct ClientTask {
     client: Box<dyn Client>,
     worker: Worker,
     names: NodeNames,
-    /// The longest that an operation may take.
-    patience: Duration,
+    /// Hard timeout for one operation.
+    operation_timeout: Duration,
     recorder: Arc<Recorder>,
     tally: Arc<Tally>,
 }
@@ -487,9 +498,9 @@ struct ClientTask {
 impl ClientTask {
     async fn work(
         mut self,
-        place: usize,
+        index: usize,
         mut operations: mpsc::UnboundedReceiver<Operation>,
-        news: &mpsc::UnboundedSender<News>,
+        inputs: &mpsc::UnboundedSender<TaskResult>,
     ) {
         let knows_home = self.client.knows_node();
         while let Some(operation) = operations.recv().await {
@@ -507,25 +518,25 @@ impl ClientTask {
             if self.worker.process() != process {
                 self.client.renew(self.worker.process());
             }
-            if news.send(Ok(Input::Ended { client: place, answer })).is_err() {
+            if inputs.send(Ok(Input::Ended { client: index, answer })).is_err() {
                 return;
             }
         }
     }
 
-    /// Performs an operation. Who does not return in time is taken to have got no answer.
+    /// Performs an operation. It is indeterminate if the client does not return in time.
     async fn perform(&mut self, operation: &Operation) -> Answer {
         let home = self.client.home();
-        timeout(self.patience, self.client.perform(operation)).await.unwrap_or_else(|_| {
-            let seconds = self.patience.as_secs_f64();
+        timeout(self.operation_timeout, self.client.perform(operation)).await.unwrap_or_else(|_| {
+            let seconds = self.operation_timeout.as_secs_f64();
             let outcome = Outcome::Info(format!("the client did not return within {seconds} s"));
             Answer { outcome, node: home }
         })
     }
 }
 
-/// A time of the run as an instant; a year from now for one that is too far.
-fn instant(began: Instant, at: u64) -> tokio::time::Instant {
-    let far = Duration::from_secs(365 * 24 * 3_600);
-    (began + Duration::from_nanos(at).min(began.elapsed() + far)).into()
+/// Converts a time of the run to an instant, capped at one year from now.
+fn to_instant(began: Instant, at: u64) -> tokio::time::Instant {
+    let max_delay = Duration::from_secs(365 * 24 * 3_600);
+    (began + Duration::from_nanos(at).min(began.elapsed() + max_delay)).into()
 }

@@ -1,9 +1,9 @@
-//! The final reads: every key at every node, when every fault is undone and all clients are done.
+//! The final reads: every key is read at every node after all faults are healed and all clients are
+//! idle.
 //!
-//! They are operations like all others, after an event that says what they are, so that the history
-//! alone tells whether the nodes agree in the end. Nodes of a store that is linearizable do at once;
-//! those of any other are asked again about the keys on which they differ, until they agree or time
-//! is up. The last answers count.
+//! They are ordinary operations that follow a marker event, so the history alone shows whether the
+//! nodes converged. A linearizable store is read once. For other stores, keys on which the nodes
+//! disagree are reread until they agree or time runs out, and the last results count.
 
 use std::hash::BuildHasher;
 
@@ -16,38 +16,38 @@ use super::NodeNames;
 use crate::operation::{Operation, steps};
 use crate::system::Unsettled;
 
-/// The most characters of a value that a message shows.
-const SHOWN_MAX: usize = 80;
+/// Maximum number of characters of a value shown in a message.
+const MAX_VALUE_CHARS: usize = 80;
 
-/// What is still to be read, and what was answered in this round.
+/// The reads of the current round, and their results.
 #[derive(Debug)]
 pub(super) struct FinalReads {
-    open: Vec<Operation>,
-    /// Of each of them, the answers of the nodes.
+    pending: Vec<Operation>,
+    /// The nodes' results for each read in `pending`.
     answers: Vec<Vec<(Node, Value)>>,
-    /// Whether what differs is to be read again.
-    patient: bool,
+    /// Whether keys on which the nodes disagree are read again.
+    rereads: bool,
 }
 
 impl FinalReads {
-    /// Reads of a system that is linearizable, or need not be.
+    /// Creates the first round. If `linearizable`, it is also the only one.
     pub(super) fn new(reads: Vec<Operation>, linearizable: bool) -> Self {
         let answers = vec![Vec::new(); reads.len()];
-        FinalReads { open: reads, answers, patient: !linearizable }
+        FinalReads { pending: reads, answers, rereads: !linearizable }
     }
 
-    /// The read at a place, if there are so many in this round.
-    pub(super) fn get(&self, place: usize) -> Option<&Operation> {
-        self.open.get(place)
+    /// Returns the read at `index` in this round, if there is one.
+    pub(super) fn get(&self, index: usize) -> Option<&Operation> {
+        self.pending.get(index)
     }
 
-    /// A node's answer to the read at a place.
-    pub(super) fn answered(&mut self, place: usize, node: Node, value: Value) {
-        if !self.patient {
+    /// Records a node's result for the read at `index`.
+    pub(super) fn answered(&mut self, index: usize, node: Node, value: Value) {
+        if !self.rereads {
             return;
         }
-        // Values side by side and elements of sets have no order.
-        let value = match (&*self.open[place].f, value.as_list()) {
+        // Siblings and set elements are unordered.
+        let value = match (&*self.pending[index].f, value.as_list()) {
             ("read", Some(items)) => {
                 let mut items = items.to_vec();
                 items.sort();
@@ -55,56 +55,60 @@ impl FinalReads {
             }
             _ => value,
         };
-        // Equal lists share their memory: a long run has many keys.
+        // Share memory between equal lists, because a long run has many keys.
         let same =
-            self.answers[place].last().map(|it| &it.1).filter(|last| **last == value).cloned();
-        self.answers[place].push((node, same.unwrap_or(value)));
+            self.answers[index].last().map(|it| &it.1).filter(|last| **last == value).cloned();
+        self.answers[index].push((node, same.unwrap_or(value)));
     }
 
-    /// Ends a round: forgets what all nodes agree on, and says what they do not agree on, if that is
-    /// to be read again.
+    /// Ends a round and drops the reads on which all nodes agree. Describes the first disagreement
+    /// if another round is needed.
     pub(super) fn disagreement(&mut self, names: &NodeNames) -> Option<Unsettled> {
         let answers = std::mem::take(&mut self.answers);
-        if !self.patient {
-            self.open.clear();
+        if !self.rereads {
+            self.pending.clear();
             return None;
         }
         let differ =
             |answers: &[(Node, Value)]| answers.windows(2).any(|pair| pair[0].1 != pair[1].1);
-        let (open, answers): (Vec<Operation>, Vec<Vec<(Node, Value)>>) =
-            std::mem::take(&mut self.open)
+        let (pending, answers): (Vec<Operation>, Vec<Vec<(Node, Value)>>) =
+            std::mem::take(&mut self.pending)
                 .into_iter()
                 .zip(answers)
                 .filter(|(_, answers)| differ(answers))
                 .unzip();
-        let state = FxBuildHasher.hash_one((&open, &answers));
-        self.answers = vec![Vec::new(); open.len()];
-        self.open = open;
-        let (first, answers) = (self.open.first()?, answers.first()?);
+        let state = FxBuildHasher.hash_one((&pending, &answers));
+        self.answers = vec![Vec::new(); pending.len()];
+        self.pending = pending;
+        let (first, answers) = (self.pending.first()?, answers.first()?);
         let (key, answers) = differing(first, answers);
         let base = answers[0].1.to_string();
-        let told = answers.iter().enumerate().map(|(place, (node, value))| {
+        let per_node = answers.iter().enumerate().map(|(index, (node, value))| {
             let value = value.to_string();
             let shown = match difference(&base, &value) {
-                None if place > 0 && value == base => "the same".to_owned(),
-                None if value.len() > SHOWN_MAX => {
-                    format!("{}…", value.chars().take(SHOWN_MAX).collect::<String>())
+                None if index > 0 && value == base => "the same".to_owned(),
+                None if value.len() > MAX_VALUE_CHARS => {
+                    format!("{}…", value.chars().take(MAX_VALUE_CHARS).collect::<String>())
                 }
                 shown => shown.unwrap_or(value),
             };
             format!("{} has {shown}", names.of(*node))
         });
-        let told: Vec<String> = told.collect();
+        let per_node: Vec<String> = per_node.collect();
         let on = key.map_or(String::new(), |key| format!(" on {}", key.name()));
-        Some(Unsettled { why: format!("the nodes do not agree{on}: {}", told.join("; ")), state })
+        Some(Unsettled {
+            why: format!("the nodes do not agree{on}: {}", per_node.join("; ")),
+            state,
+        })
     }
 }
 
-/// Returns the key that `answers` differ on, and their values of it. A transaction reads several.
+/// Returns the key on which `answers` differ and each node's value for it. For a transaction, this
+/// is the first such key.
 fn differing(read: &Operation, answers: &[(Node, Value)]) -> (Option<Value>, Vec<(Node, Value)>) {
-    for (place, step) in read.steps().into_iter().enumerate() {
+    for (index, step) in read.steps().into_iter().enumerate() {
         let value = |(node, answer): &(Node, Value)| {
-            (*node, steps(answer).nth(place).map(|it| it.value).unwrap_or_default())
+            (*node, steps(answer).nth(index).map(|it| it.value).unwrap_or_default())
         };
         let values: Vec<(Node, Value)> = answers.iter().map(value).collect();
         if values.iter().any(|it| it.1 != values[0].1) {
@@ -124,14 +128,14 @@ mod tests {
     }
 
     #[test]
-    fn what_nodes_differ_on_is_read_again() {
+    fn keys_with_disagreement_are_read_again() {
         let mut finals = FinalReads::new(reads(), false);
         let pair = |one, other| Value::list([Value::Int(one), Value::Int(other)]);
         finals.answered(0, Node(1), Value::Int(1));
         finals.answered(0, Node(2), Value::Int(2));
         finals.answered(1, Node(1), pair(1, 2));
         finals.answered(1, Node(2), pair(2, 1));
-        let why = finals.disagreement(&NodeNames::default()).expect("they differ").why;
+        let why = finals.disagreement(&NodeNames::default()).expect("the nodes disagree").why;
         assert_eq!(why, "the nodes do not agree on x: n1 has 1; n2 has 2");
         assert_eq!((finals.get(0), finals.get(1)), (Some(&reads()[0]), None));
         finals.answered(0, Node(1), Value::Int(2));
@@ -140,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn of_long_lists_only_the_differences_are_shown() {
+    fn long_lists_show_only_their_differences() {
         let mut finals = FinalReads::new(Reads::Transaction.of(&["x".into(), "y".into()]), false);
         let list = |skipped: i64| Value::list((0..60).filter(|it| *it != skipped).map(Value::Int));
         for (node, skipped) in [(1, 30), (2, 30), (3, 31)] {
@@ -151,13 +155,13 @@ mod tests {
                 Value::list([step("x", list(0)), step("y", list(skipped))]),
             );
         }
-        let why = finals.disagreement(&NodeNames::default()).expect("they differ").why;
+        let why = finals.disagreement(&NodeNames::default()).expect("the nodes disagree").why;
         assert!(why.starts_with("the nodes do not agree on y: n1 has [0 1 2 "), "{why}");
         assert!(why.ends_with("…; n2 has the same; n3 has the same with 30, without 31"), "{why}");
     }
 
     #[test]
-    fn a_linearizable_store_is_asked_once() {
+    fn a_linearizable_store_is_read_once() {
         let mut finals = FinalReads::new(reads(), true);
         finals.answered(0, Node(1), Value::Int(1));
         finals.answered(0, Node(2), Value::Int(2));

@@ -1,7 +1,7 @@
-//! Saves the inputs of a run in its directory, so that `again` repeats that run and not a similar one.
+//! Saves a run's input files in its directory, so that `again` repeats exactly that run.
 //!
-//! Store files and configurations are copied to `inputs/`. Programs are too large for that, so
-//! `inputs/manifest.json` has their checksums. Files that those programs load are not tracked.
+//! Store files and configurations are copied to `inputs/`. Binaries are too large to copy, so
+//! `inputs/manifest.json` records their checksums. Files that those binaries load are not tracked.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -14,26 +14,27 @@ use sha2::{Digest, Sha256};
 use super::run_dir::RunDir;
 use crate::system::System;
 
-const FOLDER: &str = "inputs";
+const INPUTS_DIR: &str = "inputs";
 const MANIFEST: &str = "manifest.json";
 
-/// The files and programs that a [`System`] depends on.
+/// The files and binaries that a [`System`] depends on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Inputs {
     /// The files to copy, spelled as in the system's [name](System::name).
     pub files: Vec<PathBuf>,
-    /// The programs and scripts that it runs. A name without a directory is looked up in `PATH`.
+    /// The binaries and scripts that the system runs. A name without a directory is looked up in
+    /// `PATH`.
     pub programs: Vec<PathBuf>,
-    /// The directory of its project, if that is not the working directory.
+    /// The system's project directory, if that is not the working directory.
     pub project: Option<PathBuf>,
-    /// Whether its commands run in the working directory.
+    /// Whether the system's commands run in the working directory.
     pub needs_working_directory: bool,
-    /// The shell commands that it runs, to show to someone who repeats the run.
+    /// The shell commands that the system runs, for display to someone who repeats the run.
     pub commands: Vec<String>,
 }
 
-/// How to repeat a run.
+/// The settings needed to repeat a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Restored {
@@ -41,16 +42,17 @@ pub struct Restored {
     pub store: String,
     /// The directory to change to before the system is started, if it needs one.
     pub working_directory: Option<PathBuf>,
-    /// What differs from the original run, such as a program that has changed.
+    /// Differences from the original run, such as a changed binary.
     pub warnings: Vec<String>,
 }
 
-/// The record of a run's inputs. All paths but those in [`SavedFile::name`] are absolute.
+/// The record of a run's inputs. All paths except [`SavedFile::name`] are absolute.
 #[derive(Debug, Serialize, Deserialize)]
 struct Manifest {
     working_directory: PathBuf,
     needs_working_directory: bool,
-    /// Where the run directory and the project were, to find the project after both were moved.
+    /// The original locations of the run directory and the project, used to find the project after
+    /// both have moved.
     run_directory: PathBuf,
     project: PathBuf,
     files: Vec<SavedFile>,
@@ -59,7 +61,7 @@ struct Manifest {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct SavedFile {
-    /// The path as the name of the system spells it.
+    /// The path as it appears in the system's name.
     name: String,
     /// The file name of the copy.
     copy: String,
@@ -70,23 +72,26 @@ struct SavedFile {
 #[derive(Debug, Serialize, Deserialize)]
 struct Program {
     path: PathBuf,
-    /// Whether it was found in `PATH`, where a later run may find another one.
+    /// Whether the binary was found in `PATH`, where a later run may find a different one.
     is_in_path: bool,
     sha256: String,
 }
 
-/// Copies the store file and configuration of `system` into `directory`, and records the working directory and
-/// the checksums of its programs. Writes nothing for a system without inputs, such as a built-in store.
+/// Copies the store file and configuration of `system` into `directory`, and records the working
+/// directory and the checksums of its binaries. Writes nothing for a system without inputs, such as
+/// a built-in store.
 ///
 /// # Errors
-/// When a file cannot be copied. A program that cannot be read is left out: the run reports that better.
+/// Fails if a file cannot be copied. An unreadable binary is skipped, because the run gives a
+/// better error for it.
 pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
     let inputs = system.inputs();
     if inputs == Inputs::default() {
         return Ok(());
     }
-    let (folder, working_directory) = (directory.path().join(FOLDER), std::env::current_dir()?);
-    fs::create_dir_all(&folder)?;
+    let (inputs_dir, working_directory) =
+        (directory.path().join(INPUTS_DIR), std::env::current_dir()?);
+    fs::create_dir_all(&inputs_dir)?;
     let project = normalize(inputs.project.as_deref().unwrap_or(&working_directory));
     let mut files: Vec<SavedFile> = Vec::new();
     for file in &inputs.files {
@@ -94,7 +99,7 @@ pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
         while copy == MANIFEST || files.iter().any(|other| other.copy == copy) {
             copy.insert(0, '_');
         }
-        fs::copy(file, folder.join(&copy)).map_err(|error| about("copy", file, &error))?;
+        fs::copy(file, inputs_dir.join(&copy)).map_err(|error| path_error("copy", file, &error))?;
         let directory = original_directory(file).unwrap_or_else(|| split(file).0);
         files.push(SavedFile { name: file.display().to_string(), copy, directory });
     }
@@ -115,17 +120,18 @@ pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
         files,
     };
     fs::write(
-        folder.join(MANIFEST),
+        inputs_dir.join(MANIFEST),
         serde_json::to_vec_pretty(&crate::version::Versioned::new(manifest))?,
     )
 }
 
-/// Returns how to repeat the run in `directory`, whose plan names the system `store`.
+/// Returns the settings for repeating the run in `directory`, whose plan names the system `store`.
 ///
-/// If the run has no saved inputs, `store` is returned unchanged, with a warning if it names a file.
+/// If the run has no saved inputs, `store` is returned unchanged, with a warning if it names a
+/// file.
 ///
 /// # Errors
-/// When the saved inputs are damaged or incomplete.
+/// Fails if the saved inputs are damaged or incomplete.
 pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
     let mut restored =
         Restored { store: store.to_owned(), working_directory: None, warnings: Vec::new() };
@@ -137,10 +143,10 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
         }
         return Ok(restored);
     };
-    let Saved { manifest, folder, project } = &saved;
+    let Saved { manifest, inputs_dir, project } = &saved;
     for file in &manifest.files {
-        let copy = folder.join(&file.copy);
-        fs::metadata(&copy).map_err(|error| about("read", &copy, &error))?;
+        let copy = inputs_dir.join(&file.copy);
+        fs::metadata(&copy).map_err(|error| path_error("read", &copy, &error))?;
         match replace_path(&restored.store, &file.name, &copy) {
             Some(store) => {
                 restored.store = store;
@@ -187,44 +193,44 @@ pub fn restore(directory: &RunDir, store: &str) -> io::Result<Restored> {
 /// If `file` is a copy made by [`save`], returns the directory of its original. Relative paths in the copy refer
 /// to that directory.
 pub fn original_directory(file: &Path) -> Option<PathBuf> {
-    let (folder, name) = split(file);
-    let run = folder.parent().filter(|_| folder.ends_with(FOLDER))?;
+    let (inputs_dir, name) = split(file);
+    let run = inputs_dir.parent().filter(|_| inputs_dir.ends_with(INPUTS_DIR))?;
     let Saved { manifest, project, .. } = Saved::open(run).ok()??;
     let file = manifest.files.iter().find(|file| name == OsStr::new(&file.copy))?;
     Some(manifest.moved(&file.directory, &project))
 }
 
-/// The saved inputs of a run, and where they and the project are now.
+/// A run's saved inputs, with the current locations of the copies and the project.
 struct Saved {
     manifest: Manifest,
-    folder: PathBuf,
+    inputs_dir: PathBuf,
     project: PathBuf,
 }
 
 impl Saved {
     fn open(run: &Path) -> io::Result<Option<Self>> {
-        // This resolves the link `latest`, which the next run changes.
+        // Resolve the `latest` link now, because the next run will change it.
         let run = normalize(run);
-        let (folder, file) = (run.join(FOLDER), run.join(FOLDER).join(MANIFEST));
+        let (inputs_dir, file) = (run.join(INPUTS_DIR), run.join(INPUTS_DIR).join(MANIFEST));
         let manifest: Manifest = match fs::read(&file) {
             Ok(json) => serde_json::from_slice(&json)
-                .map_err(|error| about("read", &file, &error.into()))?,
-            Err(_) if !folder.is_dir() => return Ok(None),
-            Err(error) => return Err(about("read", &file, &error)),
+                .map_err(|error| path_error("read", &file, &error.into()))?,
+            Err(_) if !inputs_dir.is_dir() => return Ok(None),
+            Err(error) => return Err(path_error("read", &file, &error)),
         };
-        Ok(Some(Saved { project: manifest.find_project(&run), manifest, folder }))
+        Ok(Some(Saved { project: manifest.find_project(&run), manifest, inputs_dir }))
     }
 }
 
 impl Manifest {
-    /// Returns the project directory for the run that is now at `run`. If either has moved, the candidates are
-    /// the old directory, the same place relative to the run, and the working directory. The first one with the
-    /// most unchanged programs wins.
+    /// Returns the project directory for the run that is now at `run`. If either has moved, the
+    /// candidates are the old directory, the same location relative to the run, and the working
+    /// directory. The first one with the most unchanged binaries wins.
     fn find_project(&self, run: &Path) -> PathBuf {
         if run == self.run_directory && self.project.is_dir() {
             return self.project.clone();
         }
-        let beside_run =
+        let relative_to_run =
             self.run_directory.ancestors().zip(run.ancestors()).find_map(|(then, now)| {
                 Some(normalize(&now.join(self.project.strip_prefix(then).ok()?)))
             });
@@ -234,13 +240,14 @@ impl Manifest {
                 .filter_map(|it| Some(sha256(&self.moved(&it.path, project)).ok()? == it.sha256));
             found.fold((0, 0), |(same, present), is_same| (same + u32::from(is_same), present + 1))
         };
-        let candidates = [Some(self.project.clone()), beside_run, std::env::current_dir().ok()];
+        let candidates =
+            [Some(self.project.clone()), relative_to_run, std::env::current_dir().ok()];
         let existing = candidates.into_iter().flatten().filter(|it| it.is_dir());
-        // Of equal elements, `max_by_key` returns the last.
+        // Reversed because `max_by_key` returns the last of equal elements.
         existing.rev().max_by_key(score).unwrap_or_else(|| self.project.clone())
     }
 
-    /// Returns where `path` is if the project is now at `project`.
+    /// Returns the new location of `path` after the project has moved to `project`.
     fn moved(&self, path: &Path, project: &Path) -> PathBuf {
         match path.strip_prefix(&self.project) {
             Ok(inside) => project.components().chain(inside.components()).collect(),
@@ -249,18 +256,19 @@ impl Manifest {
     }
 }
 
-/// Replaces `old` in the name of a system, where it is the name itself or the whole value of a setting.
+/// Replaces the path `old` in a system's name, where it is the name itself or the whole value of a
+/// setting.
 fn replace_path(store: &str, old: &str, new: &Path) -> Option<String> {
-    let mut places =
+    let mut matches =
         store.match_indices(old).map(|(at, _)| (&store[..at], &store[at + old.len()..]));
-    let (before, after) = places.find(|(before, after)| {
+    let (before, after) = matches.find(|(before, after)| {
         (before.is_empty() || before.ends_with('=') || before.ends_with("='"))
             && (after.is_empty() || after.starts_with([':', ',', '\'']))
     })?;
     Some(format!("{before}{}{after}", new.display()))
 }
 
-/// Returns the absolute path of a program.
+/// Returns the absolute path of a binary.
 fn locate(program: &Path) -> Option<PathBuf> {
     if program.components().count() == 1 {
         return in_path(program.as_os_str());
@@ -275,7 +283,8 @@ fn in_path(name: &OsStr) -> Option<PathBuf> {
     Some(normalize(&found).join(name))
 }
 
-/// Returns the normalized directory of a file, and its name. The file itself may be a link that changes.
+/// Returns a file's canonical directory and its name. The file itself is not resolved, because it
+/// may be a link that changes.
 fn split(file: &Path) -> (PathBuf, &OsStr) {
     let directory = file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     (normalize(directory), file.file_name().unwrap_or_default())
@@ -299,6 +308,6 @@ fn sha256(path: &Path) -> io::Result<String> {
     }
 }
 
-fn about(action: &str, path: &Path, error: &io::Error) -> io::Error {
+fn path_error(action: &str, path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("cannot {action} {}: {error}", path.display()))
 }

@@ -1,21 +1,22 @@
-//! Faults as the nemesis of Jepsen's tests tells them.
+//! Extracts faults from the nemesis events of Jepsen histories.
 //!
-//! Each of its operations is told twice: when it begins, and when it is done. Some undo an earlier one, and
-//! only their names say so: `start` and `stop`, `kill` and `restart`, `quorum-pause` and `quorum-resume`. One
-//! that nothing undoes, such as a transfer of leadership, is over when it is done.
+//! Each nemesis operation appears twice: at its invocation and at its completion. Only the names
+//! show that one operation heals another: `start` and `stop`, `kill` and `restart`, `quorum-pause`
+//! and `quorum-resume`. An operation with no counterpart, such as a leadership transfer, ends when
+//! it completes.
 
 use rashomon_checker::history::{Event, Process};
 
 use super::chronicle::FaultSpan;
 
-/// Words for the end of a fault.
-const ENDS: [&str; 8] =
+/// Words in the names of operations that heal a fault.
+const HEAL_WORDS: [&str; 8] =
     ["stop", "heal", "resume", "restart", "restore", "recover", "reset", "unfreeze"];
-/// Words for faults that last until something ends them.
-const LASTS: [&str; 9] =
+/// Words in the names of faults that stay active until healed.
+const LASTING_WORDS: [&str; 9] =
     ["start", "kill", "crash", "pause", "partition", "isolate", "freeze", "drop", "strobe"];
 
-/// Every fault that the nemesis tells of, in the order in which they began.
+/// Returns the faults in the nemesis events, in order of their start.
 pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
     let is_nemesis =
         |event: &&Event| matches!(&event.process, Process::Named(it) if &**it == "nemesis");
@@ -24,21 +25,21 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
     let mut open: Vec<usize> = Vec::new();
     while let Some(asked) = events.next() {
         let done = events.next_if(|done| done.f == asked.f).unwrap_or(asked);
-        let undone = open.iter().rposition(|&span| ends(&asked.f, &spans[span].kind));
-        if let Some(position) = undone {
+        let healed = open.iter().rposition(|&span| heals(&asked.f, &spans[span].kind));
+        if let Some(position) = healed {
             spans[open.remove(position)].to_ns = done.time;
             continue;
         }
-        let lasts = words(&asked.f).any(|word| LASTS.contains(&word));
+        let lasts = words(&asked.f).any(|word| LASTING_WORDS.contains(&word));
         if lasts {
             open.push(spans.len());
         }
-        let told = if done.value.is_nil() { String::new() } else { done.value.to_string() };
+        let value = if done.value.is_nil() { String::new() } else { done.value.to_string() };
         spans.push(FaultSpan {
             id: spans.len() as u64 + 1,
             kind: asked.f.to_string(),
             asked: asked.f.to_string(),
-            done: told,
+            done: value,
             sentence: asked.f.replace('-', " "),
             from_ns: asked.time.unwrap_or(0),
             to_ns: if lasts { None } else { done.time },
@@ -54,11 +55,12 @@ fn words(f: &str) -> impl Iterator<Item = &str> {
     f.split(['-', '_', '/'])
 }
 
-/// Whether one operation undoes another: it has a word for that, and shares all its others.
-fn ends(f: &str, fault: &str) -> bool {
+/// Returns whether the operation `f` heals `fault`: `f` contains a healing word, and all its other
+/// words occur in `fault`.
+fn heals(f: &str, fault: &str) -> bool {
     let starts_again = f == "start" && matches!(fault, "kill" | "crash");
-    let mut others = words(f).filter(|word| !ENDS.contains(word));
-    let is_end = words(f).any(|word| ENDS.contains(&word));
+    let mut others = words(f).filter(|word| !HEAL_WORDS.contains(word));
+    let is_end = words(f).any(|word| HEAL_WORDS.contains(&word));
     starts_again || is_end && others.all(|word| words(fault).any(|known| known == word))
 }
 
@@ -68,7 +70,7 @@ mod tests {
     use rashomon_checker::history::read_bytes;
 
     #[test]
-    fn what_begins_and_ends_a_fault_belongs_together() {
+    fn start_and_end_events_are_paired() {
         let steps = [
             ("start", 1),
             ("transfer", 5),
@@ -89,11 +91,11 @@ mod tests {
         };
         let text: String = steps.iter().map(event).collect();
         let events = read_bytes(text.as_bytes(), "h.edn", None).expect("a history").events;
-        let told: Vec<_> =
+        let spans: Vec<_> =
             faults(&events).iter().map(|it| (it.kind.clone(), it.from_ns, it.to_ns)).collect();
         let span = |kind: &str, from, to| (kind.to_owned(), from, to);
         assert_eq!(
-            told,
+            spans,
             [
                 span("start", 1, Some(11)),
                 span("transfer", 5, Some(6)),

@@ -1,6 +1,6 @@
-//! How long a run waits for a system, so that one that never answers cannot hold it up for ever.
+//! Timeouts for calls into a system, so that an unresponsive system cannot block a run forever.
 //!
-//! Systems have time limits of their own, and these are longer: they are for the system that forgot one.
+//! These are a safety net, and are longer than the timeouts that systems apply themselves.
 
 use std::time::Duration;
 
@@ -8,18 +8,18 @@ use tokio::time::timeout;
 
 use crate::system::{BoxFuture, SystemError};
 
-/// The longest that each call may take.
+/// The timeout for each kind of call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
-    /// Until all nodes serve.
+    /// Timeout for starting the cluster, until all nodes serve requests.
     pub(super) start: Duration,
-    /// A client's operation, beyond the time-out that the plan gives it.
+    /// Time allowed for an operation beyond the plan's operation timeout.
     pub(super) operation: Duration,
-    /// A question to the nodes, or an order.
+    /// Timeout for a status query, membership change or leadership transfer.
     pub(super) question: Duration,
-    /// Carrying out a fault, or undoing it, which may start a node again.
+    /// Timeout for injecting or healing a fault, which may include restarting a node.
     pub(super) action: Duration,
-    /// Until all processes have ended.
+    /// Timeout for stopping all processes.
     pub(super) stop: Duration,
 }
 
@@ -35,12 +35,12 @@ impl Default for Limits {
     }
 }
 
-/// What the system came to, or the error that it took too long.
+/// Awaits `call`, and fails with [`SystemError::TooLate`] if it takes longer than `limit`.
 pub(super) async fn within<T>(
     limit: Duration,
     what: impl FnOnce() -> String,
     call: BoxFuture<'_, Result<T, SystemError>>,
 ) -> Result<T, SystemError> {
-    let late = |_| SystemError::TooLate { what: what(), seconds: limit.as_secs_f64() };
-    timeout(limit, call).await.unwrap_or_else(|elapsed| Err(late(elapsed)))
+    let timed_out = |_| SystemError::TooLate { what: what(), seconds: limit.as_secs_f64() };
+    timeout(limit, call).await.unwrap_or_else(|elapsed| Err(timed_out(elapsed)))
 }

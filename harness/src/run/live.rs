@@ -20,13 +20,13 @@ use crate::operation::Outcome;
 use crate::plan::Plan;
 use crate::system::{System, SystemError};
 
-/// After a request to stop, how long the cluster may take to shut down before it is killed.
-const LAST_SHUTDOWN: Duration = Duration::from_millis(2_500);
+/// Time allowed for the cluster to shut down after a stop request, before it is killed.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(2_500);
 
-/// Why a run could not be carried through.
+/// An error that prevented a run from completing.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// The system under test, or a fault on it, failed us.
+    /// The system under test or the fault injection failed.
     #[error(transparent)]
     System(#[from] SystemError),
     /// The history could not be written.
@@ -34,16 +34,16 @@ pub enum RunError {
     History(#[from] HistoryLost),
 }
 
-/// Counts of completed operations, as they grow.
+/// Live counters of completed operations.
 #[derive(Debug, Default)]
 pub struct Tally {
-    /// When the run began, once it has.
+    /// The run's start time, set when it starts.
     pub began: OnceLock<Instant>,
-    /// Happened.
+    /// Number of operations that succeeded.
     pub ok: AtomicU64,
-    /// Certainly did not happen.
+    /// Number of operations that definitely failed.
     pub fail: AtomicU64,
-    /// Nobody knows.
+    /// Number of indeterminate operations.
     pub info: AtomicU64,
 }
 
@@ -58,21 +58,23 @@ impl Tally {
     }
 }
 
-/// Is told how a run goes.
+/// Receives progress messages from a run.
 pub trait Watcher: Send + Sync {
-    /// Something happened, so long after the run began.
+    /// Reports the message `what`, at time `at` since the start of the run.
     fn say(&self, at: Duration, what: &str);
 }
 
-/// Nobody.
+/// Discards all messages.
 impl Watcher for () {
     fn say(&self, _at: Duration, _what: &str) {}
 }
 
-/// [`run`] to the end, with nobody who watches: for tests, and for systems of one's own.
+/// Calls [`run`] without progress messages or a stop signal. Useful in tests and for custom
+/// systems.
 ///
 /// # Errors
-/// When the system does not come up, a fault cannot be carried out, or the history not be written.
+/// Fails if the system does not start, a fault cannot be injected, or the history cannot be
+/// written.
 pub async fn run_to_end(
     system: &dyn System,
     plan: &Plan,
@@ -80,14 +82,16 @@ pub async fn run_to_end(
 ) -> Result<Recovery, RunError> {
     let (_, stop) = watch::channel(false);
     let recovery = run(system, plan, directory, &(), Arc::default(), stop).await?;
-    Ok(recovery.expect("nobody stops it"))
+    Ok(recovery.expect("the run has no stop signal"))
 }
 
-/// Starts a system, runs the plan, and stops the system whatever happened. When `stop` turns true, work
-/// ends early, and healing and the final reads get a few seconds. `None` if it was to stop before the system served.
+/// Starts a system, runs the plan, and always stops the system afterwards. When `stop` turns true,
+/// the workload ends early, and healing and the final reads get a few seconds. Returns `None` if
+/// that happens before the system is ready.
 ///
 /// # Errors
-/// When the system does not come up, a fault cannot be carried out, or the history not be written.
+/// Fails if the system does not start, a fault cannot be injected, or the history cannot be
+/// written.
 pub async fn run(
     system: &dyn System,
     plan: &Plan,
@@ -101,15 +105,15 @@ pub async fn run(
     ending.map(|ending| ending.failure.map_or(Ok(ending.recovery), Err)).transpose()
 }
 
-/// How a run may be ended, and how long it waits.
+/// The stop signals and timeouts of a run.
 #[derive(Debug)]
 pub(super) struct Control {
     pub(super) limits: Limits,
-    /// Turns true when the run is to end early.
+    /// Becomes true to end the run early.
     pub(super) stop: watch::Receiver<bool>,
-    /// Receives the first violation that is certain.
+    /// Receives the first certain violation.
     pub(super) violation: watch::Receiver<Option<Finding>>,
-    /// Whether that violation ends the clients' work.
+    /// Whether the first certain violation ends the workload.
     pub(super) until_violation: bool,
     pub(super) recovery_timeout: Option<Duration>,
     /// The kinds of missing evidence that do not affect the verdict.
@@ -129,14 +133,14 @@ impl Default for Control {
     }
 }
 
-/// Waits until `flag` is true, which is never if its sender is dropped first.
-pub(super) async fn raised(flag: &mut watch::Receiver<bool>) {
+/// Waits until `flag` is true. Never returns if the sender is dropped first.
+pub(super) async fn wait_until_set(flag: &mut watch::Receiver<bool>) {
     if flag.wait_for(|is_raised| *is_raised).await.is_err() {
         std::future::pending::<()>().await;
     }
 }
 
-/// How a run ended after it had begun to record.
+/// The final state of a run that had started recording its history.
 #[derive(Debug)]
 pub(super) struct Ending {
     pub(super) recovery: Recovery,
@@ -147,8 +151,8 @@ pub(super) struct Ending {
     pub(super) data: NodeData,
 }
 
-/// Starts the system, runs the plan, records its findings, and stops the system whatever happened. Returns `None`
-/// if the run was stopped before the system served.
+/// Starts the system, runs the plan, records its findings, and always stops the system afterwards.
+/// Returns `None` if the run was stopped before the system was ready.
 pub(super) async fn record(
     mut control: Control,
     system: &dyn System,
@@ -162,8 +166,8 @@ pub(super) async fn record(
     let starting = within(limits.start, || "start its nodes".into(), system.start(plan, directory));
     let cluster = tokio::select! {
         started = starting => started?,
-        // Dropping what has been started of the cluster kills it.
-        () = raised(&mut control.stop) => return Ok(None),
+        // Dropping the future kills the nodes that have already started.
+        () = wait_until_set(&mut control.stop) => return Ok(None),
     };
     let recorder = Arc::new(Recorder::create(&directory.new_history(plan.is_long()))?);
     tally.began.get_or_init(|| recorder.began());
@@ -186,34 +190,34 @@ pub(super) async fn record(
     let cluster = Arc::new(RwLock::new(cluster));
     let journal = Arc::new(Journal::new(recorder.clone()));
     let mut driver = Driver::new(plan, limits, cluster.clone(), journal.clone(), tally);
-    let driven = driver.drive(run, plan, watcher, &mut control).await;
+    let result = driver.drive(run, plan, watcher, &mut control).await;
     let is_stopped_by_violation = driver.shut_down().await;
     let mut data = NodeData::default();
     if let Ok(mut cluster) = Arc::try_unwrap(cluster).map(RwLock::into_inner) {
         journal.collect(&*cluster);
         data.0 = cluster.leave_data();
-        let hurried = async {
-            raised(&mut control.stop).await;
-            tokio::time::sleep(LAST_SHUTDOWN).await;
+        let grace_expired = async {
+            wait_until_set(&mut control.stop).await;
+            tokio::time::sleep(SHUTDOWN_GRACE).await;
         };
-        // What is still running then ends with the future.
+        // Dropping the future kills any process that is still running.
         tokio::select! {
             _ = tokio::time::timeout(limits.stop, cluster.stop()) => {}
-            () = hurried => {}
+            () = grace_expired => {}
         }
     }
     drop(stamping);
     let (recovery, mut failure) =
-        match driven.and_then(|recovery| journal.check().map(|()| recovery)) {
+        match result.and_then(|recovery| journal.check().map(|()| recovery)) {
             Ok(recovery) => (recovery, None),
             Err(error) => (Recovery { took_ms: None, missing: None }, Some(error)),
         };
     let broken = remarks(directory).ok().and_then(|remarks| remarks.broken);
-    let mut last: Findings = recorder.missing_evidence(plan).into();
-    control.waived.iter().for_each(|kind| last.waive(*kind));
-    last.extend(broken.map(|why| Finding::new(FindingKind::Protocol, why)));
-    last.extend(recovery.finding().into_iter().chain(failure.as_ref().map(finding_of)));
-    last.into_iter().for_each(|finding| journal.add(finding));
+    let mut final_findings: Findings = recorder.missing_evidence(plan).into();
+    control.waived.iter().for_each(|kind| final_findings.waive(*kind));
+    final_findings.extend(broken.map(|why| Finding::new(FindingKind::Protocol, why)));
+    final_findings.extend(recovery.finding().into_iter().chain(failure.as_ref().map(finding_of)));
+    final_findings.into_iter().for_each(|finding| journal.add(finding));
     let mut findings = journal.findings();
     if let (Err(lost), None) = (recorder.finish(), &failure) {
         findings.add(finding_of(failure.insert(lost.into())));

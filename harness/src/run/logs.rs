@@ -1,7 +1,8 @@
-//! The times of the nodes' log lines, and the wall-clock time of a run's start.
+//! Timestamps the nodes' log lines, and records the wall-clock start time of a run.
 //!
-//! Nodes write to their logs directly, so that no fault or crash can lose a line on its way. The run notes how long
-//! each log is at short intervals, in `log.times`: one line of nanoseconds and bytes whenever it has grown.
+//! Nodes write directly to their log files, so no fault or crash can lose a line in transit. The
+//! run polls each log's length and, whenever it has grown, appends a line with the time in
+//! nanoseconds and the length in bytes to `log.times`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -15,11 +16,12 @@ use serde::{Deserialize, Serialize};
 use super::nanoseconds;
 use super::run_dir::RunDir;
 
-/// How often the logs are measured, and so how late a line's time can be on an idle machine.
+/// Interval at which log lengths are polled. On an idle machine this bounds the error of a line's
+/// timestamp.
 pub const INTERVAL: Duration = Duration::from_millis(20);
-/// After this many intervals, the logs of new nodes are looked for.
+/// Number of polls between searches for the logs of new nodes.
 const SEARCH_EVERY: u32 = 10;
-/// The most bytes of a line that are returned.
+/// Maximum number of bytes returned per line.
 const LINE_MAX: usize = 2_000;
 
 const LOG: &str = "log";
@@ -41,16 +43,16 @@ pub fn start_of(directory: &RunDir) -> Option<SystemTime> {
 
 /// Returns the names of the nodes that have a log, in order.
 pub fn nodes(directory: &RunDir) -> Vec<String> {
-    let folders = fs::read_dir(directory.path().join("nodes")).into_iter().flatten().flatten();
-    let folders = folders.filter(|folder| folder.path().join(LOG).is_file());
+    let node_dirs = fs::read_dir(directory.path().join("nodes")).into_iter().flatten().flatten();
+    let node_dirs = node_dirs.filter(|node_dir| node_dir.path().join(LOG).is_file());
     let mut nodes: Vec<String> =
-        folders.filter_map(|it| it.file_name().into_string().ok()).collect();
+        node_dirs.filter_map(|it| it.file_name().into_string().ok()).collect();
     nodes.sort_by_key(|node| (node.len(), node.clone()));
     nodes
 }
 
-/// Records the start of the run, and then measures its logs until the future is dropped. Errors are ignored: logs
-/// without times are only left out of the report.
+/// Records the run's start time, then polls its logs until the future is dropped. Errors are
+/// ignored, because a log without timestamps is merely omitted from the report.
 pub(super) async fn stamp(directory: RunDir, origin: Instant) {
     let start =
         (SystemTime::now() - origin.elapsed()).duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -59,18 +61,18 @@ pub(super) async fn stamp(directory: RunDir, origin: Instant) {
     let _ = fs::write(directory.path().join(START), start);
     let mut logs: BTreeMap<PathBuf, (Option<File>, u64)> = BTreeMap::new();
     for round in (0..SEARCH_EVERY).cycle() {
-        // What a log has when the run begins was written before.
+        // Lines already in a log at the start of the run get time 0.
         let now = if logs.is_empty() { 0 } else { nanoseconds(origin.elapsed()) };
-        for folder in (round == 0).then(|| nodes(&directory)).into_iter().flatten() {
-            let folder = directory.node(&folder);
-            logs.entry(folder.join(LOG))
-                .or_insert_with(|| (File::create_new(folder.join(TIMES)).ok(), 0));
+        for node_dir in (round == 0).then(|| nodes(&directory)).into_iter().flatten() {
+            let node_dir = directory.node(&node_dir);
+            logs.entry(node_dir.join(LOG))
+                .or_insert_with(|| (File::create_new(node_dir.join(TIMES)).ok(), 0));
         }
-        for (log, (times, known)) in &mut logs {
+        for (log, (times, last_length)) in &mut logs {
             let length = fs::metadata(log).map_or(0, |it| it.len());
-            if let Some(times) = times.as_mut().filter(|_| length > *known) {
+            if let Some(times) = times.as_mut().filter(|_| length > *last_length) {
                 let _ = times.write_all(format!("{now} {length}\n").as_bytes());
-                *known = length;
+                *last_length = length;
             }
         }
         tokio::time::sleep(INTERVAL).await;
@@ -81,38 +83,39 @@ pub(super) async fn stamp(directory: RunDir, origin: Instant) {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Line {
-    /// When it was first seen, in nanoseconds since the run began; 0 for what was written before.
+    /// Time at which the line was first seen, in nanoseconds since the start of the run; 0 for
+    /// earlier lines.
     pub time_ns: u64,
-    /// Its text, or the first 2,000 bytes.
+    /// The line's text, truncated to 2,000 bytes.
     pub text: String,
 }
 
-/// Returns lines of the log of `node`, in order: about `most` bytes of them, those within `focus` or nearest to it.
-/// If more than that is within it, its start is preferred.
+/// Returns about `max_bytes` bytes of lines from the log of `node`, in order, from the time range
+/// `focus` or closest to it. If the range has more than that, its start is preferred.
 ///
 /// # Errors
-/// When the log has no times, or cannot be read.
+/// Fails if the log has no timestamps or cannot be read.
 pub fn read(
     directory: &RunDir,
     node: &str,
     focus: &RangeInclusive<u64>,
-    most: u64,
+    max_bytes: u64,
 ) -> io::Result<Vec<Line>> {
-    let folder = directory.node(node);
-    let stamps = stamps(&folder.join(TIMES))?;
+    let node_dir = directory.node(node);
+    let stamps = stamps(&node_dir.join(TIMES))?;
     let length_at =
         |time: u64| stamps[..stamps.partition_point(|it| it.0 < time)].last().map_or(0, |it| it.1);
     let (first, last, length) =
         (length_at(*focus.start()), length_at(focus.end().saturating_add(1)), length_at(u64::MAX));
-    let margin = most.saturating_sub(last.saturating_sub(first)) / 2;
-    let mut offset = first.saturating_sub(margin).min(length.saturating_sub(most));
-    let mut log = open(&folder.join(LOG))?;
-    // The byte before tells whether a line begins there.
+    let margin = max_bytes.saturating_sub(last.saturating_sub(first)) / 2;
+    let mut offset = first.saturating_sub(margin).min(length.saturating_sub(max_bytes));
+    let mut log = open(&node_dir.join(LOG))?;
+    // Read the preceding byte too, to see whether a line starts at the offset.
     let is_inside = offset > 0;
     offset -= u64::from(is_inside);
     log.seek(SeekFrom::Start(offset))?;
     let mut lines = Vec::new();
-    for (number, text) in BufReader::new(log.take(most + 1)).split(b'\n').enumerate() {
+    for (number, text) in BufReader::new(log.take(max_bytes + 1)).split(b'\n').enumerate() {
         let text = text?;
         let Some((time_ns, _)) = stamps.get(stamps.partition_point(|it| it.1 <= offset)) else {
             break;
@@ -127,7 +130,8 @@ pub fn read(
     Ok(lines)
 }
 
-/// Opens a regular file. A link in someone else's run could put any file of this machine into the report.
+/// Opens a regular file. Symlinks are rejected, because one in an untrusted run directory could
+/// leak any local file into the report.
 fn open(path: &Path) -> io::Result<File> {
     match fs::symlink_metadata(path)?.is_file() {
         true => File::open(path),
@@ -135,7 +139,7 @@ fn open(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Reads the times and lengths of a log.
+/// Reads the (time, length) samples of a log.
 fn stamps(path: &Path) -> io::Result<Vec<(u64, u64)>> {
     let mut stamps: Vec<(u64, u64)> = Vec::new();
     for line in BufReader::new(open(path)?).lines() {
@@ -143,7 +147,7 @@ fn stamps(path: &Path) -> io::Result<Vec<(u64, u64)>> {
         let stamp = line
             .split_once(' ')
             .and_then(|(time, length)| Some((time.parse().ok()?, length.parse().ok()?)));
-        // A full disk may have cut a line off.
+        // Skip samples that go backwards, since a full disk may have truncated a line.
         stamps.extend(stamp.filter(|it: &(u64, u64)| {
             stamps.last().is_none_or(|last| last.0 <= it.0 && last.1 < it.1)
         }));
@@ -157,13 +161,13 @@ mod tests {
 
     #[test]
     fn a_line_has_the_time_at_which_its_start_was_seen() {
-        let folder = tempfile::tempdir().unwrap();
-        let directory = RunDir::open(folder.path());
+        let node_dir = tempfile::tempdir().unwrap();
+        let directory = RunDir::open(node_dir.path());
         fs::create_dir_all(directory.node("n1")).unwrap();
         fs::write(directory.node("n1").join(LOG), "aaa\nbbb\n\nccc\nddd\nafter the run\n").unwrap();
         fs::write(directory.node("n1").join(TIMES), "0 4\n10 6\n20 13\n30 17\n4").unwrap();
-        let read = |focus, most| {
-            let lines = read(&directory, "n1", &focus, most).unwrap();
+        let read = |focus, max_bytes| {
+            let lines = read(&directory, "n1", &focus, max_bytes).unwrap();
             lines.iter().map(|it| format!("{} {}", it.time_ns, it.text)).collect::<Vec<_>>()
         };
         assert_eq!(read(0..=0, 1_000), ["0 aaa", "10 bbb", "20 ccc", "30 ddd"]);

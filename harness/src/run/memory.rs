@@ -1,5 +1,5 @@
-//! The memory of a live run: recorded from time to time, so that leaks show, and held to a limit, so that the run ends
-//! with a verdict before the machine ends it without one.
+//! Monitors the memory use of a live run. Periodic samples reveal leaks, and a limit ends the run
+//! with a verdict before the machine runs out of memory.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,14 +13,15 @@ use super::live::Tally;
 use super::recorder::Recorder;
 use crate::plan::Plan;
 
-/// What an operation takes in a history that is judged as a whole: about that of a short transaction.
+/// Estimated memory per operation when a history is checked as a whole, based on a short
+/// transaction.
 const OPERATION_BYTES: u64 = 256;
 
-/// Looks at the memory of a run.
+/// Samples a run's memory use and enforces its limit.
 pub(super) struct MemoryWatch {
     interval: Duration,
     limit_mib: u32,
-    /// What judging will take for each operation.
+    /// Memory that the final check will need per operation, in bytes.
     operation_bytes: u64,
 }
 
@@ -34,8 +35,9 @@ impl MemoryWatch {
         }
     }
 
-    /// Records how much memory every process has, until that is too much. `false` at once where the system does not
-    /// tell: only Linux does.
+    /// Records each process's memory use periodically, and returns `true` once the limit is
+    /// exceeded. Returns `false` immediately on platforms other than Linux, which provide no
+    /// measurements.
     pub(super) async fn until_exceeded(
         self,
         cluster: Shared,
@@ -61,18 +63,18 @@ impl MemoryWatch {
     }
 
     fn exceeded(&self, bytes: &[(String, u64)], operations: u64) -> Option<String> {
-        let (name, most) = bytes.iter().max_by_key(|(_, bytes)| *bytes)?;
-        let is_too_much = |bytes: u64| bytes > u64::from(self.limit_mib) << 20;
+        let (name, largest) = bytes.iter().max_by_key(|(_, bytes)| *bytes)?;
+        let exceeds_limit = |bytes: u64| bytes > u64::from(self.limit_mib) << 20;
         let limit = || format!("more than {} MiB (--memory-limit)", self.limit_mib);
-        if is_too_much(bytes.iter().map(|(_, bytes)| bytes).sum()) {
+        if exceeds_limit(bytes.iter().map(|(_, bytes)| bytes).sum()) {
             return Some(format!(
-                "its processes took {}, {name} alone {} MiB",
+                "its processes used {}; the largest, {name}, used {} MiB",
                 limit(),
-                most >> 20
+                largest >> 20
             ));
         }
-        is_too_much(operations * self.operation_bytes)
-            .then(|| format!("judging its history would take {}", limit()))
+        exceeds_limit(operations * self.operation_bytes)
+            .then(|| format!("checking its history would need {}", limit()))
     }
 }
 

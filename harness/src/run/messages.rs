@@ -1,6 +1,7 @@
-//! The message record of a run: JSON lines in the numbered files of [`RunDir::messages`].
+//! The log of network messages in a run, stored as JSON lines in the numbered files of
+//! [`RunDir::messages`].
 //!
-//! The record is bounded. It keeps its first and its last files, and deletes those in between.
+//! The log's size is bounded: the first and last files are kept, and those in between are deleted.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -11,65 +12,65 @@ use serde::{Deserialize, Serialize};
 
 use super::run_dir::RunDir;
 
-/// The size at which a new file begins.
+/// File size at which the log rotates to a new file.
 const FILE_BYTES: usize = 8 << 20;
-/// The number of files that are kept at each end of the record.
+/// Number of files kept at each end of the log.
 const FILES_KEPT: u64 = 8;
-/// Longer bodies are cut off at this many bytes.
+/// Maximum number of bytes stored per message body.
 pub const BODY_BYTES: usize = 16 << 10;
 
-/// A line of the record. Times are nanoseconds since the nodes were started.
+/// A line of the message log. Times are nanoseconds since the nodes were started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Event {
     /// Setup has ended and the history begins.
     Begin {
-        /// The time that the history calls zero.
+        /// The time that corresponds to zero in the history.
         time_ns: u64,
-        /// For each node of the history, its name in messages.
+        /// Maps each node's name in the history to its name in messages.
         nodes: BTreeMap<String, String>,
     },
     /// A message was sent.
     Send {
-        /// When it was sent.
+        /// Time of sending.
         time_ns: u64,
-        /// Its number in the run.
+        /// The message's ID within the run.
         id: u64,
-        /// The sender that it names.
+        /// The sender named in the message.
         src: String,
         /// The receiver.
         dest: String,
         /// The actual sender, if that is not `src`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         via: Option<String>,
-        /// The `type` of its body.
+        /// The `type` field of the body.
         #[serde(rename = "type")]
         kind: String,
-        /// The text of its body, up to [`BODY_BYTES`].
+        /// The body's text, truncated to [`BODY_BYTES`].
         body: String,
         /// The length of the whole body.
         bytes: usize,
     },
     /// A message reached its receiver's queue.
     Recv {
-        /// When it arrived.
+        /// Time of arrival.
         time_ns: u64,
         /// The `id` of the message.
         id: u64,
     },
-    /// A message will never arrive.
+    /// A message was dropped.
     Lost {
-        /// When it was dropped.
+        /// Time at which the message was dropped.
         time_ns: u64,
         /// The `id` of the message.
         id: u64,
-        /// Why it was dropped.
+        /// The reason for dropping it.
         reason: String,
     },
     /// Events are missing here.
     Gap {
-        /// Why they are missing.
+        /// The reason why the events are missing.
         reason: String,
     },
 }
@@ -78,22 +79,22 @@ fn file(directory: &Path, number: u64) -> PathBuf {
     directory.join(format!("{number:06}.jsonl"))
 }
 
-/// Writes a record.
+/// Writes a run's message log.
 #[derive(Debug)]
 pub struct Writer {
     directory: PathBuf,
     output: BufWriter<File>,
-    /// The number of the current file, and the bytes in it.
+    /// Number of the current file.
     number: u64,
     written: usize,
     file_bytes: usize,
 }
 
 impl Writer {
-    /// Begins the record of a run.
+    /// Creates the message log of a run.
     ///
     /// # Errors
-    /// When its first file cannot be created.
+    /// Fails if the first file cannot be created.
     pub fn create(run: &RunDir) -> io::Result<Self> {
         let directory = run.messages();
         fs::create_dir_all(&directory)?;
@@ -139,7 +140,8 @@ fn size_limit() -> String {
     format!("only the first and the last {} MiB are kept", (FILE_BYTES as u64 * FILES_KEPT) >> 20)
 }
 
-/// Calls `visit` with each event of a run's record. Deleted and damaged parts become an [`Event::Gap`].
+/// Calls `visit` with each event of a run's message log. Deleted and damaged parts become an
+/// [`Event::Gap`].
 pub fn read(run: &RunDir, mut visit: impl FnMut(Event)) {
     let directory = run.messages();
     let entries = fs::read_dir(&directory).into_iter().flatten().flatten();

@@ -1,29 +1,31 @@
 //! One run of any system, as a state machine without clock, sockets or threads.
 //!
-//! Safety, then heal, then liveness: clients work while the schedule strikes; then every fault is undone,
-//! and the system must serve and agree again (TigerBeetle's VOPR ends its simulations the same way).
+//! A run tests safety first and liveness afterwards. Clients run the workload while faults are
+//! injected; then all faults are healed, and the system must serve requests and converge again.
+//! TigerBeetle's VOPR ends its simulations the same way.
 //!
-//! A driver tells a [`Run`] what happened, as [`Input`], and carries out what it asks for, as [`Effect`].
-//! There are two: [`live`] for real processes, and the simulator for virtual time. Whatever is decided
-//! here is decided alike for both.
+//! A driver passes each [`Input`] to a [`Run`] and executes the resulting [`Effect`]s. There are
+//! two drivers: [`live`] for real processes, and the simulator for virtual time. Both therefore
+//! share all decisions made here.
 //!
-//! | module | what it decides |
+//! | module | purpose |
 //! |---|---|
-//! | `clients` | which client performs what when, and what the history says of it |
-//! | `faults` | which fault strikes when, and whether it took effect |
-//! | `crash_points`, `armed` | crash points in the history ([`hits`]), and the threads that are held at them |
-//! | [`orders`] | how members are added and removed, and leadership handed over |
-//! | `recovery` | healing, the last reads, and whether the system serves and agrees again |
-//! | [`Runner`], [`monitor`] | a live run from its plan to its verdict, and the check while it is under way |
-//! | [`chronicle`] | how faults and leaders stand in the history |
-//! | `names` | the names of nodes that are not called n1, n2 and so on |
-//! | [`jepsen`] | how faults stand in histories of Jepsen's |
-//! | [`recorder`], `packed`, [`run_dir`], [`logs`], [`node_data`] | the files of a live run |
+//! | `clients` | assigns operations to clients, and builds their history entries |
+//! | `faults` | injects and heals faults, and tracks whether they took effect |
+//! | `crash_points`, `armed` | crash points in the history ([`hits`]), and the threads held at them |
+//! | [`orders`] | membership changes and leadership transfers |
+//! | `recovery` | healing, the final reads, and the convergence check |
+//! | [`Runner`], [`monitor`] | a live run from plan to verdict, and checking while it runs |
+//! | [`chronicle`] | fault and leader events in the history |
+//! | `names` | node names other than n1, n2 and so on |
+//! | [`jepsen`] | fault events in Jepsen histories |
+//! | [`recorder`], `compressed`, [`run_dir`], [`logs`], [`node_data`] | the files of a live run |
 
 mod active;
 mod armed;
 pub mod chronicle;
 mod clients;
+mod compressed;
 mod crash_points;
 mod driver;
 mod faults;
@@ -39,7 +41,6 @@ pub mod monitor;
 mod names;
 pub mod node_data;
 pub mod orders;
-mod packed;
 pub mod recorder;
 mod recovery;
 pub mod run_dir;
@@ -68,15 +69,15 @@ pub use recovery::PATIENCE;
 use recovery::{Event, Phase};
 pub use runner::{Finished, Runner, RunnerError};
 
-/// The processes of a run's last reads are numbered from here; all others are the clients'.
+/// First process ID of the final readers. Lower IDs belong to the workload's clients.
 pub const FINAL_READERS: u64 = 1_000_000_000;
 
-/// A sentence in which the processes of the final reads are called so, and not by their numbers.
+/// Rewrites `sentence` to refer to final readers by their node instead of their process ID.
 pub fn name_final_readers(sentence: &str) -> String {
     name_readers(sentence, &[])
 }
 
-/// Like [`name_final_readers`], where `nodes` has the names of n1, n2 and so on.
+/// Like [`name_final_readers`], with `nodes` as the names of n1, n2 and so on.
 fn name_readers(sentence: &str, nodes: &[String]) -> String {
     let mut parts = sentence.split("process ");
     let mut named = parts.next().unwrap_or_default().to_owned();
@@ -84,7 +85,8 @@ fn name_readers(sentence: &str, nodes: &[String]) -> String {
         let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
         let process = part[..part.len() - rest.len()].parse::<u64>();
         match process.ok().and_then(|process| process.checked_sub(FINAL_READERS)) {
-            // The live check gives huge numbers to the writes that replace operations it has discarded.
+            // The live checker replaces discarded operations by synthetic writes with huge process
+            // IDs.
             Some(reader) if reader > u64::from(u16::MAX) => {
                 named += &format!("an earlier process{rest}");
             }
@@ -99,19 +101,19 @@ fn name_readers(sentence: &str, nodes: &[String]) -> String {
     named
 }
 
-/// What became of the system after every fault was undone.
+/// The result of the recovery phase, which follows the healing of all faults.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// How long it took until every node served and all agreed, in milliseconds from when the work
-    /// had ended and every fault was undone; `None` if that never happened.
+    /// Time until all nodes served requests and agreed, in milliseconds from the end of the
+    /// workload and of all faults. `None` if that never happened.
     pub took_ms: Option<u64>,
-    /// What was still missing when it was given up.
+    /// The reason why the system had not recovered when the run stopped waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<String>,
 }
 
 impl Recovery {
-    /// Returns the finding that the system did not recover, if it did not.
+    /// Returns a finding if the system did not recover.
     pub fn finding(&self) -> Option<Finding> {
         let missing = self.missing.as_ref()?;
         let message = format!("after every fault was healed the store did not recover: {missing}");
@@ -119,196 +121,197 @@ impl Recovery {
     }
 }
 
-/// A wake-up call that a run asks for, and gets back when its time has come.
+/// A timer that a run sets with [`Effect::Wake`] and receives back as [`Input::Alarm`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alarm {
     /// The next operation is due.
     Operation,
     /// A step of the schedule is due.
     Step(usize),
-    /// What a step of the schedule waited for has happened.
+    /// The trigger or delay that a step was waiting for has occurred.
     Triggered(usize),
-    /// More steps of the schedule are to be drawn.
+    /// The next batch of schedule steps should be generated.
     Schedule,
-    /// Time to look which node leads.
+    /// The leader should be polled.
     Watch,
-    /// Time to see to an order.
+    /// A membership or leadership request should be sent, retried or abandoned.
     Order {
-        /// The order's number.
+        /// ID of the request.
         number: u64,
-        /// Its age: an alarm of another age is outdated.
+        /// Generation of the request, used to ignore stale timers.
         age: u64,
     },
 }
 
-/// Why the nodes are asked something.
+/// A status query to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Query {
-    /// Which node leads, and which faults of links have taken effect: as a matter of routine.
+    /// Periodic poll for the leader and for the link faults that have taken effect.
     Watch,
-    /// The same, before a fault strikes.
+    /// The same query as [`Query::Watch`], made just before injecting a fault.
     Strike,
-    /// Which members there are, for an order.
+    /// Query for the cluster's members, made before a membership or leadership request.
     Members {
-        /// The order's number.
+        /// ID of the request.
         order: u64,
-        /// Its age.
+        /// Generation of the request.
         age: u64,
-        /// A node that is said to lead. Of other followers with sound data the answer is not needed.
+        /// The presumed leader. If given, responses from undamaged followers are not needed.
         hint: Option<Node>,
     },
-    /// Whether the nodes agree.
+    /// Query whether the nodes have converged.
     Settled {
-        /// Whether they must do so on a consistent snapshot, and not by chance at one moment.
+        /// Whether they must agree on a consistent snapshot, which rules out momentary agreement.
         thorough: bool,
     },
 }
 
-/// What a driver tells a run.
+/// An event that a driver passes to [`Run::step`].
 #[derive(Debug)]
 pub enum Input {
     /// The run begins.
     Begin,
-    /// An alarm rings.
+    /// A timer has fired.
     Alarm(Alarm),
-    /// [`Run::pause`] is over.
+    /// The time returned by [`Run::pause`] has been reached.
     PauseOver,
-    /// A client's operation has ended; the driver has recorded that.
+    /// A client's operation has completed, and the driver has recorded the completion.
     Ended {
-        /// The client.
+        /// Index of the client.
         client: usize,
-        /// How.
+        /// The operation's outcome.
         answer: Answer,
     },
-    /// An answer to [`Query::Watch`] or [`Query::Strike`].
+    /// The response to [`Query::Watch`] or [`Query::Strike`].
     Leader {
-        /// What was asked.
+        /// The query that this responds to.
         query: Query,
-        /// The node that leads.
+        /// The current leader, if known.
         leader: Option<Leader>,
-        /// The faults of links that something has run into.
+        /// IDs of the link faults that have affected any traffic.
         took_effect: Vec<u64>,
     },
-    /// An answer to [`Query::Members`].
+    /// The response to [`Query::Members`].
     Members {
-        /// The order's number.
+        /// ID of the request.
         order: u64,
-        /// Its age.
+        /// Generation of the request.
         age: u64,
-        /// What every node that answers says.
+        /// The membership view of each node that responded.
         members: Vec<Member>,
     },
-    /// An answer to [`Query::Settled`].
+    /// The response to [`Query::Settled`].
     Settled(Result<(), Unsettled>),
-    /// [`Effect::Apply`] or [`Effect::Calm`] was carried out.
+    /// An [`Effect::Apply`] or [`Effect::Calm`] has completed.
     Applied(Applied),
-    /// A node answered an order.
+    /// A node responded to an [`Effect::Order`].
     Replied {
-        /// The request's number.
+        /// ID of the attempt.
         request: u64,
-        /// The answer.
+        /// The node's response.
         reply: Reply,
     },
-    /// The run is to end early: healing and the last reads still happen.
+    /// End the workload early. Healing and the final reads still happen.
     Stop,
 }
 
-/// What a run asks of its driver.
+/// An action that a run requests from its driver.
 #[derive(Debug)]
 pub enum Effect {
-    /// Append this to the history.
+    /// Append this entry to the history.
     Record(Entry),
-    /// Ring an alarm at a time, in nanoseconds since the run began.
+    /// Set a timer.
     Wake {
-        /// The time.
+        /// Expiry time, in nanoseconds since the start of the run.
         at: u64,
-        /// The alarm.
+        /// The timer to pass back as [`Input::Alarm`].
         alarm: Alarm,
     },
-    /// Let a client perform an operation, and record both its ends.
+    /// Perform an operation on a client, and record its invocation and completion.
     Invoke {
-        /// The client.
+        /// Index of the client.
         client: usize,
         /// The operation.
         operation: Operation,
     },
-    /// Make a client for the last reads that asks this node first; clients are numbered in order.
+    /// Create a client for the final reads, with this home node. It gets the next client index.
     Reader(Node),
-    /// Ask the nodes.
+    /// Query the cluster.
     Ask(Query),
-    /// Carry out an action, or undo what was done; only one at a time is under way.
+    /// Inject or heal a fault. Only one such action is in progress at a time.
     Apply {
         /// The action.
         action: Action,
-        /// The number of the fault that it is, if it is one.
+        /// ID of the fault, if the action injects one.
         fault: Option<u64>,
-        /// The faults that it ends.
+        /// IDs of the faults that the action heals.
         ends: Vec<u64>,
     },
-    /// End what the surroundings do by themselves, where they do: all faults are undone.
+    /// Stop random environment faults, if the driver has any. Sent after all scheduled faults are
+    /// healed.
     Calm,
-    /// Give an order to a node.
+    /// Send a membership or leadership request to a node.
     Order {
-        /// The request's number.
+        /// ID of the attempt.
         request: u64,
-        /// The node.
+        /// The node to send the request to.
         node: Node,
-        /// What is ordered.
+        /// The requested change.
         task: Task,
     },
-    /// Take note of what became of the members.
+    /// Notify the cluster of a membership change.
     Membership(Membership),
-    /// Report the progress.
+    /// Print a progress message.
     Say(String),
     /// The run is over.
     Done(Recovery),
 }
 
-/// A run under way. Times are in nanoseconds since it began.
+/// The state machine of a run in progress. Times are in nanoseconds since its start.
 #[derive(Debug)]
 pub struct Run {
     profile: Profile,
-    /// How many nodes there are to be.
+    /// The planned cluster size.
     size: u16,
     linearizable: bool,
     clients: Clients,
     faults: Faults,
     phase: Phase,
-    /// Whether the first operation is waiting for the steps at time zero to be carried out.
-    is_held: bool,
-    /// How long the system may go on without progress when it is healed.
-    patience: u64,
+    /// Whether the first operation is waiting for the steps at time zero to be injected.
+    first_operation_waits: bool,
+    /// Time that the healed system may go without progress, in nanoseconds.
+    progress_timeout: u64,
     /// Whether a change of state gives the system more time to recover.
-    rewards_progress: bool,
+    progress_extends_deadline: bool,
     ending: Ending,
     names: NodeNames,
-    /// The nodes that clients do not talk to, and at which nothing is read after the work.
+    /// Nodes that clients do not contact, and that get no final reads.
     internal: BTreeSet<Node>,
-    /// Until when everything goes on before [`Input::PauseOver`].
+    /// Time at which the driver must send [`Input::PauseOver`].
     pause: u64,
     out: Outbox,
 }
 
-/// How much a run tells of itself.
+/// The verbosity of a run's progress messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Loudness {
-    /// Nothing.
+    /// No messages.
     Silent,
-    /// Faults and leaders.
+    /// Faults and leader changes.
     #[default]
     News,
-    /// Also what did not happen, and why.
+    /// Also details such as skipped operations.
     Everything,
 }
 
-/// What a run asks for, in order, and the time at which it does.
+/// The run's pending effects, in order, and the current time.
 #[derive(Debug, Default)]
 struct Outbox {
     now: u64,
     loudness: Loudness,
     effects: VecDeque<Effect>,
     requests: VecDeque<Request>,
-    /// Why the test cannot go on, such as a workload program that has ended.
+    /// The reason why the test cannot continue, such as a workload program that has exited.
     failure: Option<String>,
 }
 
@@ -338,11 +341,11 @@ impl Outbox {
     }
 }
 
-/// How often it is asked which node leads.
+/// Interval at which the leader is polled.
 pub const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Run {
-    /// The run of a plan on a system.
+    /// Creates a run of `plan` on a system with the given `profile`.
     pub fn new(plan: &Plan, profile: &Profile) -> Self {
         Run {
             profile: profile.clone(),
@@ -351,9 +354,9 @@ impl Run {
             clients: Clients::new(plan),
             faults: Faults::new(plan),
             phase: Phase::Working,
-            is_held: false,
-            patience: nanoseconds(PATIENCE),
-            rewards_progress: true,
+            first_operation_waits: false,
+            progress_timeout: nanoseconds(PATIENCE),
+            progress_extends_deadline: true,
             ending: Ending::ReadUntilAgreed(Duration::ZERO),
             names: NodeNames::default(),
             internal: BTreeSet::new(),
@@ -362,45 +365,47 @@ impl Run {
         }
     }
 
-    /// A copy of this run that goes on by another plan, which is the same in all that was due before `now` and in
-    /// the time of the next operation. It asks again for every [`Alarm::Step`] that has not rung.
+    /// Returns a copy of this run that continues with `plan`. The two plans must agree on
+    /// everything due before `now` and on the time of the next operation. The copy requests every
+    /// pending [`Alarm::Step`] again.
     ///
-    /// `None` if the work is over, or if the operations were not drawn up before.
+    /// Returns `None` if the workload has ended or the operations do not come from a script.
     pub fn replanned(&self, plan: &Plan, now: u64) -> Option<Self> {
         let clients = self.clients.replanned(plan).filter(|_| self.is_working())?;
         let mut out = Outbox { now, loudness: self.out.loudness, ..Outbox::default() };
         let faults = self.faults.replanned(plan, &mut out);
-        let &Run { patience, rewards_progress, .. } = self;
+        let &Run { progress_timeout, progress_extends_deadline, .. } = self;
         Some(Run {
             clients,
             faults,
             out,
-            patience,
-            rewards_progress,
-            is_held: self.is_held,
+            progress_timeout,
+            progress_extends_deadline,
+            first_operation_waits: self.first_operation_waits,
             ..Run::new(plan, &self.profile)
         })
     }
 
-    /// What is to be done next, in this order.
+    /// Returns the next effect to execute. Effects must be executed in order.
     #[inline]
     pub fn next_effect(&mut self) -> Option<Effect> {
         self.out.effects.pop_front()
     }
 
-    /// Until when everything is to go on before [`Input::PauseOver`]; what is due at that time comes after.
+    /// Returns the time at which the driver must send [`Input::PauseOver`], before any timer due at
+    /// the same time.
     pub fn pause(&self) -> u64 {
         self.pause
     }
 
-    /// Takes note of what happened.
+    /// Processes one input at time `now`.
     pub fn step(&mut self, now: u64, input: Input) {
         self.out.now = now;
         match input {
             Input::Begin => self.begin(),
             Input::Alarm(alarm) => self.wake(alarm),
-            Input::PauseOver => self.go_on(Event::PauseOver),
-            Input::Stop if self.is_working() => self.go_on(Event::PauseOver),
+            Input::PauseOver => self.advance(Event::PauseOver),
+            Input::Stop if self.is_working() => self.advance(Event::PauseOver),
             Input::Stop => {}
             Input::Ended { client, answer } => {
                 let ended = self.clients.ended(client, &answer, &mut self.out);
@@ -408,140 +413,144 @@ impl Run {
                 if matches!(answer.outcome, Outcome::Ok(_)) {
                     self.faults.succeeded(&mut self.out);
                 }
-                self.go_on(Event::Ended(answer.outcome));
+                self.advance(Event::Ended(answer.outcome));
             }
             Input::Leader { query, leader, took_effect } => {
-                self.faults.watched(leader, &took_effect, &mut self.out);
+                self.faults.observe(leader, &took_effect, &mut self.out);
                 match query {
-                    Query::Strike => self.faults.strike(&self.profile, &mut self.out),
+                    Query::Strike => self.faults.inject_waiting_step(&self.profile, &mut self.out),
                     _ => self.out.wake(now + nanoseconds(WATCH_INTERVAL), Alarm::Watch),
                 }
             }
             Input::Members { order, age, members } => {
                 self.faults.members((order, age), &members, &mut self.out);
-                self.go_on(Event::Ordered);
+                self.advance(Event::Ordered);
             }
             Input::Replied { request, reply } => {
                 self.faults.replied(request, reply, &mut self.out);
-                self.go_on(Event::Ordered);
+                self.advance(Event::Ordered);
             }
-            Input::Settled(settled) => self.go_on(Event::Settled(settled)),
+            Input::Settled(settled) => self.advance(Event::Settled(settled)),
             Input::Applied(applied) => {
                 self.faults.applied(applied, &mut self.out);
                 if self.faults.is_idle() {
-                    self.go_on(Event::Applied);
+                    self.advance(Event::Applied);
                 }
             }
         }
         self.end_step();
     }
 
-    /// Handles the live driver's answer to a [`Request`].
+    /// Handles the live driver's response to a [`Request`].
     fn report(&mut self, now: u64, report: Report) {
         self.out.now = now;
         let is_custom = matches!(report, Report::Custom { .. });
         self.faults.reported(report, &mut self.out);
         if is_custom {
-            self.go_on(Event::CustomFault);
+            self.advance(Event::CustomFault);
         }
         self.end_step();
     }
 
-    /// Begins what an input has made possible.
+    /// Starts any work that the last input has unblocked.
     fn end_step(&mut self) {
         self.faults.fire(&self.profile, &mut self.out);
-        if self.is_held && !self.faults.is_starting() {
-            self.is_held = false;
+        if self.first_operation_waits && !self.faults.is_starting() {
+            self.first_operation_waits = false;
             self.wake(Alarm::Operation);
         }
     }
 
-    /// How long the system may go on without progress when it is healed, until it is given up.
-    pub fn set_patience(&mut self, patience: Duration) {
-        self.patience = nanoseconds(patience);
+    /// Sets how long the healed system may go without progress before its recovery counts as
+    /// failed.
+    pub fn set_patience(&mut self, timeout: Duration) {
+        self.progress_timeout = nanoseconds(timeout);
     }
 
-    /// Gives the system `timeout` to recover after all faults are healed, even if its state keeps changing. The
-    /// time starts again with each key that a node answers in the first round of final reads.
+    /// Gives the system `timeout` to recover after all faults are healed, even if its state keeps
+    /// changing. The timeout restarts after each successful read in the first round of final reads.
     pub fn set_recovery_timeout(&mut self, timeout: Duration) {
-        (self.patience, self.rewards_progress) = (nanoseconds(timeout), false);
+        (self.progress_timeout, self.progress_extends_deadline) = (nanoseconds(timeout), false);
     }
 
-    /// How much is told by [`Effect::Say`], which costs time where nobody reads it.
+    /// Sets the verbosity of [`Effect::Say`]. Lower it to avoid formatting messages that are never
+    /// shown.
     pub fn set_loudness(&mut self, loudness: Loudness) {
         self.out.loudness = loudness;
     }
 
-    /// Takes note of which node leads and which faults of links took effect, out of turn.
+    /// Records the leader and the link faults that took effect, outside the periodic poll.
     pub fn watched(&mut self, now: u64, leader: Option<Leader>, took_effect: &[u64]) {
         self.out.now = now;
-        self.faults.watched(leader, took_effect, &mut self.out);
+        self.faults.observe(leader, took_effect, &mut self.out);
     }
 
-    /// Something went wrong with a node that no schedule asked for; gives its number in the history.
+    /// Records a node fault that is not part of the schedule, and returns its ID.
     pub fn mishap(&mut self, now: u64, kind: &'static str, node: Node, sentence: &str) -> u64 {
         self.out.now = now;
-        self.faults.mishap(kind, node, sentence, &mut self.out)
+        self.faults.record_unscheduled(kind, node, sentence, &mut self.out)
     }
 
-    /// A node is lost for good, because its data is damaged; or it is back after all.
+    /// Marks `node` as permanently lost because its data is damaged, or clears that mark.
     pub fn set_lost(&mut self, node: Node, is_lost: bool) {
         self.faults.set_lost(node, is_lost);
     }
 
-    /// The members that are to serve in the end: all but those that are lost.
+    /// Returns the members that must recover: all except lost nodes.
     pub fn living_members(&self) -> BTreeSet<Node> {
         self.faults.living_members()
     }
 
-    /// The faults of links that stand, and have not been seen to take effect.
+    /// Returns the IDs of active link faults that have not yet been seen to take effect.
     pub fn unproven(&self) -> impl Iterator<Item = u64> {
         self.faults.unproven()
     }
 
-    /// Whether a fault that stands makes nodes lack something, of which they suffer only when they need it.
+    /// Returns whether `fault` is an active resource shortage, which takes effect only when a node
+    /// needs the resource.
     pub fn starves(&self, fault: u64) -> bool {
         self.faults.starves(fault)
     }
 
-    /// Whether a step of the schedule waits for the next change of leader.
+    /// Returns whether a step is waiting for the next leader change.
     pub fn awaits_leader(&self) -> bool {
         self.faults.awaits_leader()
     }
 
-    /// Whether clients still begin operations and faults strike.
+    /// Returns whether the workload and the fault injection are still running.
     fn is_working(&self) -> bool {
         matches!(self.phase, Phase::Working)
     }
 
-    /// How many clients there are.
+    /// Returns the number of clients.
     pub fn clients(&self) -> u64 {
         self.clients.len()
     }
 
-    /// Returns the faults that the latest [`Effect::Apply`] must leave active. There are some only if its action is
-    /// an [`Action::Cure`] by a step with a [`Scope`](rashomon_nemesis::Scope).
+    /// Returns the faults that the latest [`Effect::Apply`] must leave active. This is empty unless
+    /// its action is an [`Action::Cure`] from a step with a [`Scope`](rashomon_nemesis::Scope).
     pub fn kept_faults(&self) -> &KeptFaults {
         &self.faults.kept
     }
 
-    /// The faults as they struck, on the nodes that they struck.
+    /// Returns the executed steps, with their actual times and resolved nodes.
     pub fn struck(&self) -> &[Step] {
-        self.faults.struck()
+        self.faults.executed()
     }
 
-    /// Which operations of the plan's script were begun, by their place.
+    /// Returns the indices of the script's operations that were invoked.
     pub fn begun(&self) -> &[usize] {
-        self.clients.begun()
+        self.clients.invoked()
     }
 
-    /// What became of the orders to the cluster, with counts; empty if there were none.
+    /// Returns labelled outcome counts of membership and leadership requests. Empty if the plan has
+    /// no membership faults.
     pub fn orders(&self) -> Vec<(&'static str, u64)> {
         self.faults.order_counts()
     }
 
     fn begin(&mut self) {
-        self.faults.draw_steps(&mut self.out);
+        self.faults.generate_steps(&mut self.out);
         self.out.wake(0, Alarm::Watch);
         self.clients.plan_next(&mut self.out);
     }
@@ -549,25 +558,25 @@ impl Run {
     fn wake(&mut self, alarm: Alarm) {
         let (working, out) = (self.is_working(), &mut self.out);
         match alarm {
-            Alarm::Operation if self.faults.is_starting() => self.is_held = true,
+            Alarm::Operation if self.faults.is_starting() => self.first_operation_waits = true,
             Alarm::Operation if working => self.clients.due(out),
             Alarm::Step(number) if working => self.faults.due(number, self.clients.count(), out),
             Alarm::Triggered(number) if working => self.faults.triggered(number, out),
-            Alarm::Schedule if working => self.faults.draw_steps(out),
+            Alarm::Schedule if working => self.faults.generate_steps(out),
             Alarm::Watch => {
                 out.push(Effect::Ask(Query::Watch));
-                self.revive();
+                self.restart_exited();
             }
             Alarm::Order { number, age } => {
                 self.faults.wake_order((number, age), out);
-                self.go_on(Event::Ordered);
+                self.advance(Event::Ordered);
             }
             _ => {}
         }
     }
 }
 
-/// A duration in nanoseconds; the longest that there is for one that is longer.
+/// Converts a duration to nanoseconds, saturating at `u64::MAX`.
 pub fn nanoseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

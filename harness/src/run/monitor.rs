@@ -1,5 +1,5 @@
-//! Checks a live run while it is under way: to report a violation at once, and so that a run of days need not be
-//! read again at its end.
+//! Checks a live run while it is in progress, to report violations immediately and to avoid
+//! rereading a very long history at the end.
 
 use std::error::Error;
 use std::path::Path;
@@ -14,12 +14,13 @@ use super::run_dir::RunDir;
 use crate::judge::{Digest, End, JudgeError, Judged, Scope, complete, judge_file, live_spec};
 use crate::plan::Plan;
 
-/// A run with at most this many operations is checked again as a whole at its end, which gives more detail.
-const WHOLE: usize = 1_000_000;
-/// How many operations the report of a longer run shows.
-const SHOWN: usize = 50_000;
+/// Runs with at most this many operations are rechecked as a whole at the end, which gives more
+/// detail.
+const MAX_RECHECK_OPERATIONS: usize = 1_000_000;
+/// Number of operations shown in the report of a longer run.
+const REPORT_OPERATIONS: usize = 50_000;
 
-/// The results and figures of a run that is too long to load.
+/// The verdict and statistics of a run that is too long to load.
 pub(super) type Summary = (Found, Digest);
 
 /// The thread that checks a growing history.
@@ -32,11 +33,12 @@ pub(super) struct Follower {
 }
 
 impl Follower {
-    /// Starts before the run does. Calls `alarm` with the first certain violation.
+    /// Spawns the checker thread; call this before the run starts. Calls `on_violation` with the
+    /// first certain violation.
     pub(super) fn start(
         plan: &Plan,
         directory: &RunDir,
-        alarm: impl FnOnce(Finding) + Send + 'static,
+        on_violation: impl FnOnce(Finding) + Send + 'static,
     ) -> Self {
         let (is_running, running) = mpsc::channel();
         // A comparison measures every operation of its script, so it needs the whole history.
@@ -44,47 +46,49 @@ impl Follower {
             plan.is_long() && plan.online_model().is_some() && plan.operations.is_none();
         let (history, plan) = (directory.new_history(plan.is_long()), plan.clone());
         let thread =
-            thread::spawn(move || follow(&history, &plan, is_summarizing, &running, alarm));
+            thread::spawn(move || follow(&history, &plan, is_summarizing, &running, on_violation));
         Follower { is_running, thread, is_summarizing }
     }
 
-    /// Whether the run may become too long to load, so that only [`Self::finish`] can give its results.
+    /// Returns whether the history may become too long to load, so that only [`Self::finish`] can
+    /// provide the results.
     pub(super) fn is_summarizing(&self) -> bool {
         self.is_summarizing
     }
 
-    /// Ends the check. Returns its results if the history is too long to be checked again as a whole.
+    /// Ends the check. Returns its results if the history is too long to be rechecked as a whole.
     pub(super) fn finish(self) -> Option<Summary> {
         drop(self.is_running);
-        // Otherwise the thread ends by itself, perhaps after a check whose result is not needed.
+        // Join only if the result is needed. Otherwise the thread exits on its own.
         let joined = self.is_summarizing.then(|| self.thread.join())?;
         joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 }
 
-/// Waits a moment, and returns whether the run is over.
+/// Waits for one polling interval, and returns whether the run is over.
 fn wait(running: &Receiver<()>) -> bool {
     running.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Disconnected)
 }
 
-/// Follows the history until the run is over. After an error it gives up: the final check then reads the whole
-/// file, and reports what is wrong with it.
+/// Checks the growing history until the run is over. Stops at the first error, which the final
+/// check will report when it reads the whole file.
 fn follow(
     history: &Path,
     plan: &Plan,
     is_summarizing: bool,
     running: &Receiver<()>,
-    alarm: impl FnOnce(Finding),
+    on_violation: impl FnOnce(Finding),
 ) -> Option<Summary> {
-    // The first event is recorded once the system serves.
+    // The first event is recorded once the system is ready.
     while !history.metadata().is_ok_and(|file| file.len() > 0) {
         if wait(running) {
             return None;
         }
     }
     let mut stream = live_spec(plan).ok()?.follow_file(history).ok()?;
-    let (mut digest, mut alarm, mut is_over) = (Digest::new(SHOWN), Some(alarm), false);
-    while is_summarizing || !is_over && alarm.is_some() {
+    let (mut digest, mut on_violation, mut is_over) =
+        (Digest::new(REPORT_OPERATIONS), Some(on_violation), false);
+    while is_summarizing || !is_over && on_violation.is_some() {
         match stream.poll().ok()? {
             Some(events) if is_summarizing => events.iter().for_each(|event| digest.add(event)),
             Some(_) => {}
@@ -92,12 +96,12 @@ fn follow(
             None => is_over = wait(running),
         }
         if let Some(violation) = stream.violation()
-            && let Some(alarm) = alarm.take()
+            && let Some(on_violation) = on_violation.take()
         {
-            alarm(violation.clone());
+            on_violation(violation.clone());
         }
     }
-    let growing = stream.into_growing().filter(|_| digest.operations() > WHOLE)?;
+    let growing = stream.into_growing().filter(|_| digest.operations() > MAX_RECHECK_OPERATIONS)?;
     Some((growing.finish().ok()?, digest))
 }
 
@@ -125,23 +129,23 @@ pub struct Monitor<'a> {
 }
 
 impl<'a> Monitor<'a> {
-    /// Starts before the run does. Checks during the run if that `is_urgent` or saves memory, and calls `alarm` at
-    /// the first violation.
+    /// Creates the monitor; call this before the run starts. It checks during the run if
+    /// `is_urgent` is set or if that saves memory, and calls `on_violation` at the first violation.
     pub fn start(
         plan: &'a Plan,
         directory: &'a RunDir,
         is_urgent: bool,
-        alarm: impl FnOnce() + Send + 'static,
+        on_violation: impl FnOnce() + Send + 'static,
     ) -> Self {
         let follows = is_urgent || plan.is_long() && plan.online_model().is_some();
-        let follower = follows.then(|| Follower::start(plan, directory, |_| alarm()));
+        let follower = follows.then(|| Follower::start(plan, directory, |_| on_violation()));
         Monitor { plan, directory, follower }
     }
 
-    /// Returns the results of the run, which is over.
+    /// Returns the results of the finished run.
     ///
     /// # Errors
-    /// When its history cannot be read.
+    /// Fails if its history cannot be read.
     pub fn finish(
         self,
         recovery: Recovery,

@@ -1,6 +1,7 @@
-//! Node names for clusters whose nodes do not call themselves n1, n2 and so on.
+//! Node names for clusters that do not use n1, n2 and so on.
 //!
-//! Plans and schedules always number nodes from n1. The history and the progress lines use the cluster's names.
+//! Plans and schedules always number nodes from n1. The history and the progress messages use the
+//! cluster's own names.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use rashomon_nemesis::Node;
 use super::recorder::Entry;
 use super::{FINAL_READERS, name_readers};
 
-/// The names of n1, n2 and so on. Empty if they have no others.
+/// The cluster's own names for n1, n2 and so on. Empty if it uses the default names.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeNames(Arc<[String]>);
 
@@ -51,7 +52,7 @@ impl NodeNames {
         replace_words(text, |word| word.parse().ok().map(|node| self.of(node)))
     }
 
-    /// Renames the nodes in an entry of the nemesis. Other entries are returned unchanged.
+    /// Renames the nodes in a nemesis entry. Other entries are returned unchanged.
     pub(super) fn in_entry(&self, mut entry: Entry) -> Entry {
         if let (Process::Named(process), Value::Map(fields)) = (&entry.process, &entry.value)
             && &**process == "nemesis"
@@ -69,7 +70,7 @@ impl NodeNames {
     }
 }
 
-/// Replaces each run of letters and digits in `text` for which `replacement` returns a text.
+/// Replaces each alphanumeric word in `text` for which `replacement` returns `Some`.
 pub(super) fn replace_words(text: &str, replacement: impl Fn(&str) -> Option<String>) -> String {
     let is_separator = |it: char| !it.is_alphanumeric();
     let mut replaced = String::with_capacity(text.len());

@@ -1,4 +1,4 @@
-//! Keeps the data directories of nodes in the run's directory, after a violation.
+//! Copies the nodes' data directories into the run directory after a violation.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -8,16 +8,17 @@ use rashomon_nemesis::Node;
 
 use super::run_dir::RunDir;
 
-/// The most data that is kept of each node, in bytes. Blocks of zeros take no room, and do not count.
+/// Maximum data kept per node, in bytes. Blocks of zeros are stored as holes and do not count.
 pub const LIMIT: u64 = 64 << 20;
 const BLOCK: usize = 64 << 10;
 
-/// The data directories that a stopped cluster has left. Dropping this removes them.
+/// The data directories of a stopped cluster. Dropping this value removes them.
 #[derive(Debug, Default)]
 pub(super) struct NodeData(pub(super) Vec<(Node, PathBuf)>);
 
 impl NodeData {
-    /// Copies them to `nodes/n1/data` and so on. Returns a line for the results, unless there are none.
+    /// Copies the directories to `nodes/n1/data` and so on. Returns a note for the results, unless
+    /// there are no directories.
     pub(super) fn keep(&self, directory: &RunDir) -> Option<String> {
         let mut problems = String::new();
         for (node, data) in &self.0 {
@@ -29,7 +30,9 @@ impl NodeData {
                         LIMIT >> 20
                     );
                 }
-                Err(error) => problems += &format!("; that of {node} is incomplete: {error}"),
+                Err(error) => {
+                    problems += &format!("; the copy of {node}'s data is incomplete: {error}")
+                }
             }
         }
         (!self.0.is_empty()).then(|| format!("the nodes' data is kept in nodes/*/data{problems}"))
@@ -38,38 +41,39 @@ impl NodeData {
 
 impl Drop for NodeData {
     fn drop(&mut self) {
-        // They are in the memory of the sandbox, and end with that at the latest.
+        // Errors are harmless: the directories are in the sandbox's memory and disappear with it.
         self.0.iter().for_each(|(_, data)| _ = fs::remove_dir_all(data));
     }
 }
 
-/// Copies the regular files below `source`, the smallest first, up to [`LIMIT`]. Returns how many did not fit.
+/// Copies the regular files under `source`, smallest first, up to [`LIMIT`]. Returns the number of
+/// files that did not fit.
 ///
 /// # Errors
-/// When a file cannot be read or written.
+/// Fails if a file cannot be read or written.
 pub fn copy(source: &Path, target: &Path) -> io::Result<usize> {
     copy_within(source, target, LIMIT)
 }
 
-fn copy_within(source: &Path, target: &Path, mut room: u64) -> io::Result<usize> {
-    let (mut files, mut folders) = (Vec::new(), vec![PathBuf::new()]);
-    while let Some(folder) = folders.pop() {
-        fs::create_dir_all(target.join(&folder))?;
-        for entry in fs::read_dir(source.join(&folder))? {
+fn copy_within(source: &Path, target: &Path, mut budget: u64) -> io::Result<usize> {
+    let (mut files, mut directories) = (Vec::new(), vec![PathBuf::new()]);
+    while let Some(directory) = directories.pop() {
+        fs::create_dir_all(target.join(&directory))?;
+        for entry in fs::read_dir(source.join(&directory))? {
             let entry = entry?;
-            let (status, path) = (entry.metadata()?, folder.join(entry.file_name()));
-            if status.is_dir() {
-                folders.push(path);
-            } else if status.is_file() {
-                files.push((status.len(), path));
+            let (metadata, path) = (entry.metadata()?, directory.join(entry.file_name()));
+            if metadata.is_dir() {
+                directories.push(path);
+            } else if metadata.is_file() {
+                files.push((metadata.len(), path));
             }
         }
     }
     files.sort();
     let mut left_out = 0;
     for (_, path) in files {
-        match copy_file(&source.join(&path), &target.join(&path), room)? {
-            Some(size) => room -= size,
+        match copy_file(&source.join(&path), &target.join(&path), budget)? {
+            Some(size) => budget -= size,
             None => {
                 fs::remove_file(target.join(&path))?;
                 left_out += 1;
@@ -79,8 +83,8 @@ fn copy_within(source: &Path, target: &Path, mut room: u64) -> io::Result<usize>
     Ok(left_out)
 }
 
-/// Copies a file, with holes for its blocks of zeros. Returns the bytes written, or `None` if they exceed `room`.
-fn copy_file(source: &Path, target: &Path, room: u64) -> io::Result<Option<u64>> {
+/// Copies a file, with holes for its blocks of zeros. Returns the bytes written, or `None` if they exceed `budget`.
+fn copy_file(source: &Path, target: &Path, budget: u64) -> io::Result<Option<u64>> {
     let (mut source, mut target) = (File::open(source)?, File::create_new(target)?);
     let (mut block, zeros, mut written) = (vec![0; BLOCK], vec![0; BLOCK], 0);
     loop {
@@ -89,7 +93,7 @@ fn copy_file(source: &Path, target: &Path, room: u64) -> io::Result<Option<u64>>
             count if block[..count] == zeros[..count] => {
                 target.seek(SeekFrom::Current(count as i64))?;
             }
-            count if written + count as u64 > room => return Ok(None),
+            count if written + count as u64 > budget => return Ok(None),
             count => {
                 target.write_all(&block[..count])?;
                 written += count as u64;

@@ -1,8 +1,8 @@
-//! Orders to the cluster: who becomes a member, who leaves, who is to lead.
+//! Requests to the cluster to add or remove a member or to transfer leadership ("orders").
 //!
-//! An order is given to the leader, or to a member where nobody leads. It is given again, for a bounded
-//! time, when no answer comes or the cluster is busy. Each is pursued by itself, so that several meet in
-//! one leader, and one order two leaders in turn.
+//! A request goes to the leader, or to any member in a leaderless system. It is retried for a
+//! bounded time if there is no response or the cluster is busy. Requests are retried independently,
+//! so one leader may handle several at once, and one request may span a leader change.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,28 +12,30 @@ use rashomon_nemesis::{Action, Cluster, Node};
 use super::{Alarm, Effect, Outbox, Query};
 
 const MILLISECOND: u64 = 1_000_000;
-/// How long it waits for an answer before it asks again.
-const PATIENCE: u64 = 1_000 * MILLISECOND;
-/// How long it waits after a refusal: short, so that an order may meet a leader that is new.
-const RETRY: u64 = 15 * MILLISECOND;
-/// When it gives an order up.
-const PERSISTENCE: u64 = 6_000 * MILLISECOND;
+/// Time to wait for a response before retrying.
+const RESPONSE_TIMEOUT: u64 = 1_000 * MILLISECOND;
+/// Delay before retrying a rejected request. It is short so that requests can reach a newly elected
+/// leader.
+const RETRY_DELAY: u64 = 15 * MILLISECOND;
+/// Time after which a request is abandoned.
+const GIVE_UP_AFTER: u64 = 6_000 * MILLISECOND;
 
-/// What is to be done.
+/// A membership change or leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Task {
-    /// The node becomes a member.
+    /// Add the node to the cluster.
     Add(Node),
-    /// The node stops being a member.
+    /// Remove the node from the cluster, and leave its process running.
     Remove(Node),
-    /// The node stops being a member, and then its process ends.
+    /// Remove the node from the cluster, and then stop its process.
     Retire(Node),
-    /// The node is to lead.
+    /// Transfer leadership to the node.
     Transfer(Node),
 }
 
 impl Task {
-    /// The orders that an action consists of.
+    /// Returns one task per node of `action`, or nothing if it is not a membership or leadership
+    /// action.
     pub fn of(action: &Action) -> Vec<Task> {
         let (nodes, task): (&BTreeSet<Node>, fn(Node) -> Task) = match action {
             Action::Add(nodes) => (nodes, Task::Add),
@@ -57,55 +59,55 @@ impl fmt::Display for Task {
     }
 }
 
-/// What a node says of the members.
+/// One node's view of the cluster's membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// The node.
+    /// The reporting node.
     pub node: Node,
-    /// Whether it leads; `None` where nobody does.
+    /// Whether the node is the leader; `None` in a leaderless system.
     pub leads: Option<bool>,
-    /// Its term.
+    /// The node's current term.
     pub term: u64,
-    /// The members that vote, as far as it knows.
+    /// The voting members known to the node.
     pub voters: Vec<Node>,
-    /// The members that do not vote yet.
+    /// The non-voting members known to the node.
     pub learners: Vec<Node>,
-    /// Whether its data is damaged, so that it may never start again.
+    /// Whether the node's data is damaged, so that it may never start again.
     pub damaged: bool,
 }
 
 impl Member {
-    /// A node that is down, and whose data is known to be damaged.
+    /// Returns the view for a node that is down and whose data is known to be damaged.
     pub fn damaged(node: Node) -> Self {
         let (voters, learners) = (Vec::new(), Vec::new());
         Member { node, leads: Some(false), term: 0, voters, learners, damaged: true }
     }
 }
 
-/// What a node answered to an order.
+/// A node's response to a membership or leadership request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// It is done.
+    /// The change has completed.
     Done,
-    /// It will never be done.
+    /// The change was permanently rejected.
     Impossible,
-    /// It was begun, and not finished in the node's time for it.
+    /// The change started but did not complete within the node's timeout.
     Unfinished,
-    /// Another node leads, if it says which.
+    /// The node is not the leader. Holds the leader, if the node knows it.
     Elsewhere(Option<Node>),
-    /// Nothing certain: the node is busy, or does not answer.
+    /// The outcome is indeterminate: the node is busy or did not respond.
     Unknown,
 }
 
-/// An order that came to an end.
+/// A request that has succeeded or been abandoned.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Concluded {
     pub(super) task: Task,
-    /// The fault that it is a part of, if any.
+    /// ID of the fault that the request belongs to, if any.
     pub(super) fault: Option<u64>,
-    /// Whether the cluster has done it.
+    /// Whether the request succeeded.
     pub(super) done: bool,
-    /// Whether it was about the leader when it was given last.
+    /// Whether the last attempt asked the leader to remove itself.
     pub(super) of_leader: bool,
 }
 
@@ -114,130 +116,132 @@ struct Order {
     number: u64,
     task: Task,
     fault: Option<u64>,
-    until: u64,
-    /// The leader, as a node said that does not lead.
+    deadline: u64,
+    /// The leader named in the last redirect.
     hint: Option<Node>,
-    /// The request without an answer.
+    /// ID of the attempt that is awaiting a response.
     asked: Option<u64>,
     of_leader: bool,
-    /// Counts what was done about it, so that old alarms are ignored.
+    /// Generation counter, used to ignore stale timers.
     age: u64,
 }
 
-/// Gives orders and learns what became of them.
+/// Sends and retries requests, and tracks their outcomes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Orders {
     orders: Vec<Order>,
-    given: u64,
+    submitted: u64,
     requests: u64,
 }
 
 impl Orders {
-    /// Takes an order up; it is given at once, and given up when its time is over.
+    /// Submits a request. It is sent immediately and retried until [`GIVE_UP_AFTER`] has passed.
     pub(super) fn take(&mut self, task: Task, fault: Option<u64>, out: &mut Outbox) {
-        self.given += 1;
-        let (number, until) = (self.given, out.now + PERSISTENCE);
+        self.submitted += 1;
+        let (number, deadline) = (self.submitted, out.now + GIVE_UP_AFTER);
         let (hint, asked, of_leader, age) = (None, None, false, 0);
-        self.orders.push(Order { number, task, fault, until, hint, asked, of_leader, age });
+        self.orders.push(Order { number, task, fault, deadline, hint, asked, of_leader, age });
         out.wake(out.now, Alarm::Order { number, age });
     }
 
-    /// Whether every order of a fault, or every one at all, came to an end.
+    /// Returns whether all requests of `fault` have ended, or all requests at all if it is `None`.
     pub(super) fn is_done_with(&self, fault: Option<u64>) -> bool {
         !self.orders.iter().any(|order| fault.is_none() || order.fault == fault)
     }
 
-    /// Gives every order up.
+    /// Abandons all pending requests.
     pub(super) fn give_up(&mut self) -> Vec<Concluded> {
         self.orders.drain(..).map(|order| order.concluded(false)).collect()
     }
 
-    /// The time has come to see to an order: it is given up, or the members are asked for.
+    /// Handles a request's timer: abandons the request if it has expired, or else queries the
+    /// members for another attempt.
     pub(super) fn wake(
         &mut self,
         (number, age): (u64, u64),
         out: &mut Outbox,
     ) -> Option<Concluded> {
-        let place = self.place(number, age)?;
-        let order = &mut self.orders[place];
+        let index = self.index_of(number, age)?;
+        let order = &mut self.orders[index];
         order.asked = None;
-        if out.now >= order.until {
-            return Some(self.orders.remove(place).concluded(false));
+        if out.now >= order.deadline {
+            return Some(self.orders.remove(index).concluded(false));
         }
         out.push(Effect::Ask(Query::Members { order: number, age, hint: order.hint }));
         None
     }
 
-    /// The nodes have said who leads and who is a member: the order is given.
+    /// Handles the result of the membership query by sending the request to a suitable node.
     pub(super) fn members(
         &mut self,
         (number, age): (u64, u64),
         members: &[Member],
         out: &mut Outbox,
     ) -> Option<Concluded> {
-        let place = self.place(number, age)?;
-        let order = &mut self.orders[place];
+        let index = self.index_of(number, age)?;
+        let order = &mut self.orders[index];
         let hint = order.hint.take().or_else(|| leader(members));
         let asked = hint.or_else(|| peer(members, order.number + order.age));
-        // Where no node can say who leads, the node that is asked need not be the leader.
+        // In a leaderless system, reaching the target node does not mean that the transfer
+        // succeeded.
         let knows_leaders = members.iter().any(|member| member.leads.is_some());
         if knows_leaders && asked.is_some_and(|asked| order.task == Task::Transfer(asked)) {
-            return Some(self.orders.remove(place).concluded(true));
+            return Some(self.orders.remove(index).concluded(true));
         }
         let Some(node) = asked.filter(|node| order.is_safe(*node, members)) else {
-            order.wait(RETRY, out);
+            order.wait(RETRY_DELAY, out);
             return None;
         };
         self.requests += 1;
         order.asked = Some(self.requests);
         order.of_leader = matches!(order.task, Task::Remove(it) | Task::Retire(it) if it == node);
         out.push(Effect::Order { request: self.requests, node, task: order.task });
-        order.wait(PATIENCE, out);
+        order.wait(RESPONSE_TIMEOUT, out);
         None
     }
 
-    /// An answer came.
+    /// Handles a node's response to the attempt `request`.
     pub(super) fn answered(
         &mut self,
         request: u64,
         reply: Reply,
         out: &mut Outbox,
     ) -> Option<Concluded> {
-        let place = self.orders.iter().position(|order| order.asked == Some(request))?;
-        let order = &mut self.orders[place];
+        let index = self.orders.iter().position(|order| order.asked == Some(request))?;
+        let order = &mut self.orders[index];
         order.asked = None;
         let done = match reply {
             Reply::Done => true,
             Reply::Impossible => false,
-            // The cluster had its time for it; a member that does not catch up may do so yet.
+            // A transfer that timed out has failed, whereas a new member may still catch up.
             Reply::Unfinished if matches!(order.task, Task::Transfer(_)) => false,
             Reply::Elsewhere(leader) => {
                 order.hint = leader;
-                order.wait(RETRY, out);
+                order.wait(RETRY_DELAY, out);
                 return None;
             }
             Reply::Unfinished | Reply::Unknown => {
-                order.wait(RETRY, out);
+                order.wait(RETRY_DELAY, out);
                 return None;
             }
         };
-        Some(self.orders.remove(place).concluded(done))
+        Some(self.orders.remove(index).concluded(done))
     }
 
-    fn place(&self, number: u64, age: u64) -> Option<usize> {
+    fn index_of(&self, number: u64, age: u64) -> Option<usize> {
         self.orders.iter().position(|order| (order.number, order.age) == (number, age))
     }
 }
 
 impl Order {
-    fn wait(&mut self, long: u64, out: &mut Outbox) {
+    fn wait(&mut self, delay: u64, out: &mut Outbox) {
         self.age += 1;
         let alarm = Alarm::Order { number: self.number, age: self.age };
-        out.wake(out.now + long, alarm);
+        out.wake(out.now + delay, alarm);
     }
 
-    /// Whether enough voters remain, and enough of them with sound data, as the node knows them that is
-    /// to be asked.
+    /// Returns whether a removal leaves enough voters, and enough undamaged ones, according to the
+    /// node `at`.
     fn is_safe(&self, at: Node, members: &[Member]) -> bool {
         let (Task::Remove(node) | Task::Retire(node)) = self.task else { return true };
         members.iter().find(|member| member.node == at).is_none_or(
@@ -257,15 +261,15 @@ impl Order {
     }
 }
 
-/// Where nobody leads: one of those that take themselves for members, another each time.
+/// In a leaderless system, picks a node that considers itself a voter, rotating with `turn`.
 fn peer(members: &[Member], turn: u64) -> Option<Node> {
     let is_member = |it: &&Member| it.leads.is_none() && it.voters.contains(&it.node);
     let peers: Vec<Node> = members.iter().filter(is_member).map(|it| it.node).collect();
-    let place = turn.checked_rem(peers.len() as u64)?;
-    peers.get(usize::try_from(place).ok()?).copied()
+    let index = turn.checked_rem(peers.len() as u64)?;
+    peers.get(usize::try_from(index).ok()?).copied()
 }
 
-/// The node that leads: of two that claim to, the one with the later term.
+/// Returns the node that claims leadership with the highest term.
 fn leader(members: &[Member]) -> Option<Node> {
     let leaders = members.iter().filter(|member| member.leads == Some(true));
     leaders.max_by_key(|member| member.term).map(|member| member.node)

@@ -1,10 +1,9 @@
-//! The recorder: one clock, one file, every event as it happens.
+//! Appends events to the history file as they happen, with timestamps from a single clock.
 //!
-//! Time and position are taken under one lock, so the order of the lines is the order of the
-//! times. Each event is one `write` to the file: a killed harness loses at most the line it was
-//! writing, which `rashomon check` reports as a warning. The history of a long run is packed, and loses
-//! the last second. After a write that failed there is no other: what is in the file is the beginning of
-//! the history, without a gap.
+//! The timestamp and index are assigned under one lock, so lines are ordered by time. Each event is
+//! a single `write`, so a killed harness loses at most the line it was writing, which `rashomon
+//! check` reports as a warning. A long run's history is compressed, and can lose the last second.
+//! Nothing is written after a failed write, so the file is always a gap-free prefix of the history.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -16,31 +15,32 @@ use rashomon_checker::history::{Event, EventType, Process, Rotated, Value, jsonl
 use rashomon_checker::verdict::Finding;
 use tokio::sync::Notify;
 
-use super::packed::{PART, Packed};
+use super::compressed::{Compressed, PART_BYTES};
 use crate::judge::evidence::Evidence;
 use crate::plan::Plan;
 
-/// What is to be recorded; index and time are the recorder's to give.
+/// An event to record. The recorder adds the index and the time.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Who acts.
+    /// The client or named process that the event belongs to.
     pub process: Process,
     /// Invocation or completion.
     pub kind: EventType,
-    /// The function.
+    /// The operation's function name.
     pub f: Arc<str>,
-    /// The object, where there are several.
+    /// The operation's key, if it has one.
     pub key: Option<Value>,
     /// Argument or result.
     pub value: Value,
-    /// The node asked.
+    /// The node that the request was sent to.
     pub node: Option<Arc<str>>,
-    /// Why it failed, or why nobody knows.
+    /// The error of a failed or indeterminate operation.
     pub error: Option<Value>,
 }
 
 impl Entry {
-    /// The event at a place and a time, in nanoseconds since the run began.
+    /// Converts the entry to an event with `index` and `time`, in nanoseconds since the start of
+    /// the run.
     pub fn event(self, index: u64, time: u64) -> Event {
         Event {
             index,
@@ -57,7 +57,7 @@ impl Entry {
     }
 }
 
-/// The history could not be written: the disk is full, say.
+/// An error writing the history, for example because the disk is full.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("cannot write the history {}", path.display())]
 pub struct HistoryLost {
@@ -70,112 +70,118 @@ pub struct HistoryLost {
 pub struct Recorder {
     path: PathBuf,
     began: Instant,
-    tape: Mutex<Tape>,
-    /// Rings when a write has failed.
+    state: Mutex<State>,
+    /// Notified when a write fails.
     failed: Notify,
 }
 
 #[derive(Debug)]
-struct Tape {
-    file: Sheet,
+struct State {
+    file: Output,
     next_index: u64,
     line: Vec<u8>,
     failure: Option<Arc<io::Error>>,
     evidence: Evidence,
 }
 
-/// Where lines go.
+/// The output file, plain or compressed.
 #[derive(Debug)]
-enum Sheet {
+enum Output {
     Plain(File),
-    Packed(Packed),
+    Compressed(Compressed),
 }
 
-impl Sheet {
-    /// Packed if the name says so.
+impl Output {
+    /// Creates the file, which is compressed if its name is [`Rotated::FIRST`].
     fn create(path: &Path) -> io::Result<Self> {
         let file = File::create(path)?;
-        let is_packed = path.ends_with(Rotated::FIRST);
-        Ok(if is_packed {
-            Sheet::Packed(Packed::new(file, path, PART))
+        let is_compressed = path.ends_with(Rotated::FIRST);
+        Ok(if is_compressed {
+            Output::Compressed(Compressed::new(file, path, PART_BYTES))
         } else {
-            Sheet::Plain(file)
+            Output::Plain(file)
         })
     }
 
     fn write(&mut self, line: &[u8]) -> io::Result<()> {
         match self {
-            Sheet::Plain(file) => file.write_all(line),
-            Sheet::Packed(packed) => packed.write(line),
+            Output::Plain(file) => file.write_all(line),
+            Output::Compressed(compressed) => compressed.write(line),
         }
     }
 
-    /// Waits until all is on the disk.
+    /// Syncs all written data to disk.
     fn finish(&mut self) -> io::Result<()> {
         match self {
-            Sheet::Plain(file) => file.sync_data(),
-            Sheet::Packed(packed) => packed.finish(),
+            Output::Plain(file) => file.sync_data(),
+            Output::Compressed(compressed) => compressed.finish(),
         }
     }
 }
 
 impl Recorder {
-    /// Starts an empty history at `path`, packed if its name is [`Rotated::FIRST`]; its clock starts now.
+    /// Creates an empty history at `path` and starts its clock. The file is compressed if its name
+    /// is [`Rotated::FIRST`].
     ///
     /// # Errors
-    /// When the file cannot be created.
+    /// Fails if the file cannot be created.
     pub fn create(path: &Path) -> Result<Self, HistoryLost> {
         let path = path.to_owned();
-        let file = match Sheet::create(&path) {
+        let file = match Output::create(&path) {
             Ok(file) => file,
             Err(error) => return Err(HistoryLost { path, source: Arc::new(error) }),
         };
-        let tape = Tape {
+        let state = State {
             file,
             next_index: 0,
             line: Vec::with_capacity(256),
             failure: None,
             evidence: Evidence::default(),
         };
-        Ok(Recorder { path, began: Instant::now(), tape: Mutex::new(tape), failed: Notify::new() })
+        Ok(Recorder {
+            path,
+            began: Instant::now(),
+            state: Mutex::new(state),
+            failed: Notify::new(),
+        })
     }
 
-    /// The instant that is time zero of this history.
+    /// Returns the instant that is time zero of this history.
     pub fn began(&self) -> Instant {
         self.began
     }
 
-    /// Records one event and returns its time, in nanoseconds since the run began.
+    /// Records one event and returns its time, in nanoseconds since the start of the run.
     ///
-    /// A client records its invocation before it sends and its completion after it has the
-    /// answer, so that the true moment lies between the two. A write that fails (a full disk) is
-    /// announced by [`Recorder::lost`] and reported by [`Recorder::finish`].
+    /// A client records the invocation before sending and the completion after receiving the
+    /// response, so the operation takes effect between the two. A failed write, for example on a
+    /// full disk, wakes [`Recorder::lost`] and is returned by [`Recorder::finish`].
     pub fn record(&self, entry: Entry) -> u64 {
-        let mut tape = self.tape.lock().expect("a recorder that panicked has lost its history");
+        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
         let time =
             u64::try_from(self.began.elapsed().as_nanos()).expect("runs end within 584 years");
-        let event = entry.event(tape.next_index, time);
-        tape.next_index += 1;
-        tape.evidence.add(&event);
-        if !tape.append(&event) {
+        let event = entry.event(state.next_index, time);
+        state.next_index += 1;
+        state.evidence.add(&event);
+        if !state.append(&event) {
             self.failed.notify_one();
         }
         time
     }
 
-    /// Notes that the run is being stopped: operations that succeed from now on are no evidence.
+    /// Marks the workload as stopped, so later successes do not count as evidence.
     pub(super) fn end_work(&self) {
-        let mut tape = self.tape.lock().expect("a recorder that panicked has lost its history");
-        tape.evidence.end_work();
+        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
+        state.evidence.end_work();
     }
 
-    /// Returns what the events so far leave untested.
+    /// Returns a finding for each thing that the recorded events leave untested.
     pub(super) fn missing_evidence(&self, plan: &Plan) -> Vec<Finding> {
-        let tape = self.tape.lock().expect("a recorder that panicked has lost its history");
-        tape.evidence.findings(plan)
+        let state = self.state.lock().expect("the recorder's lock is not poisoned");
+        state.evidence.findings(plan)
     }
 
-    /// Waits until a write has failed, and says why.
+    /// Waits until a write fails, and returns the error.
     pub async fn lost(&self) -> HistoryLost {
         loop {
             self.failed.notified().await;
@@ -185,24 +191,25 @@ impl Recorder {
         }
     }
 
-    /// Makes sure that the whole history is on the disk.
+    /// Syncs the whole history to disk.
     ///
     /// # Errors
-    /// The first write that failed.
+    /// Returns the first write error.
     pub fn finish(&self) -> Result<(), HistoryLost> {
-        let mut tape = self.tape.lock().expect("a recorder that panicked has lost its history");
-        if tape.failure.is_none() {
-            tape.failure = tape.file.finish().err().map(Arc::new);
+        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
+        if state.failure.is_none() {
+            state.failure = state.file.finish().err().map(Arc::new);
         }
-        match &tape.failure {
+        match &state.failure {
             Some(source) => Err(HistoryLost { path: self.path.clone(), source: source.clone() }),
             None => Ok(()),
         }
     }
 }
 
-impl Tape {
-    /// Says whether it was written. After a write that failed nothing is: the file may end within a line.
+impl State {
+    /// Writes `event` and returns whether that succeeded. Writes nothing after a failure, because
+    /// the file may end in a partial line.
     fn append(&mut self, event: &Event) -> bool {
         if self.failure.is_some() {
             return false;

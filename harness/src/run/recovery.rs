@@ -1,8 +1,10 @@
-//! What comes after the work: every fault is undone, and the system must serve and agree again.
+//! The phases after the workload: all faults are healed, and the system must serve requests and
+//! converge.
 //!
-//! The members are restored, every key is read at every node, and the nodes must agree. A system fails
-//! when it makes no progress for [`PATIENCE`], not when it is slow. Progress is a state that was not seen before,
-//! a completed membership change, or a key read for the first time. Reading the same answers again is not.
+//! The membership is restored, every key is read at every node, and the nodes must agree. Recovery
+//! fails when the system makes no progress for [`PATIENCE`], not merely because it is slow.
+//! Progress is a state not seen before, a completed membership change, or a key read for the first
+//! time. Reading the same results again is not progress.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,116 +14,117 @@ use super::{Effect, Query, Recovery, Run, chronicle, nanoseconds};
 use crate::operation::Outcome;
 use crate::system::{Ending, Unsettled};
 
-/// How long a healed system may go on without progress, unless its cluster says otherwise. Generous: a slow machine must not turn a sound
-/// store into a violation.
+/// Default time that a healed system may go without progress. It is generous, so that a slow
+/// machine does not cause a false violation.
 pub const PATIENCE: Duration = Duration::from_secs(30);
-/// How long it may take with progress: some faults make a store change for ever.
-const LIMIT: Duration = Duration::from_secs(600);
-/// How long it is waited before something is tried again.
-const POLL: Duration = Duration::from_millis(100);
-/// How often a stuck recovery looks for nodes to restart.
-const REVIVAL: Duration = Duration::from_secs(1);
-/// How long the last orders to the cluster may take to arrive and to be carried out.
-const LAST_ORDERS: Duration = Duration::from_secs(1);
-/// The least time between two operations of the last reads: the second comes after.
-const BREATH: Duration = Duration::from_micros(1);
+/// Maximum recovery time even with progress, because some faults make a store change forever.
+const MAX_RECOVERY_TIME: Duration = Duration::from_secs(600);
+/// Delay between retries.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Interval at which a stuck recovery restarts nodes that have exited.
+const RESTART_INTERVAL: Duration = Duration::from_secs(1);
+/// Time allowed for abandoned membership requests to arrive and complete.
+const LATE_REQUEST_GRACE: Duration = Duration::from_secs(1);
+/// Minimum gap between two final reads, so that they are ordered in real time.
+const READ_GAP: Duration = Duration::from_micros(1);
 
-/// Where a run is.
+/// The phase of a run.
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// Clients begin operations, and faults strike.
+    /// Clients run the workload, and faults are injected.
     Working,
-    /// Faults are undone.
+    /// All faults are being healed.
     Undoing,
-    /// The surroundings become calm.
+    /// Random environment faults are being stopped.
     Calming,
-    /// Clients end their last operations.
+    /// Clients are completing their pending operations.
     Draining,
-    /// The nodes are left alone before the final reads.
+    /// The cluster idles before the final reads.
     Quiet,
-    /// Everything after that.
+    /// Membership restoration, final reads and convergence checks.
     Recovering(Box<Recovering>),
     Over,
 }
 
-/// What happened, as far as it matters here.
+/// An event that can advance the phase.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// A pause is over.
+    /// The time in `Run::pause` has been reached.
     PauseOver,
-    /// Every action was carried out.
+    /// All queued actions have been applied.
     Applied,
-    /// A client's operation ended.
+    /// A client's operation completed.
     Ended(Outcome),
     /// A custom fault was injected or healed.
     CustomFault,
-    /// Something became of an order.
+    /// A membership or leadership request may have changed state.
     Ordered,
-    /// The nodes said whether they agree.
+    /// The cluster reported whether its nodes have converged.
     Settled(Result<(), Unsettled>),
 }
 
 #[derive(Debug)]
 pub(super) struct Recovering {
     healed: u64,
-    /// How long it may go on without progress.
-    patience: u64,
-    /// When it is given up, unless there is progress.
+    /// Time allowed without progress, in nanoseconds.
+    progress_timeout: u64,
+    /// The deadline for recovery, which progress extends.
     limit: u64,
-    /// What was last known of the progress that is made.
+    /// Number of successful cluster requests at the last progress check.
     orders_done: u64,
     /// Digests of the states seen so far.
     states: BTreeSet<u64>,
-    rewards_progress: bool,
+    progress_extends_deadline: bool,
     /// Whether every key is being read for the first time.
     is_first_round: bool,
-    /// When the system was healed, or last answered a read of the first round.
+    /// Time of healing, or of the latest successful read in the first round.
     since: u64,
-    /// When nodes that exited by design were last restarted.
+    /// Time at which nodes that exited by design were last restarted.
     revived: u64,
-    /// What the run is waiting for.
+    /// Description of the condition that currently blocks recovery.
     obstacle: Option<String>,
     missing: Option<String>,
-    /// The clients that read in the end.
+    /// The client index and node of each final reader.
     readers: Vec<(usize, rashomon_nemesis::Node)>,
     reads: FinalReads,
     stage: Stage,
 }
 
-/// What is being done.
+/// The current stage of the recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Orders that were given up may still arrive.
-    LastOrders,
-    /// Members are restored.
+    /// Waiting, because abandoned membership requests may still arrive.
+    AwaitingLateRequests,
+    /// Restoring the membership.
     Restoring,
-    /// The nodes are to agree, before the reads or after.
+    /// Waiting for the nodes to converge, either before or `after` the final reads.
     Settling { after: bool, asked: bool },
-    /// This reader is to have the leader on its side, if that can be had.
+    /// Trying to transfer leadership to this reader's node.
     Leading(usize),
-    /// This reader reads the key at this place; or waits before it goes on, or tries again.
-    Reading { reader: usize, place: usize, rests: bool },
-    /// The nodes did not agree on everything: another round follows.
+    /// `reader` is performing the read at `index`, or pausing before it if `is_waiting`.
+    Reading { reader: usize, index: usize, is_waiting: bool },
+    /// Pausing before another round of reads, because the nodes disagreed.
     NextRound,
-    /// They are to agree on a consistent snapshot.
+    /// Waiting for the nodes to agree on a consistent snapshot.
     Converging { asked: bool },
 }
 
 impl Recovering {
-    /// There is progress: it may take longer.
-    fn goes_on(&mut self, now: u64) {
-        let last = self.healed.saturating_add(nanoseconds(LIMIT));
-        self.limit = now.saturating_add(self.patience).min(last).max(self.limit);
+    /// Extends the deadline after progress.
+    fn extend_deadline(&mut self, now: u64) {
+        let last = self.healed.saturating_add(nanoseconds(MAX_RECOVERY_TIME));
+        self.limit = now.saturating_add(self.progress_timeout).min(last).max(self.limit);
     }
 }
 
-/// What a healed system has yet to do. Times are in nanoseconds since the run began.
+/// The condition that a recovering run is waiting for. Times are in nanoseconds since the start of
+/// the run.
 #[derive(Debug)]
 pub(super) struct Waiting<'a> {
     pub(super) obstacle: &'a str,
-    /// When the wait began.
+    /// Start time of the wait.
     pub(super) since: u64,
-    /// When the system is given up, unless it makes progress.
+    /// The deadline, unless the system makes progress.
     pub(super) limit: u64,
 }
 
@@ -130,52 +133,53 @@ impl Run {
     pub(super) fn waiting(&self) -> Option<Waiting<'_>> {
         let Phase::Recovering(recovering) = &self.phase else { return None };
         let obstacle = match (recovering.stage, &recovering.obstacle) {
-            (Stage::LastOrders | Stage::Restoring, _) => "the members are being restored",
+            (Stage::AwaitingLateRequests | Stage::Restoring, _) => "the members are being restored",
             (_, Some(obstacle)) => obstacle,
             (Stage::Leading(_), None) => "leadership is being transferred for the final reads",
-            (Stage::Reading { .. }, None) => "a final read has not been answered",
+            (Stage::Reading { .. }, None) => "a final read has not returned",
             (_, None) => "the nodes have not reported that they agree",
         };
         Some(Waiting { obstacle, since: recovering.since, limit: recovering.limit })
     }
 
-    /// While the recovery is stuck, restarts nodes that have exited by design. A node may do so only when it rejoins.
-    pub(super) fn revive(&mut self) {
+    /// While recovery is stuck, restarts nodes that have exited by design. Some nodes exit only
+    /// once they rejoin.
+    pub(super) fn restart_exited(&mut self) {
         let now = self.out.now;
         if let Phase::Recovering(recovering) = &mut self.phase
             && recovering.obstacle.is_some()
-            && now >= recovering.revived.saturating_add(nanoseconds(REVIVAL))
+            && now >= recovering.revived.saturating_add(nanoseconds(RESTART_INTERVAL))
         {
             recovering.revived = now;
-            self.faults.revive(&mut self.out);
+            self.faults.restart_exited(&mut self.out);
         }
     }
 
-    /// Goes on after something happened.
-    pub(super) fn go_on(&mut self, event: Event) {
+    /// Advances the phase in response to `event`.
+    pub(super) fn advance(&mut self, event: Event) {
         match (&self.phase, event) {
             (Phase::Working, Event::PauseOver) => {
                 self.phase = Phase::Undoing;
                 self.pause = u64::MAX;
-                self.faults.undo_everything(&mut self.out);
+                self.faults.heal_all(&mut self.out);
             }
             (Phase::Undoing, Event::Applied) => {
                 self.phase = Phase::Calming;
-                self.faults.calm(&mut self.out);
+                self.faults.stop_random_faults(&mut self.out);
             }
             (Phase::Calming, Event::Applied) => {
                 self.phase = Phase::Draining;
-                self.drained();
+                self.recover_if_drained();
             }
-            (Phase::Draining, Event::Ended(_) | Event::CustomFault) => self.drained(),
+            (Phase::Draining, Event::Ended(_) | Event::CustomFault) => self.recover_if_drained(),
             (Phase::Quiet, Event::PauseOver) => self.begin_to_recover(),
             (Phase::Recovering(_), event) => self.recover(event),
             _ => {}
         }
     }
 
-    /// Begins to recover when no client is busy any more, and all custom faults are healed.
-    fn drained(&mut self) {
+    /// Starts the recovery once all clients are idle and all custom faults are healed.
+    fn recover_if_drained(&mut self) {
         if self.clients.busy() > 0 || self.faults.has_custom() {
             return;
         }
@@ -183,7 +187,7 @@ impl Run {
             Ending::ReadUntilAgreed(wait) | Ending::ReadOnce(wait) if !wait.is_zero() => {
                 self.phase = Phase::Quiet;
                 self.out.say(|| format!("waiting {} s before the final reads", wait.as_secs_f64()));
-                self.rest(wait);
+                self.pause_for(wait);
             }
             _ => self.begin_to_recover(),
         }
@@ -195,11 +199,11 @@ impl Run {
         let restores = self.profile.changes_members && self.faults.changes_members();
         self.phase = Phase::Recovering(Box::new(Recovering {
             healed: now,
-            patience: self.patience,
-            limit: now.saturating_add(self.patience),
+            progress_timeout: self.progress_timeout,
+            limit: now.saturating_add(self.progress_timeout),
             orders_done: self.faults.orders_done(),
             states: BTreeSet::new(),
-            rewards_progress: self.rewards_progress,
+            progress_extends_deadline: self.progress_extends_deadline,
             is_first_round: true,
             since: now,
             revived: now,
@@ -207,12 +211,12 @@ impl Run {
             missing: None,
             readers: Vec::new(),
             reads: FinalReads::new(self.clients.reads(), reads_once),
-            stage: Stage::LastOrders,
+            stage: Stage::AwaitingLateRequests,
         }));
         if restores {
-            self.rest(LAST_ORDERS);
+            self.pause_for(LATE_REQUEST_GRACE);
         } else {
-            self.restored(None);
+            self.on_members_restored(None);
         }
     }
 
@@ -223,9 +227,9 @@ impl Run {
         }
     }
 
-    /// Everything goes on for a while, and then the stage is seen to again.
-    fn rest(&mut self, long: Duration) {
-        self.pause = self.out.now + nanoseconds(long);
+    /// Waits for `duration`, after which the current stage receives [`Event::PauseOver`].
+    fn pause_for(&mut self, duration: Duration) {
+        self.pause = self.out.now + nanoseconds(duration);
     }
 
     fn enter(&mut self, stage: Stage) {
@@ -233,42 +237,44 @@ impl Run {
         self.pause = u64::MAX;
     }
 
-    /// Notes that there is progress, if there is, and says whether time is up.
-    fn is_late(&mut self, state: Option<u64>) -> bool {
+    /// Extends the deadline if there was progress, and returns whether the deadline has passed.
+    fn is_overdue(&mut self, state: Option<u64>) -> bool {
         let (now, done) = (self.out.now, self.faults.orders_done());
         let recovering = self.recovering();
         let is_new = state.is_some_and(|state| recovering.states.insert(state));
         let progress = is_new || done > recovering.orders_done;
         recovering.orders_done = done;
-        if progress && recovering.rewards_progress {
-            recovering.goes_on(now);
+        if progress && recovering.progress_extends_deadline {
+            recovering.extend_deadline(now);
         }
         now >= recovering.limit
     }
 
     fn recover(&mut self, event: Event) {
         match (self.recovering().stage, event) {
-            (Stage::LastOrders, Event::PauseOver) => self.restore(),
-            (Stage::Restoring, Event::Ordered | Event::Applied) => self.see_to_members(false),
-            (Stage::Restoring, Event::PauseOver) => self.see_to_members(true),
+            (Stage::AwaitingLateRequests, Event::PauseOver) => self.restore(),
+            (Stage::Restoring, Event::Ordered | Event::Applied) => self.check_membership(false),
+            (Stage::Restoring, Event::PauseOver) => self.check_membership(true),
             (Stage::Settling { after, .. }, Event::PauseOver) => self.settle(after),
             (Stage::Settling { after, asked: true }, Event::Settled(settled)) => {
                 if let Some(missing) = self.settled(settled) {
                     if after { self.read_and_settled(missing) } else { self.begin_to_read(missing) }
                 }
             }
-            (Stage::Leading(reader), Event::Ordered | Event::PauseOver) => self.led(reader),
-            (Stage::Reading { reader, place, rests: false }, Event::Ended(outcome)) => {
-                self.has_read(reader, place, outcome);
+            (Stage::Leading(reader), Event::Ordered | Event::PauseOver) => {
+                self.on_leader_transfer(reader)
             }
-            (Stage::Reading { reader, place, rests: true }, Event::PauseOver) => {
-                self.read(reader, place);
+            (Stage::Reading { reader, index, is_waiting: false }, Event::Ended(outcome)) => {
+                self.on_read_result(reader, index, outcome);
             }
-            (Stage::NextRound, Event::PauseOver) => self.lead(0),
+            (Stage::Reading { reader, index, is_waiting: true }, Event::PauseOver) => {
+                self.read(reader, index);
+            }
+            (Stage::NextRound, Event::PauseOver) => self.start_reader(0),
             (Stage::Converging { .. }, Event::PauseOver) => self.converge(),
             (Stage::Converging { asked: true }, Event::Settled(settled)) => {
                 if let Some(missing) = self.settled(settled) {
-                    self.over(missing);
+                    self.finish(missing);
                 }
             }
             _ => {}
@@ -278,35 +284,37 @@ impl Run {
     fn restore(&mut self) {
         self.enter(Stage::Restoring);
         self.faults.restore(self.size, &mut self.out);
-        self.see_to_members(false);
+        self.check_membership(false);
     }
 
-    /// Restores the members again, if need be and after a rest: refusals may come at once.
-    fn see_to_members(&mut self, rested: bool) {
-        let is_late = self.is_late(None);
+    /// Checks the membership restoration and retries it if needed, after a pause because rejections
+    /// may be immediate.
+    fn check_membership(&mut self, has_paused: bool) {
+        let is_overdue = self.is_overdue(None);
         self.pause = self.recovering().limit;
-        if self.faults.is_whole() {
-            self.restored(None);
-        } else if is_late {
-            self.restored(Some("not every node that should be a member is one".into()));
+        if self.faults.is_restored() {
+            self.on_members_restored(None);
+        } else if is_overdue {
+            self.on_members_restored(Some("the cluster's membership could not be restored".into()));
         } else if self.faults.has_no_orders() {
-            if rested { self.restore() } else { self.rest(POLL) }
+            if has_paused { self.restore() } else { self.pause_for(POLL_INTERVAL) }
         }
     }
 
-    fn restored(&mut self, missing: Option<String>) {
+    fn on_members_restored(&mut self, missing: Option<String>) {
         self.recovering().missing = missing;
         if self.ending == Ending::NoReads {
-            self.over(None);
+            self.finish(None);
         } else if self.awaits_agreement() && !self.linearizable {
-            // Reads may be alike by chance long before the nodes are.
+            // Wait for convergence first, because reads can agree by chance long before the
+            // replicas do.
             self.settle(false);
         } else {
             self.begin_to_read(None);
         }
     }
 
-    /// Whether the cluster is to be asked if its nodes agree.
+    /// Returns whether to ask the cluster if its nodes have converged.
     fn awaits_agreement(&mut self) -> bool {
         self.recovering().missing.is_none() && matches!(self.ending, Ending::ReadUntilAgreed(_))
     }
@@ -316,11 +324,12 @@ impl Run {
         self.out.push(Effect::Ask(Query::Settled { thorough: false }));
     }
 
-    /// Takes note of whether the nodes agree. Gives what is missing, if anything, once that is decided.
+    /// Handles a convergence result. Returns `Some(None)` on convergence, `Some(Some(reason))` on a
+    /// timeout, and `None` to keep polling.
     fn settled(&mut self, settled: Result<(), Unsettled>) -> Option<Option<String>> {
         self.recovering().obstacle = settled.as_ref().err().map(|it| it.why.clone());
         let Err(Unsettled { why, state }) = settled else { return Some(None) };
-        if self.is_late(Some(state)) {
+        if self.is_overdue(Some(state)) {
             return Some(Some(why));
         }
         if let Stage::Settling { asked, .. } | Stage::Converging { asked } =
@@ -328,7 +337,7 @@ impl Run {
         {
             *asked = false;
         }
-        self.rest(POLL);
+        self.pause_for(POLL_INTERVAL);
         None
     }
 
@@ -341,52 +350,52 @@ impl Run {
         let recovering = self.recovering();
         recovering.readers = readers;
         recovering.missing = recovering.missing.take().or(missing);
-        self.lead(0);
+        self.start_reader(0);
     }
 
-    /// Lets the node of a reader lead, if it can be had: replicas that differ look alike as long as the
-    /// same one answers. After the last reader the round is over.
-    fn lead(&mut self, reader: usize) {
+    /// Transfers leadership to the reader's node if possible, because diverged replicas look
+    /// identical while one leader serves all reads. Ends the round after the last reader.
+    fn start_reader(&mut self, reader: usize) {
         let Some((_, node)) = self.recovering().readers.get(reader).copied() else {
-            return self.round_over();
+            return self.finish_round();
         };
         if self.profile.hands_over {
             self.enter(Stage::Leading(reader));
             self.pause = self.recovering().limit;
-            self.faults.let_lead(node, &mut self.out);
+            self.faults.transfer_leadership(node, &mut self.out);
         } else {
             self.read(reader, 0);
         }
     }
 
-    fn led(&mut self, reader: usize) {
+    fn on_leader_transfer(&mut self, reader: usize) {
         if self.faults.has_no_orders() || self.out.now >= self.recovering().limit {
             self.read(reader, 0);
         }
     }
 
-    fn read(&mut self, reader: usize, place: usize) {
+    fn read(&mut self, reader: usize, index: usize) {
         let recovering = self.recovering();
         let client = recovering.readers[reader].0;
-        let Some(read) = recovering.reads.get(place).cloned() else {
-            return self.lead(reader + 1);
+        let Some(read) = recovering.reads.get(index).cloned() else {
+            return self.start_reader(reader + 1);
         };
-        self.enter(Stage::Reading { reader, place, rests: false });
+        self.enter(Stage::Reading { reader, index, is_waiting: false });
         self.clients.begin(client, read, &mut self.out);
     }
 
-    fn has_read(&mut self, reader: usize, place: usize, outcome: Outcome) {
+    fn on_read_result(&mut self, reader: usize, index: usize, outcome: Outcome) {
         let why = match outcome {
             Outcome::Ok(value) => {
                 let now = self.out.now;
                 let recovering = self.recovering();
-                recovering.reads.answered(place, recovering.readers[reader].1, value);
+                recovering.reads.answered(index, recovering.readers[reader].1, value);
                 if recovering.is_first_round {
-                    recovering.goes_on(now);
+                    recovering.extend_deadline(now);
                     (recovering.since, recovering.obstacle) = (now, None);
                 }
-                recovering.stage = Stage::Reading { reader, place: place + 1, rests: true };
-                return self.rest(BREATH);
+                recovering.stage = Stage::Reading { reader, index: index + 1, is_waiting: true };
+                return self.pause_for(READ_GAP);
             }
             Outcome::Fail(why) | Outcome::Info(why) => why,
         };
@@ -395,45 +404,45 @@ impl Run {
         let node = self.names.of(node);
         let recovering = self.recovering();
         recovering.obstacle =
-            recovering.reads.get(place).map(|read| format!("{read} fails at {node}: {why}"));
+            recovering.reads.get(index).map(|read| format!("{read} fails at {node}: {why}"));
         if now >= recovering.limit {
             recovering.missing = recovering.missing.take().or(recovering.obstacle.clone());
-            return self.lead(reader + 1);
+            return self.start_reader(reader + 1);
         }
-        self.recovering().stage = Stage::Reading { reader, place, rests: true };
-        self.rest(POLL);
+        self.recovering().stage = Stage::Reading { reader, index, is_waiting: true };
+        self.pause_for(POLL_INTERVAL);
     }
 
-    fn round_over(&mut self) {
+    fn finish_round(&mut self) {
         let names = self.names.clone();
         let recovering = self.recovering();
         (recovering.is_first_round, recovering.obstacle) = (false, None);
         if let Some(Unsettled { why, state }) = recovering.reads.disagreement(&names) {
-            let is_late = self.is_late(Some(state));
+            let is_overdue = self.is_overdue(Some(state));
             let recovering = self.recovering();
             recovering.obstacle = Some(why.clone());
-            if is_late {
+            if is_overdue {
                 recovering.missing.get_or_insert(why);
             }
             if recovering.missing.is_none() {
                 recovering.stage = Stage::NextRound;
-                return self.rest(POLL);
+                return self.pause_for(POLL_INTERVAL);
             }
         }
-        if self.awaits_agreement() { self.settle(true) } else { self.over(None) }
+        if self.awaits_agreement() { self.settle(true) } else { self.finish(None) }
     }
 
     fn read_and_settled(&mut self, missing: Option<String>) {
-        if missing.is_none() && !self.linearizable { self.converge() } else { self.over(missing) }
+        if missing.is_none() && !self.linearizable { self.converge() } else { self.finish(missing) }
     }
 
-    /// Agreeing at one moment may be chance: the nodes must do so on a consistent snapshot.
+    /// Checks agreement on a consistent snapshot, because momentary agreement may be coincidence.
     fn converge(&mut self) {
         self.enter(Stage::Converging { asked: true });
         self.out.push(Effect::Ask(Query::Settled { thorough: true }));
     }
 
-    fn over(&mut self, missing: Option<String>) {
+    fn finish(&mut self, missing: Option<String>) {
         let now = self.out.now;
         let recovering = self.recovering();
         let missing = recovering.missing.take().or(missing);

@@ -1,4 +1,4 @@
-//! A run's directory: `runs/<time>-<name>/`, and the `latest` link beside it.
+//! A run's directory, `runs/<time>-<name>/`, and the `latest` link next to it.
 
 use std::fs;
 use std::io;
@@ -9,12 +9,12 @@ use rashomon_checker::history::Rotated;
 
 use crate::plan::Plan;
 
-/// Where the nodes of a run leave their traces, below its directory.
+/// Name of the subdirectory of a run that holds node traces.
 pub const TRACES: &str = "trace";
 
-/// Returns a time as `2026-12-18T11:13:43.250Z`, the form that most logs use.
+/// Formats a time as `2026-12-18T11:13:43.250Z`, the form that most logs use.
 pub fn utc(time: SystemTime) -> String {
-    // Later years than 9999 cannot be written like this.
+    // The format cannot represent years after 9999.
     let latest = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(253_402_300_799);
     humantime::format_rfc3339_millis(time.clamp(SystemTime::UNIX_EPOCH, latest)).to_string()
 }
@@ -26,15 +26,15 @@ pub struct RunDir {
 }
 
 impl RunDir {
-    /// Creates a fresh directory below `parent` and points `parent/latest` at it. Runs that begin
-    /// within the same second get a number behind their name.
+    /// Creates a new directory under `parent` and points `parent/latest` at it. Runs that start
+    /// within the same second get a numeric suffix.
     ///
     /// # Errors
-    /// When the directory cannot be created; a link that cannot be made is no error, because some
-    /// file systems have none.
+    /// Fails if the directory cannot be created. Failure to create the link is ignored, because
+    /// some file systems do not support links.
     pub fn create(parent: &Path, name: &str, now: SystemTime) -> io::Result<Self> {
         fs::create_dir_all(parent)?;
-        // Sorts by name as by time, and is legal on every file system.
+        // This format sorts chronologically and is valid on every file system.
         let stamp = humantime::format_rfc3339_seconds(now).to_string().replace(['-', ':'], "");
         let name = Self::file_name(name);
         for attempt in 1_u32.. {
@@ -52,10 +52,10 @@ impl RunDir {
         unreachable!("4 billion runs in one second")
     }
 
-    /// Creates a fresh directory below `parent` for a run of `plan`.
+    /// Creates a new directory under `parent` for a run of `plan`.
     ///
     /// # Errors
-    /// As [`Self::create`].
+    /// See [`Self::create`].
     pub fn create_for(plan: &Plan, parent: &Path) -> io::Result<Self> {
         // A store may be a path, and its settings may contain whole commands.
         let path = plan.store.split(':').next().unwrap_or_default();
@@ -66,8 +66,8 @@ impl RunDir {
         RunDir::create(parent, &name, SystemTime::now())
     }
 
-    /// A name as it may stand in that of a directory anywhere: the settings of a store stand behind a colon,
-    /// which Windows and some uploads refuse.
+    /// Sanitises `name` for use in a directory name. Store names contain colons, which Windows and
+    /// some upload services reject.
     pub fn file_name(name: &str) -> String {
         name.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "-")
     }
@@ -77,88 +77,90 @@ impl RunDir {
         RunDir { path: path.into() }
     }
 
-    /// The directory itself.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Its last part, which names the run.
+    /// Returns the last path component, which names the run.
     pub fn name(&self) -> String {
         self.path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
     }
 
-    /// The resolved plan.
+    /// Returns the path of the plan file.
     pub fn plan(&self) -> PathBuf {
         self.path.join("plan.toml")
     }
 
-    /// Every event, as recorded.
+    /// Returns the path of the history: the compressed file if it exists, or else the plain one.
     pub fn history(&self) -> PathBuf {
-        let packed = self.new_history(true);
-        if packed.is_file() { packed } else { self.new_history(false) }
+        let compressed = self.new_history(true);
+        if compressed.is_file() { compressed } else { self.new_history(false) }
     }
 
-    /// Where events are to be recorded, packed or not.
-    pub fn new_history(&self, is_packed: bool) -> PathBuf {
-        self.path.join(if is_packed { Rotated::FIRST } else { "history.jsonl" })
+    /// Returns the path for a new history, compressed or plain.
+    pub fn new_history(&self, is_compressed: bool) -> PathBuf {
+        self.path.join(if is_compressed { Rotated::FIRST } else { "history.jsonl" })
     }
 
-    /// The outcome, machine-readable.
+    /// Returns the path of the JSON results.
     pub fn results(&self) -> PathBuf {
         self.path.join("results.json")
     }
 
-    /// What the cluster left to say ([`Remarks`](crate::results::Remarks)), if anything.
+    /// Returns the path of the cluster's optional [`Remarks`](crate::results::Remarks).
     pub fn remarks(&self) -> PathBuf {
         self.path.join("remarks.json")
     }
 
-    /// The directory of the [message record](super::messages), if the system keeps one.
+    /// Returns the directory of the [message log](super::messages), which only some systems write.
     pub fn messages(&self) -> PathBuf {
         self.path.join("messages")
     }
 
-    /// The anomalies that the system's documentation describes ([`Caveat`](crate::judge::Caveat)), if any.
+    /// Returns the path of the system's documented anomalies ([`Caveat`](crate::judge::Caveat)).
     pub fn caveats(&self) -> PathBuf {
         self.path.join("caveats.json")
     }
 
-    /// The crash points that the nodes reached ([`SeenPoint`](rashomon_nemesis::SeenPoint)), if they were supervised.
+    /// Returns the path of the crash points that supervised nodes reached
+    /// ([`SeenPoint`](rashomon_nemesis::SeenPoint)).
     pub fn crash_points(&self) -> PathBuf {
         self.path.join("crash-points.json")
     }
 
-    /// The page for people.
+    /// Returns the path of the HTML report.
     pub fn report(&self) -> PathBuf {
         self.path.join("report.html")
     }
 
-    /// What the run has of the machine, while it has it (`rashomon_nemesis::CleanupJournal`).
+    /// Returns the path of the journal of machine resources that the run holds
+    /// (`rashomon_nemesis::CleanupJournal`).
     pub fn leases(&self) -> PathBuf {
         self.path.join("leases.jsonl")
     }
 
-    /// The trace of one node, if the nodes leave any.
+    /// Returns the path of a node's trace.
     pub fn trace(&self, name: &str) -> PathBuf {
         self.path.join(TRACES).join(format!("{name}.jsonl"))
     }
 
-    /// The directory of one node: its configuration, data and log.
+    /// Returns the directory that holds a node's configuration, data and log.
     pub fn node(&self, name: &str) -> PathBuf {
         self.path.join("nodes").join(name)
     }
 }
 
-/// The runs below `parent` that may have left something, in the order of their names.
+/// Returns the runs under `parent` that may need cleaning up, sorted by name.
 pub fn left_below(parent: &Path) -> Vec<RunDir> {
     // A comparison is a directory of runs.
-    let both =
+    let candidates =
         directories(parent).into_iter().flat_map(|run| [vec![run.clone()], directories(&run)]);
-    let runs = both.flatten().map(RunDir::open);
+    let runs = candidates.flatten().map(RunDir::open);
     runs.filter(|directory| directory.leases().exists()).collect()
 }
 
-/// Those in a directory, sorted; without links such as `latest`.
+/// Returns the sorted subdirectories of `parent`, excluding links such as `latest`.
 fn directories(parent: &Path) -> Vec<PathBuf> {
     let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
     let entries = fs::read_dir(parent).into_iter().flatten().filter_map(Result::ok);
@@ -167,8 +169,8 @@ fn directories(parent: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// `latest` is replaced by a rename, so that it never points nowhere. A file of that name, or a link to anything
-/// but a run, is left alone.
+/// Points `latest` at `directory`, using a rename so that the link always exists. An existing file
+/// of that name, or a link to anything but a run, is left unchanged.
 fn point_latest(parent: &Path, directory: &str) {
     #[cfg(unix)]
     {
@@ -184,12 +186,12 @@ fn point_latest(parent: &Path, directory: &str) {
         if latest.symlink_metadata().is_ok() && !latest.read_link().is_ok_and(is_run) {
             return;
         }
-        let fresh = parent.join(format!(".latest-{}", std::process::id()));
-        let _ = fs::remove_file(&fresh);
-        if std::os::unix::fs::symlink(directory, &fresh).is_ok()
-            && fs::rename(&fresh, latest).is_err()
+        let temporary = parent.join(format!(".latest-{}", std::process::id()));
+        let _ = fs::remove_file(&temporary);
+        if std::os::unix::fs::symlink(directory, &temporary).is_ok()
+            && fs::rename(&temporary, latest).is_err()
         {
-            let _ = fs::remove_file(&fresh);
+            let _ = fs::remove_file(&temporary);
         }
     }
 }
@@ -199,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_of_one_second_have_directories_of_their_own() {
+    fn runs_in_the_same_second_get_distinct_directories() {
         let parent = tempfile::tempdir().unwrap();
         let first = RunDir::create(parent.path(), "raft", SystemTime::UNIX_EPOCH).unwrap();
         let second = RunDir::create(parent.path(), "raft", SystemTime::UNIX_EPOCH).unwrap();

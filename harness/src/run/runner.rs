@@ -1,6 +1,7 @@
-//! The runner: carries out a plan on real processes, and checks whatever was recorded.
+//! Executes a plan on real processes, and checks the recorded history.
 //!
-//! Every command that runs a live test uses it, so that all reach the same verdict from the same evidence.
+//! Every command that runs a live test uses [`Runner`], so all of them reach the same verdict from
+//! the same evidence.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use rashomon_checker::linearizability::{Limit, Options};
 use rashomon_checker::verdict::{FindingKind, Findings, VerdictWord};
 use tokio::sync::{oneshot, watch};
 
-use super::live::{self, Control, Ending, RunError, Tally, Watcher, raised};
+use super::live::{self, Control, Ending, RunError, Tally, Watcher, wait_until_set};
 use super::monitor::{Follower, Summary, conclude};
 use super::run_dir::RunDir;
 use super::{Recovery, inputs};
@@ -18,12 +19,13 @@ use crate::judge::{JudgeError, Judged, Scope};
 use crate::plan::{Plan, PlanFile};
 use crate::system::System;
 
-/// After a request to stop, how long a check that is under way may go on, and how long each search of a new one
-/// may take. With the driver's limits, this gives a verdict within ten seconds.
-const LAST_CHECK: Duration = Duration::from_secs(1);
+/// After a stop request, the time allowed for the running check, and then for each search of a
+/// quick check. Together with the driver's limits, this gives a verdict within ten seconds.
+const CHECK_GRACE: Duration = Duration::from_secs(1);
 
-/// What [`Results::stopped_by`](crate::results::Results::stopped_by) says after [`Runner::until_violation`].
-const A_VIOLATION: &str = "a violation";
+/// Value of [`Results::stopped_by`](crate::results::Results::stopped_by) when
+/// [`Runner::until_violation`] ends a run.
+const STOPPED_BY_VIOLATION: &str = "a violation";
 
 /// Runs a plan and checks its history.
 ///
@@ -50,11 +52,11 @@ pub struct Runner<'a> {
 pub struct Finished {
     /// The verdict and the history.
     pub judged: Judged,
-    /// Why the test itself failed midway, if it did. The verdict is then a violation or unknown.
+    /// The error, if the test itself failed midway. The verdict is then VIOLATION or UNKNOWN.
     pub failure: Option<RunError>,
 }
 
-/// Why a run has no verdict.
+/// An error that left a run without a verdict.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RunnerError {
@@ -64,8 +66,8 @@ pub enum RunnerError {
     /// The run failed before it recorded anything.
     #[error(transparent)]
     Run(#[from] RunError),
-    /// The run was stopped before the system served.
-    #[error("the run was stopped before the system served")]
+    /// The run was stopped before the system was ready.
+    #[error("the run was stopped before the system was ready")]
     Stopped,
     /// The history could not be checked.
     #[error(transparent)]
@@ -73,7 +75,8 @@ pub enum RunnerError {
 }
 
 impl RunnerError {
-    /// Whether this is a bug in Rashomon. The operations and the model of a system's own workload are the user's.
+    /// Returns whether this error indicates a bug in Rashomon. Model errors in a custom workload do
+    /// not, because the user defines its operations and model.
     pub fn is_bug(&self, plan: &Plan) -> bool {
         match self {
             RunnerError::Check(
@@ -104,7 +107,7 @@ impl<'a> Runner<'a> {
         self
     }
 
-    /// Sets whether the first certain violation ends the clients' work.
+    /// Sets whether the first certain violation ends the workload.
     #[must_use]
     pub fn until_violation(mut self, until_violation: bool) -> Self {
         self.control.until_violation = until_violation;
@@ -119,37 +122,40 @@ impl<'a> Runner<'a> {
         self
     }
 
-    /// Stops a lack of evidence of these kinds from affecting the verdict. The history records the waiver.
+    /// Excludes missing-evidence findings of these `kinds` from the verdict. The history records
+    /// the waiver.
     #[must_use]
     pub fn waive(mut self, kinds: impl IntoIterator<Item = FindingKind>) -> Self {
         self.control.waived.extend(kinds);
         self
     }
 
-    /// Saves the plan and the system's input files in `directory`, runs the plan, and checks the history, also if the run fails midway.
+    /// Saves the plan and the system's input files in `directory`, runs the plan, and checks the
+    /// history, even if the run fails midway.
     ///
     /// # Errors
-    /// When there is no history to check.
+    /// Fails if there is no history to check, or it cannot be checked.
     pub async fn run(self, directory: &RunDir) -> Result<Finished, RunnerError> {
         let Runner { system, plan, watcher, tally, mut control } = self;
         let plan = &plan.resolved(system).map_err(|error| RunError::System(error.into()))?;
         let file = PlanFile::new(plan.clone(), control.recovery_timeout);
         let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
         saved.and_then(|()| inputs::save(system, directory)).map_err(RunnerError::Save)?;
-        let (alarm, violation) = watch::channel(None);
+        let (violation_sender, violation) = watch::channel(None);
         control.violation = violation.clone();
-        let follower = Follower::start(plan, directory, move |found| _ = alarm.send(Some(found)));
+        let follower =
+            Follower::start(plan, directory, move |found| _ = violation_sender.send(Some(found)));
         let stop = control.stop.clone();
         let ending = live::record(control, system, plan, directory, watcher, tally).await?;
         let Ending { recovery, failure, findings, is_stopped_by_violation, data } =
             ending.ok_or(RunnerError::Stopped)?;
-        let check = Check { plan, directory, recovery, findings };
+        let check = FinalCheck { plan, directory, recovery, findings };
         let mut judged = match check.within_deadline(follower, stop).await {
             Ok(judged) => judged,
             Err(error) => return Err(failure.map_or(error.into(), RunnerError::Run)),
         };
         let results = &mut judged.results;
-        // A search that reached its limit does not undo a violation that was proved earlier.
+        // A violation found during the run still counts if the final check is undecided.
         let is_undecided = results.verdict != VerdictWord::Violation
             && results.findings().iter().any(|it| it.kind == FindingKind::Undecided);
         if let Some(proved) = violation.borrow().clone().filter(|_| is_undecided) {
@@ -158,7 +164,7 @@ impl<'a> Runner<'a> {
         if results.verdict == VerdictWord::Violation {
             results.figures.extend(data.keep(directory));
         }
-        results.stopped_by = is_stopped_by_violation.then(|| A_VIOLATION.to_owned());
+        results.stopped_by = is_stopped_by_violation.then(|| STOPPED_BY_VIOLATION.to_owned());
         if let Some(timeout) = file.recovery_timeout() {
             results.reproduce += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
         }
@@ -174,14 +180,14 @@ impl std::fmt::Debug for Runner<'_> {
 }
 
 /// The final check of a run.
-struct Check<'a> {
+struct FinalCheck<'a> {
     plan: &'a Plan,
     directory: &'a RunDir,
     recovery: Recovery,
     findings: Findings,
 }
 
-impl Check<'_> {
+impl FinalCheck<'_> {
     /// Checks the history. Once `stop` turns true, a thorough check is abandoned for a quick one.
     async fn within_deadline(
         &self,
@@ -192,19 +198,19 @@ impl Check<'_> {
         let thorough = self.start(Scope::live(), move || follower.finish());
         // Only the follower can check a history that is too long to load.
         let abandon = async {
-            raised(&mut stop).await;
-            tokio::time::sleep(LAST_CHECK).await;
+            wait_until_set(&mut stop).await;
+            tokio::time::sleep(CHECK_GRACE).await;
         };
         tokio::select! {
             judged = thorough => return judged,
             () = abandon, if !is_long => {}
         }
-        let limit = Limit::Time(LAST_CHECK);
+        let limit = Limit::Time(CHECK_GRACE);
         let limits = Options { limit, explanation_limit: limit, ..Options::default() };
         self.start(Scope { all: false, limits }, || None).await
     }
 
-    /// Checks on a thread of its own, which nothing waits for if the future is dropped.
+    /// Runs the check on a separate thread, which is detached if the future is dropped.
     async fn start(
         &self,
         scope: Scope,

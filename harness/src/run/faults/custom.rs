@@ -1,4 +1,4 @@
-//! Injects and heals the faults that a store defines itself, and records them.
+//! Injects, heals and records the custom faults that a store defines.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use rashomon_nemesis::Node;
 use super::{Faults, Request};
 use crate::run::{Alarm, Outbox, chronicle, nanoseconds};
 
-/// The kind of such faults in the history.
+/// Fault kind for custom faults in the history.
 const CUSTOM: &str = "custom";
 
 /// A custom fault on one node, from its injection until it is healed.
@@ -16,10 +16,11 @@ pub(super) struct Custom {
     step: usize,
     name: String,
     node: Node,
-    /// When it is to be healed, in nanoseconds since the run began.
+    /// Time to heal the fault, in nanoseconds since the start of the run.
     end: u64,
     stage: Stage,
-    /// Why its injection failed. It is healed all the same, because a part of it may have happened.
+    /// The injection error, if any. The fault is healed anyway, because it may have partly taken
+    /// effect.
     error: Option<String>,
 }
 
@@ -57,19 +58,20 @@ impl Faults {
         self.custom.insert(fault, Custom { step, name, node, end, stage, error: None });
     }
 
-    /// Whether a custom fault has not been healed yet.
+    /// Returns whether any custom fault has not been healed yet.
     pub(in crate::run) fn has_custom(&self) -> bool {
         !self.custom.is_empty()
     }
 
-    /// Begins to heal the custom faults whose time is up. After the work, that is all of them.
+    /// Starts healing the custom faults that have expired, or all of them once the workload has
+    /// ended.
     pub(super) fn heal_custom(&mut self, out: &mut Outbox) {
-        for (&fault, it) in &mut self.custom {
-            if it.stage == Stage::Active
-                && (it.end <= out.now || self.is_over || it.error.is_some())
+        for (&fault, custom) in &mut self.custom {
+            if custom.stage == Stage::Active
+                && (custom.end <= out.now || self.is_over || custom.error.is_some())
             {
-                it.stage = Stage::Healing;
-                let (name, node) = (it.name.clone(), it.node);
+                custom.stage = Stage::Healing;
+                let (name, node) = (custom.name.clone(), custom.node);
                 out.requests.push_back(Request::Custom { fault, name, node, is_active: false });
             }
         }
@@ -77,12 +79,12 @@ impl Faults {
 
     /// Handles the result of an injection or a heal.
     pub(super) fn custom_done(&mut self, fault: u64, result: Result<(), String>, out: &mut Outbox) {
-        let Some(it) = self.custom.get_mut(&fault) else { return };
-        if it.stage == Stage::Injecting {
+        let Some(custom) = self.custom.get_mut(&fault) else { return };
+        if custom.stage == Stage::Injecting {
             if result.is_ok() {
                 out.record(chronicle::took_effect(fault));
             }
-            (it.stage, it.error) = (Stage::Active, result.err());
+            (custom.stage, custom.error) = (Stage::Active, result.err());
             return self.heal_custom(out);
         }
         let Some(Custom { name, node, error, step, .. }) = self.custom.remove(&fault) else {
@@ -91,7 +93,8 @@ impl Faults {
         let observed = match (&error, result) {
             (Some(error), _) => format!("failed: {error}"),
             (None, Ok(())) => "healed".to_owned(),
-            // The store cannot be blamed if it does not recover now.
+            // Fail the test: with the fault still active, a failure to recover would not be the
+            // store's bug.
             (None, Err(error)) => {
                 let step = self.plan.step_text(step).unwrap_or_default();
                 out.failure = Some(format!("cannot heal {name} on {node} after `{step}`: {error}"));

@@ -1,7 +1,7 @@
-//! Decides what steps with a crash point or an administrative action do, and records them.
+//! Executes and records the steps that have a crash point or an admin action.
 //!
-//! A crash point is armed, reached, held, fired and released. The history has one fault for the time that the
-//! thread is held, and a second one for what the step then injects.
+//! A crash point is armed, reached, held, fired and released. The history has one fault for the
+//! time that the thread is held, and a second one for the fault that the step then injects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,20 +14,22 @@ use super::{Command, Current, Faults, Turn};
 use crate::run::crash_points::{self, ADMIN, CRASH_POINT, DISK_ERROR};
 use crate::run::{Alarm, Outbox, chronicle, nanoseconds};
 
-/// What a run asks of the live driver, in addition to the public [`Effect`](crate::run::Effect)s.
+/// A request from the run to the live driver, in addition to the public
+/// [`Effect`](crate::run::Effect)s.
 #[derive(Debug)]
 pub(in crate::run) enum Request {
-    /// Arm a point. Answered by [`Report::Armed`], and perhaps by [`Report::Reached`] after that.
+    /// Arm a crash point. The driver responds with [`Report::Armed`], and later with
+    /// [`Report::Reached`] if a node reaches it.
     Arm { step: usize, nodes: BTreeSet<Node>, point: CrashPoint },
     /// Disarm the step's point, and release its thread if one is held.
     Release { step: usize, error: Option<CallError> },
-    /// Begin an administrative action. Answered by [`Report::Administered`].
+    /// Start an admin action. The driver responds with [`Report::Administered`].
     Admin { fault: u64, action: String, node: Node },
-    /// Inject or heal a custom fault. Answered by [`Report::Custom`].
+    /// Inject or heal a custom fault. The driver responds with [`Report::Custom`].
     Custom { fault: u64, name: String, node: Node, is_active: bool },
 }
 
-/// The live driver's answer to a [`Request`].
+/// The live driver's response to a [`Request`].
 #[derive(Debug)]
 pub(in crate::run) enum Report {
     Armed { step: usize, result: Result<(), String> },
@@ -36,17 +38,19 @@ pub(in crate::run) enum Report {
     Custom { fault: u64, result: Result<(), String> },
 }
 
-/// The steps with directives that have begun and not ended.
+/// The state of the directives in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Directives {
     points: BTreeMap<usize, Point>,
-    /// The step whose fault is being injected, the time at which that began, and the number of faults before it.
+    /// The step whose fault is being injected, the start time of the injection, and the number of
+    /// earlier faults.
     firing: Option<(usize, u64, u64)>,
-    /// The steps whose fault waits for the end of its `for`, with the time of that end and the fault that undoes it.
+    /// Steps whose fault is active for a `for` duration, each with its end time and the action that
+    /// heals it.
     lasting: BTreeMap<usize, (u64, Fault)>,
-    /// The steps whose `for` has ended.
+    /// Steps whose `for` duration has ended.
     ending: BTreeSet<usize>,
-    /// The descriptions of running administrative actions, by fault number.
+    /// Descriptions of running admin actions, by fault ID.
     actions: BTreeMap<u64, String>,
 }
 
@@ -56,20 +60,21 @@ struct Point {
     step: Step,
     when: When,
     nodes: BTreeSet<Node>,
-    /// When the window or the hold ends. Alarms that ring earlier are stale.
+    /// End time of the window or the hold. Timers that fire earlier are stale.
     deadline: u64,
     held: Option<Held>,
 }
 
 #[derive(Clone, Debug)]
 struct Held {
-    /// The number of the hold in the history.
+    /// The hold's fault ID in the history.
     fault: u64,
     node: Node,
     stack: Vec<String>,
 }
 
-/// How often one action may be running on one node. More would only pile up while the node is down.
+/// Maximum concurrent instances of one action on one node. More would pile up while the node is
+/// down.
 const RUNNING_MAX: usize = 3;
 const NOT_LIVE: &str = "only live runs can do that";
 
@@ -78,14 +83,14 @@ impl Directives {
         self.firing.is_some()
     }
 
-    /// Whether the step with this number now undoes its own fault.
+    /// Returns whether step `number` is healing its own fault.
     pub(super) fn is_ending(&self, number: usize) -> bool {
         self.ending.contains(&number)
     }
 }
 
 impl Faults {
-    /// Begins the directive of a step that is due. Returns `false` if it has none to begin.
+    /// Starts the directive of a step that is due. Returns `false` if the step has none.
     pub(super) fn begin_directive(&mut self, number: usize, step: &Step, out: &mut Outbox) -> bool {
         let directive = self.plan.directive(number).filter(|_| !self.directives.is_ending(number));
         let Some(directive) = directive.cloned() else { return false };
@@ -106,7 +111,7 @@ impl Faults {
                     out.record(chronicle::healed(fault, false, "none of its nodes is running"));
                 }
                 for node in nodes {
-                    self.administer(number, action, node, out);
+                    self.start_admin_action(number, action, node, out);
                 }
             }
             Directive::Inject { fault, lasts, .. } => {
@@ -120,7 +125,7 @@ impl Faults {
     }
 
     fn arm(&mut self, number: usize, point: Point, out: &mut Outbox) {
-        let (nodes, place) = (point.nodes.clone(), point.when.point.clone());
+        let (nodes, crash_point) = (point.nodes.clone(), point.when.point.clone());
         self.directives.points.insert(number, point);
         if !self.is_live {
             self.close(number, NOT_LIVE, out);
@@ -129,15 +134,15 @@ impl Faults {
         } else if self.plan.spacing().is_some() {
             self.begin_window(number, out);
             if self.turn == Turn::Open {
-                out.requests.push_back(Request::Arm { step: number, nodes, point: place });
+                out.requests.push_back(Request::Arm { step: number, nodes, point: crash_point });
             }
         } else {
             self.current = Some(Current::Arming(number));
-            out.requests.push_back(Request::Arm { step: number, nodes, point: place });
+            out.requests.push_back(Request::Arm { step: number, nodes, point: crash_point });
         }
     }
 
-    /// Arms every waiting point again, and resolves its roles anew.
+    /// Re-arms every waiting crash point, resolving its node selectors again.
     pub(super) fn arm_all(&mut self, out: &mut Outbox) {
         for (&step, point) in &mut self.directives.points {
             let (all, rng) = (self.cluster.nodes.clone(), &mut self.plan.rng(step));
@@ -161,7 +166,7 @@ impl Faults {
         }
     }
 
-    fn administer(&mut self, number: usize, action: &str, node: Node, out: &mut Outbox) {
+    fn start_admin_action(&mut self, number: usize, action: &str, node: Node, out: &mut Outbox) {
         let sentence = format!("{action} on {node}");
         let fault = self.record(ADMIN, number, Some(node), &sentence, out);
         let running = self.directives.actions.values().filter(|it| **it == sentence).count();
@@ -179,7 +184,7 @@ impl Faults {
         }
     }
 
-    /// Records and reports the beginning of a fault that is no `Action`. Returns its number.
+    /// Records and reports the start of a fault that is not an `Action`. Returns its ID.
     pub(super) fn record(
         &mut self,
         kind: &'static str,
@@ -188,14 +193,14 @@ impl Faults {
         sentence: &str,
         out: &mut Outbox,
     ) -> u64 {
-        self.numbered += 1;
+        self.fault_count += 1;
         let asked = self.plan.step_text(number).unwrap_or_default();
-        out.record(chronicle::directed(self.numbered, kind, &asked, node, sentence));
+        out.record(chronicle::directed(self.fault_count, kind, &asked, node, sentence));
         out.say(|| format!("{kind}: {sentence}"));
-        self.numbered
+        self.fault_count
     }
 
-    /// Handles an answer of the driver.
+    /// Handles a response from the driver.
     pub(in crate::run) fn reported(&mut self, report: Report, out: &mut Outbox) {
         match report {
             Report::Armed { step, result } => self.on_armed(step, result, out),
@@ -230,11 +235,11 @@ impl Faults {
     fn on_reached(&mut self, number: usize, node: Node, stack: Vec<String>, out: &mut Outbox) {
         let may_fire = self.directives.points.contains_key(&number) && self.take_turn(number, out);
         let Some(point) = self.directives.points.get_mut(&number).filter(|_| may_fire) else {
-            // The point was disarmed while the report was on its way.
+            // The point was disarmed while the report was in flight.
             return out.requests.push_back(Request::Release { step: number, error: None });
         };
-        self.numbered += 1;
-        let (fault, hold) = (self.numbered, point.when.hold);
+        self.fault_count += 1;
+        let (fault, hold) = (self.fault_count, point.when.hold);
         let held = if hold.is_zero() { String::new() } else { format!(", held {}", Moment(hold)) };
         let mut sentence = format!("{node} {}{held}", point.when.point);
         if point.when.is_first_start {
@@ -243,7 +248,7 @@ impl Faults {
         let asked = self.plan.step_text(number).unwrap_or_default();
         let entry = chronicle::directed(fault, CRASH_POINT, &asked, Some(node), &sentence);
         out.record(crash_points::with_hit(entry, number, &point.when.point, node, &stack));
-        if point.disturbs() {
+        if point.has_effect() {
             out.record(chronicle::took_effect(fault));
         }
         out.say(|| format!("{CRASH_POINT}: {sentence}"));
@@ -258,17 +263,17 @@ impl Faults {
         }
     }
 
-    /// Ends the window, the hold or the `for` of a step, if its time has come.
+    /// Ends a step's window, hold or `for` duration if it has expired.
     pub(super) fn wake_directive(&mut self, number: usize, out: &mut Outbox) {
         self.end_rest(out);
         self.heal_custom(out);
         let Directives { points, lasting, ending, .. } = &mut self.directives;
         if lasting.get(&number).is_some_and(|(end, _)| *end <= out.now)
-            && let Some((end, mend)) = lasting.remove(&number)
+            && let Some((end, heal)) = lasting.remove(&number)
         {
             ending.insert(number);
-            self.drawn.insert(number, Step::at(Duration::from_nanos(end), mend));
-            self.commands.push_back(Command::Strike(number));
+            self.pending_steps.insert(number, Step::at(Duration::from_nanos(end), heal));
+            self.commands.push_back(Command::Inject(number));
             self.end_turn(number, false, out);
             return self.next(out);
         }
@@ -279,12 +284,13 @@ impl Faults {
         match (point.held.as_ref().map(|held| held.node), point.when.then) {
             (Some(node), Then::Fault) => {
                 let fault = point.when.aim(&point.step.fault, node);
-                self.drawn.insert(number, Step::at(point.step.at, fault));
-                // A step that waits to learn the leader gives way: the held node may not answer.
-                if let Some(Current::Strike(waiting)) = self.current {
+                self.pending_steps.insert(number, Step::at(point.step.at, fault));
+                // Postpone a step that is waiting for a leader query, because the held node may
+                // never respond.
+                if let Some(Current::QueryingLeader(waiting)) = self.current {
                     self.current = None;
                     self.stale_answers += 1;
-                    self.commands.push_front(Command::Strike(waiting));
+                    self.commands.push_front(Command::Inject(waiting));
                 }
                 self.commands.push_front(Command::Fire(number));
                 self.next(out);
@@ -301,26 +307,28 @@ impl Faults {
         }
     }
 
-    /// Notes that the fault of a step whose thread is held is being injected.
+    /// Records that the fault of step `number`, whose thread is held, is being injected.
     pub(super) fn begin_firing(&mut self, number: usize, now: u64) {
-        self.directives.firing = Some((number, now, self.numbered));
+        self.directives.firing = Some((number, now, self.fault_count));
     }
 
-    /// Releases the thread of the step whose fault has just been injected, if any, and starts its `for`.
+    /// Releases the thread of the step whose fault was just injected, if any, and starts its `for`
+    /// timer.
     pub(super) fn end_firing(&mut self, out: &mut Outbox) {
         let Some((number, began, faults_before)) = self.directives.firing.take() else { return };
         if let Some(point) = self.directives.points.get(&number)
-            && let (Some(lasts), Some(mend)) = (point.when.lasts, point.step.fault.mend())
-            && self.numbered > faults_before
+            && let (Some(lasts), Some(heal)) = (point.when.lasts, point.step.fault.mend())
+            && self.fault_count > faults_before
         {
             let end = began.saturating_add(nanoseconds(lasts));
-            self.directives.lasting.insert(number, (end, mend));
+            self.directives.lasting.insert(number, (end, heal));
             out.wake(end, Alarm::Triggered(number));
         }
         self.close(number, "", out);
     }
 
-    /// Disarms all points and releases all threads. One whose fault is being injected is released after that.
+    /// Disarms all points and releases all threads. A thread whose fault is being injected is
+    /// released afterwards.
     pub(super) fn end_directives(&mut self, out: &mut Outbox) {
         self.heal_custom(out);
         self.current.take_if(|it| matches!(it, Current::Arming(_)));
@@ -338,7 +346,7 @@ impl Faults {
         out.requests.push_back(Request::Release { step: number, error: None });
         if let Some(held) = &point.held {
             let observed = crash_points::describe_stack(&held.stack);
-            out.record(chronicle::healed(held.fault, point.disturbs(), &observed));
+            out.record(chronicle::healed(held.fault, point.has_effect(), &observed));
             return self.end_turn(number, self.directives.lasting.contains_key(&number), out);
         }
         let nodes = NodeSet::nodes(point.nodes);
@@ -349,8 +357,8 @@ impl Faults {
 }
 
 impl Point {
-    /// Whether reaching the point does anything to the node.
-    fn disturbs(&self) -> bool {
+    /// Returns whether reaching the point has any effect on the node.
+    fn has_effect(&self) -> bool {
         !self.when.hold.is_zero() || self.when.then != Then::Continue
     }
 }

@@ -1,7 +1,7 @@
-//! Which fault strikes when, whether it took effect, and what undoes it.
+//! Schedules, injects and heals faults, and tracks whether they took effect.
 //!
-//! One action at a time is carried out: strikes that fall due meanwhile wait. What a step leaves open,
-//! such as which node leads, is decided when it strikes, and recorded.
+//! Only one action runs at a time; steps that become due in the meantime are queued. Selectors such
+//! as `leader` are resolved at injection time, and the result is recorded.
 
 mod custom;
 mod directives;
@@ -25,7 +25,7 @@ use directives::Directives;
 pub(super) use directives::{Report, Request};
 use spacing::Turn;
 
-/// How far ahead steps are drawn.
+/// Time span for which steps are generated in advance.
 const HORIZON: Duration = Duration::from_secs(3_600);
 
 /// The faults of one run.
@@ -33,119 +33,119 @@ const HORIZON: Duration = Duration::from_secs(3_600);
 pub(super) struct Faults {
     plan: FaultPlan,
     steps: Peekable<Steps>,
-    /// The steps that were drawn and have not struck yet.
-    drawn: BTreeMap<usize, Step>,
-    /// The nodes as faults find them.
+    /// Steps that have been generated but not yet injected.
+    pending_steps: BTreeMap<usize, Step>,
+    /// The cluster state used to resolve node selectors.
     cluster: Cluster,
     lost: BTreeSet<Node>,
     /// The latest leader that was recorded.
-    recorded: Option<Leader>,
-    /// Steps that wait for the next one, and how long after it they strike, in nanoseconds.
-    armed: Vec<(usize, u64)>,
-    /// Steps that wait until so many operations have ended.
-    counting: Vec<(usize, u64)>,
+    last_leader: Option<Leader>,
+    /// Steps waiting for the next leader change, each with its delay in nanoseconds.
+    awaiting_leader: Vec<(usize, u64)>,
+    /// Steps waiting for a number of completed operations, each with that number.
+    awaiting_count: Vec<(usize, u64)>,
     open: Vec<Open>,
     active: ActiveFaults,
-    /// The faults that the action under way must leave active.
+    /// The faults that the current action must leave active.
     pub(super) kept: KeptFaults,
-    /// How many faults there were.
-    numbered: u64,
-    /// The steps that came to something, as what they came to.
-    struck: Vec<Step>,
-    /// What is to be carried out, one after the other.
+    /// Number of faults so far, which is also the latest fault ID.
+    fault_count: u64,
+    /// The executed steps, with their actual times and resolved nodes.
+    executed: Vec<Step>,
+    /// Commands waiting to run, in order.
     commands: VecDeque<Command>,
     current: Option<Current>,
     is_starting: bool,
-    /// Whether faults no longer strike.
+    /// Whether fault injection has ended.
     is_over: bool,
     orders: Orders,
     counts: Counts,
-    /// Whether an order of the last restoration was given up.
-    unrestored: bool,
-    /// Whether the run is making each node lead in turn, for the final reads.
+    /// Whether a request of the last membership restoration was abandoned.
+    restore_failed: bool,
+    /// Whether the run is transferring leadership to each node for the final reads.
     is_rotating: bool,
-    /// Whether to record a random stand-in for the leader also in a system that reports no leader.
+    /// Whether to record a random substitute for `leader` even in a leaderless system.
     pub(super) records_stand_ins: bool,
-    /// Whether the driver carries out [`Request`]s.
+    /// Whether the driver supports [`Request`]s.
     pub(super) is_live: bool,
     directives: Directives,
-    /// The active custom faults, by their numbers.
+    /// The active custom faults, by ID.
     custom: BTreeMap<u64, custom::Custom>,
     turn: Turn,
-    /// How many answers to [`Query::Strike`] are to be ignored, because their steps were postponed.
+    /// Number of [`Query::Strike`] responses to ignore because their steps were postponed.
     stale_answers: usize,
 }
 
-/// A fault that stands.
+/// A fault that has not been healed yet.
 #[derive(Clone, Debug)]
 struct Open {
     id: u64,
     action: Action,
-    /// Whether it was recorded that it took effect.
+    /// Whether its effect has been recorded.
     took_effect: bool,
-    /// How many of its orders were carried out.
+    /// Number of its membership or leadership requests that succeeded.
     done: usize,
 }
 
 #[derive(Clone, Debug)]
 enum Command {
-    Strike(usize),
-    /// Injects the fault of a step whose thread is held, without asking which node leads.
+    Inject(usize),
+    /// Injects the fault of a step whose thread is held, without querying the leader.
     Fire(usize),
     Undo(Undo),
 }
 
-/// What ends faults.
+/// An action that heals faults.
 #[derive(Clone, Debug)]
 enum Undo {
     Heal,
-    /// Of every node that is down.
+    /// Restarts every node that is down.
     Restart,
     Cure(Part),
 }
 
-/// What is being carried out.
+/// The command in progress.
 #[derive(Clone, Debug)]
 enum Current {
-    /// The nodes are asked which one leads, before this step strikes.
-    Strike(usize),
-    /// The fault of this step is to be injected at once, by [`Faults::fire`].
+    /// Querying the leader before injecting this step.
+    QueryingLeader(usize),
+    /// This step's fault is ready for immediate injection by [`Faults::fire`].
     Fire(usize),
-    /// The crash point of this step is being armed.
+    /// Arming this step's crash point.
     Arming(usize),
-    /// A fault strikes.
-    Striking(u64, Resolved),
-    /// Faults are undone because the work is over, or by a step with this description.
-    Undoing(Option<Undone>),
-    /// Nodes start that are to become members.
+    /// Injecting the fault with this ID.
+    Injecting(u64, Resolved),
+    /// Healing faults, either for the given step or because the workload has ended.
+    Undoing(Option<HealStep>),
+    /// Starting new nodes to restore the cluster's size.
     Restoring,
-    /// The surroundings become calm.
+    /// Stopping the simulator's random environment faults.
     Calming,
 }
 
-/// A step that undoes faults.
+/// A step that heals faults.
 #[derive(Clone, Debug)]
-struct Undone {
+struct HealStep {
     resolved: Resolved,
-    /// The nodes whose faults end, if others stay active.
+    /// The nodes being healed, if faults on other nodes stay active.
     only: Option<BTreeSet<Node>>,
 }
 
-impl Undone {
+impl HealStep {
     fn describe(&self) -> String {
         match &self.only {
             Some(nodes) => {
                 format!("{}: {}", self.resolved.asked.name(), NodeSet::nodes(nodes.iter().copied()))
             }
-            None => told(&self.resolved),
+            None => describe_step(&self.resolved),
         }
     }
 }
 
-/// What became of the orders to the cluster.
+/// Outcome counts of membership and leadership requests.
 #[derive(Clone, Debug, Default)]
 struct Counts {
-    /// Of all kinds, also those that no fault asked for.
+    /// All successful requests, including those not made by a fault.
     done: u64,
     added: u64,
     removed: u64,
@@ -161,24 +161,24 @@ impl Faults {
         Faults {
             steps: plan.faults.steps().peekable(),
             plan: plan.faults.clone(),
-            drawn: BTreeMap::new(),
+            pending_steps: BTreeMap::new(),
             cluster: Cluster::new(plan.nodes),
             lost: BTreeSet::new(),
-            recorded: None,
-            armed: Vec::new(),
-            counting: Vec::new(),
+            last_leader: None,
+            awaiting_leader: Vec::new(),
+            awaiting_count: Vec::new(),
             open: Vec::new(),
             active: ActiveFaults::default(),
             kept: KeptFaults::default(),
-            numbered: 0,
-            struck: Vec::new(),
+            fault_count: 0,
+            executed: Vec::new(),
             commands: VecDeque::new(),
             current: None,
             is_starting: false,
             is_over: false,
             orders: Orders::default(),
             counts: Counts::default(),
-            unrestored: false,
+            restore_failed: false,
             is_rotating: false,
             records_stand_ins: false,
             is_live: false,
@@ -189,7 +189,7 @@ impl Faults {
         }
     }
 
-    /// A copy that goes on with the steps of another plan.
+    /// Returns a copy that continues with the steps of `plan`.
     pub(super) fn replanned(&self, plan: &Plan, out: &mut Outbox) -> Self {
         let now = Duration::from_nanos(out.now);
         let mut faults = Faults {
@@ -197,39 +197,41 @@ impl Faults {
             plan: plan.faults.clone(),
             ..self.clone()
         };
-        faults.drawn.retain(|_, step| step.at < now);
+        faults.pending_steps.retain(|_, step| step.at < now);
         while faults.steps.next_if(|(_, step)| step.at < now).is_some() {}
-        faults.draw_steps(out);
+        faults.generate_steps(out);
         faults
     }
 
-    /// Draws the steps of the next hour, so that a run of any length begins at once.
-    pub(super) fn draw_steps(&mut self, out: &mut Outbox) {
+    /// Generates only the next hour's steps, so that even a very long run starts at once.
+    pub(super) fn generate_steps(&mut self, out: &mut Outbox) {
         let horizon = Duration::from_nanos(out.now) + HORIZON;
         while let Some((number, step)) = self.steps.next_if(|(_, step)| step.at <= horizon) {
             out.wake(nanoseconds(step.at), Alarm::Step(number));
-            self.drawn.insert(number, step);
+            self.pending_steps.insert(number, step);
         }
         if self.steps.peek().is_some() {
             out.wake(nanoseconds(horizon), Alarm::Schedule);
         }
     }
 
-    /// The time of a step has come; it may still wait for something.
+    /// Handles a step that is due. A step with a trigger keeps waiting for it.
     pub(super) fn due(&mut self, number: usize, ended: u64, out: &mut Outbox) {
-        match self.drawn.get(&number).and_then(|step| step.trigger) {
-            Some(Trigger::LeaderChange(delay)) => self.armed.push((number, nanoseconds(delay))),
+        match self.pending_steps.get(&number).and_then(|step| step.trigger) {
+            Some(Trigger::LeaderChange(delay)) => {
+                self.awaiting_leader.push((number, nanoseconds(delay)))
+            }
             Some(Trigger::Operations(count)) if count > ended => {
-                self.counting.push((number, count));
+                self.awaiting_count.push((number, count));
             }
             _ if self.begin_spaced(number, out) => {}
             _ => self.request(number, out),
         }
     }
 
-    /// So many operations have ended by now.
+    /// Wakes the steps that were waiting for at most `ended` completed operations.
     pub(super) fn count(&mut self, ended: u64, out: &mut Outbox) {
-        for (number, _) in self.counting.extract_if(.., |(_, count)| *count <= ended) {
+        for (number, _) in self.awaiting_count.extract_if(.., |(_, count)| *count <= ended) {
             out.wake(out.now, Alarm::Triggered(number));
         }
     }
@@ -242,23 +244,25 @@ impl Faults {
         }
     }
 
-    /// Lets a step strike as soon as nothing else is being carried out.
+    /// Queues a step for injection.
     fn request(&mut self, number: usize, out: &mut Outbox) {
-        self.is_starting |=
-            self.drawn.get(&number).is_some_and(|step| step.at.is_zero() && step.trigger.is_none());
-        self.commands.push_back(Command::Strike(number));
+        self.is_starting |= self
+            .pending_steps
+            .get(&number)
+            .is_some_and(|step| step.at.is_zero() && step.trigger.is_none());
+        self.commands.push_back(Command::Inject(number));
         self.next(out);
     }
 
     pub(super) fn awaits_leader(&self) -> bool {
-        !self.armed.is_empty()
+        !self.awaiting_leader.is_empty()
     }
 
     pub(super) fn is_idle(&self) -> bool {
         self.current.is_none() && self.commands.is_empty()
     }
 
-    /// Whether steps at time zero are still being carried out.
+    /// Returns whether steps at time zero are still being injected.
     pub(super) fn is_starting(&self) -> bool {
         self.is_starting
     }
@@ -273,8 +277,8 @@ impl Faults {
         self.open.iter().any(|open| open.id == fault && starves(open))
     }
 
-    pub(super) fn struck(&self) -> &[Step] {
-        &self.struck
+    pub(super) fn executed(&self) -> &[Step] {
+        &self.executed
     }
 
     pub(super) fn set_lost(&mut self, node: Node, is_lost: bool) {
@@ -289,49 +293,50 @@ impl Faults {
         self.cluster.nodes.difference(&self.lost).copied().collect()
     }
 
-    /// Records which node leads, when that changes, and which faults of links have taken effect.
-    pub(super) fn watched(
+    /// Records leader changes, and link faults that have taken effect.
+    pub(super) fn observe(
         &mut self,
         leader: Option<Leader>,
         took_effect: &[u64],
         out: &mut Outbox,
     ) {
-        let shown = |fault: &&mut Open| !fault.took_effect && took_effect.contains(&fault.id);
-        for fault in self.open.iter_mut().filter(shown) {
+        let is_newly_effective =
+            |fault: &&mut Open| !fault.took_effect && took_effect.contains(&fault.id);
+        for fault in self.open.iter_mut().filter(is_newly_effective) {
             fault.took_effect = true;
             out.record(chronicle::took_effect(fault.id));
         }
         self.cluster.leader = leader.map(|leader| leader.node);
         let Some(leader) = leader else { return };
-        // Of two that claim to lead the later one does, so the term never goes back.
-        if self.recorded.is_none_or(|known| leader.term > known.term) {
-            self.recorded = Some(leader);
-            for (number, delay) in self.armed.drain(..) {
+        // Ignore stale leaders, so that the recorded term only increases.
+        if self.last_leader.is_none_or(|known| leader.term > known.term) {
+            self.last_leader = Some(leader);
+            for (number, delay) in self.awaiting_leader.drain(..) {
                 out.wake(out.now.saturating_add(delay), Alarm::Triggered(number));
             }
             let Leader { node, term } = leader;
             out.record(chronicle::leads(&node.to_string(), term));
-            let news = || format!("{node} leads, term {term}");
-            if self.is_rotating { out.detail(news) } else { out.say(news) }
+            let message = || format!("{node} leads, term {term}");
+            if self.is_rotating { out.detail(message) } else { out.say(message) }
         }
     }
 
-    /// A node is in trouble that no schedule asked for.
-    pub(super) fn mishap(
+    /// Records a node fault that is not part of the schedule, and returns its ID.
+    pub(super) fn record_unscheduled(
         &mut self,
         kind: &'static str,
         node: Node,
         sentence: &str,
         out: &mut Outbox,
     ) -> u64 {
-        self.numbered += 1;
-        out.record(chronicle::mishap(self.numbered, kind, node, sentence));
-        self.numbered
+        self.fault_count += 1;
+        out.record(chronicle::mishap(self.fault_count, kind, node, sentence));
+        self.fault_count
     }
 
-    /// Ends every fault: heals all links, starts all nodes that are down, and cures what is wrong with
-    /// the others. Nothing strikes any more.
-    pub(super) fn undo_everything(&mut self, out: &mut Outbox) {
+    /// Stops injecting faults and heals all active ones: restores links, restarts stopped nodes,
+    /// and clears node faults.
+    pub(super) fn heal_all(&mut self, out: &mut Outbox) {
         self.is_over = true;
         self.commands.clear();
         self.end_directives(out);
@@ -340,15 +345,15 @@ impl Faults {
         self.next(out);
     }
 
-    /// Lets a live cluster restart the nodes that have exited by design, which it does with any restart.
-    pub(super) fn revive(&mut self, out: &mut Outbox) {
+    /// Sends an empty restart, on which a live cluster restarts nodes that exited by design.
+    pub(super) fn restart_exited(&mut self, out: &mut Outbox) {
         if self.is_live && self.is_idle() {
             self.undo(Action::Restart(BTreeSet::new()), None, out);
         }
     }
 
-    /// Gives up the orders to the cluster that are under way, and lets the surroundings become calm.
-    pub(super) fn calm(&mut self, out: &mut Outbox) {
+    /// Abandons pending cluster requests, and stops random environment faults.
+    pub(super) fn stop_random_faults(&mut self, out: &mut Outbox) {
         for given_up in self.orders.give_up() {
             self.conclude(given_up, out);
         }
@@ -356,7 +361,7 @@ impl Faults {
         out.push(Effect::Calm);
     }
 
-    /// Begins with the next command, unless one is under way.
+    /// Starts the next command, unless one is in progress.
     fn next(&mut self, out: &mut Outbox) {
         if self.current.is_some() {
             return;
@@ -364,8 +369,8 @@ impl Faults {
         self.end_firing(out);
         match self.commands.pop_front() {
             Some(Command::Fire(number)) => self.current = Some(Current::Fire(number)),
-            Some(Command::Strike(number)) => {
-                self.current = Some(Current::Strike(number));
+            Some(Command::Inject(number)) => {
+                self.current = Some(Current::QueryingLeader(number));
                 out.push(Effect::Ask(Query::Strike));
             }
             Some(Command::Undo(Undo::Heal)) => self.undo(Action::Heal, None, out),
@@ -380,14 +385,14 @@ impl Faults {
         }
     }
 
-    /// It is known which node leads: the step strikes that waited for that.
-    pub(super) fn strike(&mut self, profile: &Profile, out: &mut Outbox) {
+    /// Injects the step that was waiting for the leader query.
+    pub(super) fn inject_waiting_step(&mut self, profile: &Profile, out: &mut Outbox) {
         if self.stale_answers > 0 {
             self.stale_answers -= 1;
             return;
         }
-        let Some(Current::Strike(number)) = self.current.take() else { return };
-        if let Some(step) = self.drawn.remove(&number).filter(|_| !self.is_over)
+        let Some(Current::QueryingLeader(number)) = self.current.take() else { return };
+        if let Some(step) = self.pending_steps.remove(&number).filter(|_| !self.is_over)
             && !self.begin_directive(number, &step, out)
         {
             self.inject(number, &step, profile, out);
@@ -401,19 +406,20 @@ impl Faults {
         while let Some(Current::Fire(number)) = self.current {
             self.current = None;
             self.begin_firing(number, out.now);
-            if let Some(step) = self.drawn.remove(&number) {
+            if let Some(step) = self.pending_steps.remove(&number) {
                 self.inject(number, &step, profile, out);
             }
             self.next(out);
         }
     }
 
-    /// Whether the action under way is the fault of a step whose thread is held.
+    /// Returns whether the current action is the fault of a step whose thread is held.
     pub(super) fn is_firing(&self) -> bool {
         self.directives.is_firing()
     }
 
-    /// Returns the scope of step `number`. The end of a fault at a crash point has the number of that fault's step.
+    /// Returns the scope of step `number`. A fault at a crash point is healed under the number of
+    /// the step that injected it.
     fn scope(&self, number: usize) -> Option<Scope> {
         if self.directives.is_ending(number) {
             return Some(Scope::Step(number));
@@ -421,20 +427,20 @@ impl Faults {
         self.plan.scope(number).cloned()
     }
 
-    /// Begins to inject or undo the fault of a step.
+    /// Starts injecting or healing the fault of a step.
     fn inject(&mut self, number: usize, step: &Step, profile: &Profile, out: &mut Outbox) {
         if let Some(resolved) = self.resolve(number, step, profile, out) {
             let at = Duration::from_nanos(out.now);
-            self.struck.push(Step::at(at, resolved.action.fault()));
+            self.executed.push(Step::at(at, resolved.action.fault()));
             if resolved.asked.is_strike() {
-                out.say(|| told(&resolved));
-                self.carry_out(number, resolved, out);
+                out.say(|| describe_step(&resolved));
+                self.execute(number, resolved, out);
             } else {
                 let only = match resolved.action {
                     Action::Cure(part) => self.cure(number, part),
                     _ => None,
                 };
-                self.undo(resolved.action.clone(), Some(Undone { resolved, only }), out);
+                self.undo(resolved.action.clone(), Some(HealStep { resolved, only }), out);
             }
         }
     }
@@ -455,7 +461,7 @@ impl Faults {
         (!self.kept.is_empty()).then_some(nodes)
     }
 
-    /// What a step comes to on the cluster as it is now; `None` if that is nothing.
+    /// Resolves a step against the current cluster. Returns `None` if there is nothing to do.
     fn resolve(
         &self,
         number: usize,
@@ -464,11 +470,11 @@ impl Faults {
         out: &mut Outbox,
     ) -> Option<Resolved> {
         let fault = &step.fault;
-        let can = match fault {
+        let is_supported = match fault {
             Fault::Transfer(_) => profile.hands_over,
             fault => !fault.is_order() || profile.changes_members,
         };
-        if !can {
+        if !is_supported {
             out.say(|| format!("skipped, {} cannot do that: {fault}", profile.name));
             return None;
         }
@@ -483,7 +489,7 @@ impl Faults {
                 }
                 Some(resolved).filter(|resolved| !resolved.action.is_empty())
             }
-            // It names a node that was to be added, and was not for want of room.
+            // The step names a node that was never added because the cluster was full.
             Err(error) => {
                 out.say(|| format!("skipped, {error}: {fault}"));
                 None
@@ -491,23 +497,23 @@ impl Faults {
         }
     }
 
-    fn carry_out(&mut self, step: usize, resolved: Resolved, out: &mut Outbox) {
-        self.numbered += 1;
+    fn execute(&mut self, step: usize, resolved: Resolved, out: &mut Outbox) {
+        self.fault_count += 1;
         let action = resolved.action.clone();
-        self.active.begin(step, self.numbered, &action);
-        self.current = Some(Current::Striking(self.numbered, resolved));
+        self.active.begin(step, self.fault_count, &action);
+        self.current = Some(Current::Injecting(self.fault_count, resolved));
         match action {
-            // The cluster is asked to do it, and nothing is broken.
+            // These are requests to the cluster, so the driver has nothing to inject.
             Action::Remove(_) | Action::Retire(_) | Action::Transfer(_) => {
                 self.finish(Applied::default(), out);
             }
             action => {
-                out.push(Effect::Apply { action, fault: Some(self.numbered), ends: Vec::new() });
+                out.push(Effect::Apply { action, fault: Some(self.fault_count), ends: Vec::new() });
             }
         }
     }
 
-    fn undo(&mut self, action: Action, asked: Option<Undone>, out: &mut Outbox) {
+    fn undo(&mut self, action: Action, asked: Option<HealStep>, out: &mut Outbox) {
         if let Action::Restart(nodes) = &action {
             self.cluster.down.retain(|node| !nodes.contains(node));
         }
@@ -517,7 +523,7 @@ impl Faults {
         out.push(Effect::Apply { action, fault: None, ends });
     }
 
-    /// What was being carried out is done.
+    /// Handles the completion of the current command.
     pub(super) fn applied(&mut self, applied: Applied, out: &mut Outbox) {
         self.finish(applied, out);
         self.next(out);
@@ -526,20 +532,27 @@ impl Faults {
     fn finish(&mut self, applied: Applied, out: &mut Outbox) {
         self.kept = KeptFaults::default();
         match self.current.take() {
-            Some(Current::Striking(id, resolved)) => self.struck_by(id, &resolved, &applied, out),
-            Some(Current::Undoing(asked)) => self.undone(applied, asked.as_ref(), out),
+            Some(Current::Injecting(id, resolved)) => {
+                self.on_injected(id, &resolved, &applied, out)
+            }
+            Some(Current::Undoing(asked)) => self.on_healed(applied, asked.as_ref(), out),
             Some(Current::Restoring) => {
                 for node in self.cluster.nodes.clone() {
                     self.orders.take(Task::Add(node), None, out);
                 }
             }
-            Some(Current::Strike(_) | Current::Fire(_) | Current::Arming(_) | Current::Calming)
+            Some(
+                Current::QueryingLeader(_)
+                | Current::Fire(_)
+                | Current::Arming(_)
+                | Current::Calming,
+            )
             | None => {}
         }
     }
 
-    /// A fault has struck.
-    fn struck_by(&mut self, id: u64, resolved: &Resolved, applied: &Applied, out: &mut Outbox) {
+    /// Records an injected fault, and updates the cluster state.
+    fn on_injected(&mut self, id: u64, resolved: &Resolved, applied: &Applied, out: &mut Outbox) {
         let action = resolved.action.clone();
         let tasks = Task::of(&action);
         for task in &tasks {
@@ -560,13 +573,13 @@ impl Faults {
             self.cluster.down.extend(nodes);
         }
         if let Action::File(damage, _) = &action {
-            // It is done and over, and nothing undoes it.
+            // File damage is instantaneous and is never healed.
             let took_effect = *damage != FileFault::Save && applied.took_effect;
             out.record(chronicle::healed(id, took_effect, &applied.observed));
             return;
         }
-        // A process that lacks something suffers from it only when it needs it.
-        let waits = matches!(&action, Action::Node(ailment, _) if ailment.starves());
+        // A resource shortage takes effect only when the process needs the resource.
+        let waits = matches!(&action, Action::Node(node_fault, _) if node_fault.starves());
         let at_once = matches!(action, Action::Shutdown(..) | Action::Node(..));
         let took_effect = at_once && applied.took_effect && !waits;
         if at_once && !applied.took_effect && !applied.observed.is_empty() {
@@ -578,8 +591,8 @@ impl Faults {
         self.open.push(Open { id, action, took_effect, done: 0 });
     }
 
-    /// Faults were undone. What was observed is told, or else what was asked for.
-    fn undone(&mut self, applied: Applied, asked: Option<&Undone>, out: &mut Outbox) {
+    /// Records healed faults. Reports the observed effect, or else the requested action.
+    fn on_healed(&mut self, applied: Applied, asked: Option<&HealStep>, out: &mut Outbox) {
         if applied.observed.is_empty() {
             asked.into_iter().for_each(|asked| out.say(|| asked.describe()));
         } else if asked.is_some() || !applied.ended.is_empty() {
@@ -588,40 +601,40 @@ impl Faults {
         for node in applied.lost {
             self.lost.insert(node);
             let sentence = format!("{node} does not start any more: its data is damaged");
-            let id = self.mishap("bit-rot", node, &sentence, out);
+            let id = self.record_unscheduled("bit-rot", node, &sentence, out);
             out.record(chronicle::healed(id, true, "the node is left out from now on"));
         }
         for ended in applied.ended {
-            // It may be over already, because its nodes have left meanwhile.
-            if let Some(place) = self.open.iter().position(|fault| fault.id == ended.fault) {
-                self.open.remove(place);
+            // The fault may already have ended because its nodes left the cluster.
+            if let Some(index) = self.open.iter().position(|fault| fault.id == ended.fault) {
+                self.open.remove(index);
                 out.record(chronicle::healed(ended.fault, ended.took_effect, &ended.observed));
             }
         }
     }
 }
 
-/// A step of the schedule, for people.
-fn told(resolved: &Resolved) -> String {
+/// Describes a resolved step for progress messages.
+fn describe_step(resolved: &Resolved) -> String {
     format!("{}: {}", resolved.asked.name(), resolved.sentence())
 }
 
-/// Whether an action undoes an earlier one. A kill of several nodes is undone when the first of its nodes
-/// is back: from then on it is no longer the fault that it was.
+/// Returns whether `action` heals `fault`. A kill of several nodes counts as healed as soon as the
+/// first of them restarts.
 fn undoes(action: &Action, fault: &Action) -> bool {
     match (fault, action) {
         (Action::Link(..), Action::Heal) => true,
         (Action::Shutdown(_, ended), Action::Restart(restarted)) => !ended.is_disjoint(restarted),
-        (Action::Node(ailment, _), Action::Cure(part)) => ailment.part() == *part,
+        (Action::Node(node_fault, _), Action::Cure(part)) => node_fault.part() == *part,
         _ => false,
     }
 }
 
-/// Orders to the cluster, and what becomes of its members.
+/// Membership changes and leadership transfers.
 impl Faults {
-    /// Begins to restore the members: at least as many as at first.
+    /// Starts restoring the cluster to at least `size` members.
     pub(super) fn restore(&mut self, size: u16, out: &mut Outbox) {
-        // A node that lost its data is replaced: it must not come back under its old number.
+        // Replace a node that lost its data, because it must not rejoin under its old ID.
         for node in self.cluster.nodes.intersection(&self.lost).copied().collect::<Vec<_>>() {
             self.cluster.nodes.remove(&node);
             self.cluster.gone.insert(node);
@@ -633,7 +646,7 @@ impl Faults {
             self.cluster.nodes.insert(node);
             joining.insert(node);
         }
-        self.unrestored = false;
+        self.restore_failed = false;
         self.current = Some(Current::Restoring);
         if joining.is_empty() {
             self.finish(Applied::default(), out);
@@ -643,28 +656,28 @@ impl Faults {
         }
     }
 
-    /// Begins to hand leadership over to a node.
-    pub(super) fn let_lead(&mut self, node: Node, out: &mut Outbox) {
+    /// Starts transferring leadership to `node`.
+    pub(super) fn transfer_leadership(&mut self, node: Node, out: &mut Outbox) {
         self.is_rotating = true;
         self.orders.take(Task::Transfer(node), None, out);
     }
 
-    /// Whether members may have come or gone.
+    /// Returns whether the fault plan can change the membership.
     pub(super) fn changes_members(&self) -> bool {
         self.plan.changes_members()
     }
 
-    /// Whether no order is under way.
+    /// Returns whether no command or cluster request is in progress.
     pub(super) fn has_no_orders(&self) -> bool {
         self.is_idle() && self.orders.is_done_with(None)
     }
 
-    /// Whether everything that the last restoration asked for was done.
-    pub(super) fn is_whole(&self) -> bool {
-        self.has_no_orders() && !self.unrestored
+    /// Returns whether the last membership restoration completed successfully.
+    pub(super) fn is_restored(&self) -> bool {
+        self.has_no_orders() && !self.restore_failed
     }
 
-    /// How many orders to the cluster were carried out: while that grows, it makes progress.
+    /// Returns the number of successful cluster requests, which is a measure of progress.
     pub(super) fn orders_done(&self) -> u64 {
         self.counts.done
     }
@@ -687,7 +700,7 @@ impl Faults {
         }
     }
 
-    /// An order came to an end.
+    /// Handles a cluster request that succeeded or was abandoned.
     fn conclude(&mut self, concluded: Concluded, out: &mut Outbox) {
         let Concluded { task, fault, done, of_leader } = concluded;
         if fault.is_some() {
@@ -696,16 +709,17 @@ impl Faults {
         self.counts.done += u64::from(done);
         match fault {
             Some(_) => self.counts.count(task, done, of_leader),
-            None => self.unrestored |= !done,
+            None => self.restore_failed |= !done,
         }
         let change = match (task, done) {
             (Task::Retire(node), true) => {
-                self.has_left(node, out);
+                self.on_node_left(node, out);
                 Some(Membership::Retired(node))
             }
             (Task::Remove(node), true) => Some(Membership::Left(node)),
             (Task::Remove(node) | Task::Retire(node), false) => {
-                // It may be a member or not; it is to be one again.
+                // The removal is indeterminate, so treat the node as a member that must be
+                // restored.
                 self.cluster.gone.remove(&node);
                 self.cluster.nodes.insert(node);
                 Some(Membership::Stays(node))
@@ -715,23 +729,23 @@ impl Faults {
         if let Some(change) = change {
             out.push(Effect::Membership(change));
         }
-        let Some(place) = self.open.iter().position(|open| Some(open.id) == fault) else { return };
-        let open = &mut self.open[place];
+        let Some(index) = self.open.iter().position(|open| Some(open.id) == fault) else { return };
+        let open = &mut self.open[index];
         open.done += usize::from(done);
         if done && !open.took_effect {
             open.took_effect = true;
             out.record(chronicle::took_effect(open.id));
         }
         if self.orders.is_done_with(fault) {
-            let Open { id, action, done, .. } = self.open.remove(place);
+            let Open { id, action, done, .. } = self.open.remove(index);
             let observed = format!("{done} of {} orders carried out", Task::of(&action).len());
             out.record(chronicle::healed(id, done > 0, &observed));
         }
     }
 
-    /// A node is gone for good. If it was down, nothing restarts it: the fault is over that stopped it,
-    /// unless others of its nodes are still to be restarted.
-    fn has_left(&mut self, node: Node, out: &mut Outbox) {
+    /// Handles a node's permanent departure. A fault that stopped the node ends, unless some of its
+    /// other nodes are still down.
+    fn on_node_left(&mut self, node: Node, out: &mut Outbox) {
         self.cluster.down.remove(&node);
         let down = &self.cluster.down;
         let is_over = |open: &mut Open| match &open.action {
@@ -743,7 +757,7 @@ impl Faults {
         }
     }
 
-    /// What became of the orders, if the schedule asks for any.
+    /// Returns the labelled request counts, or nothing if the plan has no membership faults.
     pub(super) fn order_counts(&self) -> Vec<(&'static str, u64)> {
         if !self.plan.kinds().0.contains(&FaultKind::Membership) {
             return Vec::new();

@@ -1,33 +1,37 @@
-//! `space crash-points by TIME`: many crash points wait at once, and fire one at a time.
+//! Implements `space crash-points by TIME`: many crash points are armed at once, but fire one at a
+//! time.
 //!
-//! When one is reached, the others are disarmed. They are armed again when its fault has ended, an operation has
-//! succeeded, and the time has passed. So the pace follows the store's recovery, and a point that is never reached
-//! costs no time.
+//! When one point is reached, the others are disarmed. They are re-armed once its fault has ended,
+//! an operation has succeeded, and `TIME` has passed. The pace therefore follows the store's
+//! recovery, and a point that is never reached costs no time.
 
 use super::Faults;
 use crate::run::{Alarm, Outbox, nanoseconds};
 
-/// Whether the waiting points are armed. The numbers are those of the step that fired last.
+/// The state of the spacing cycle. `Taken` and `Recovering` hold the index of the step that fired
+/// last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// They are armed. Without spacing, they always are.
+    /// The waiting points are armed. This is the only state without spacing.
     Open,
-    /// The step holds a thread, or its fault lasts.
+    /// The step is holding a thread, or its fault is still active.
     Taken(usize),
-    /// No operation has succeeded since its fault ended.
+    /// The step's fault has ended, but no operation has succeeded since.
     Recovering(usize),
-    /// They are armed at this time.
+    /// The points will be re-armed at this time.
     Resting(u64),
 }
 
 impl Faults {
-    /// Begins the directive of a spaced schedule's step, without waiting for other steps or asking which node leads.
-    /// Returns `false` if the step has none, or the schedule has no spacing.
+    /// Starts a step's directive in a spaced schedule, without waiting for other steps or querying
+    /// the leader. Returns `false` if the step has no directive or the schedule has no spacing.
     pub(super) fn begin_spaced(&mut self, number: usize, out: &mut Outbox) -> bool {
         if self.plan.spacing().is_none() || self.plan.directive(number).is_none() {
             return false;
         }
-        self.drawn.remove(&number).is_some_and(|step| self.begin_directive(number, &step, out))
+        self.pending_steps
+            .remove(&number)
+            .is_some_and(|step| self.begin_directive(number, &step, out))
     }
 
     /// Returns whether the step, whose point was reached, may fire. If so, disarms the other points.
@@ -40,7 +44,7 @@ impl Faults {
         is_open
     }
 
-    /// Notes that the thread of a step was released. Its fault may still last.
+    /// Records that a step's thread was released. Its fault is still active if `is_lasting`.
     pub(super) fn end_turn(&mut self, number: usize, is_lasting: bool, out: &mut Outbox) {
         if self.turn != Turn::Taken(number) {
             return;
@@ -52,7 +56,7 @@ impl Faults {
         }
     }
 
-    /// Notes that an operation has succeeded.
+    /// Records that an operation has succeeded.
     #[inline]
     pub(in crate::run) fn succeeded(&mut self, out: &mut Outbox) {
         if let Turn::Recovering(number) = self.turn {
@@ -62,7 +66,7 @@ impl Faults {
         }
     }
 
-    /// Arms the waiting points if the rest is over.
+    /// Re-arms the waiting points if the spacing time has passed.
     pub(super) fn end_rest(&mut self, out: &mut Outbox) {
         if matches!(self.turn, Turn::Resting(end) if end <= out.now) {
             self.open_turn(out);

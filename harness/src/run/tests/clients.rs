@@ -1,4 +1,5 @@
-//! Clients perform one operation at a time, and go on as another process when nobody knows how it ended.
+//! Tests that clients perform one operation at a time, and switch to a new process ID after an
+//! indeterminate one.
 
 use std::collections::BTreeMap;
 
@@ -7,54 +8,57 @@ use crate::operation::Operation;
 use driver::Completion;
 use rashomon_checker::history::{History, Value};
 
-/// Operations end well, badly and without anybody knowing, in turn; some are never answered.
+/// Cycles through lost responses and indeterminate, failed and successful operations.
 #[derive(Default)]
-struct Mixed(usize);
+struct MixedOutcomes(usize);
 
-impl Conduct for Mixed {
+impl Behaviour for MixedOutcomes {
     fn perform(&mut self, _: u64, _: usize, _: &Operation) -> Completion {
         self.0 += 1;
         match self.0 % 7 {
             0 => Completion::Lost,
-            1 => Completion::Unsure(3 * MS),
-            2 | 3 => Completion::Refused(30 * MS),
+            1 => Completion::Indeterminate(3 * MS),
+            2 | 3 => Completion::Failed(30 * MS),
             _ => Completion::Done(40 * MS),
         }
     }
 }
 
-/// Of every client's process: how its last operation ended.
-fn endings(events: &[Event]) -> BTreeMap<u64, EventType> {
+/// Returns the type of each client process's last event.
+fn last_event_types(events: &[Event]) -> BTreeMap<u64, EventType> {
     events.iter().filter_map(|event| Some((client(event)?.0, event.kind))).collect()
 }
 
 #[test]
-fn only_an_unknown_outcome_ends_a_process() {
-    let run = drive(&plan(""), &profile(), &mut Mixed::default());
-    History::from_events(&run.events).expect("processes end with what is unknown");
-    let endings = endings(&run.events);
-    // The three clients' processes are numbered in turn.
-    let gone_on = endings.iter().filter(|(process, _)| endings.contains_key(&(*process + 3)));
-    let gone_on: Vec<EventType> = gone_on.map(|(_, ending)| *ending).collect();
-    assert!(gone_on.len() > 10 && gone_on.iter().all(|ending| *ending == EventType::Info));
-    let refused = run.events.iter().filter(|event| event.kind == EventType::Fail).count();
-    assert!(refused > 10, "and {refused} failed");
+fn only_an_indeterminate_outcome_ends_a_process() {
+    let run = drive(&plan(""), &profile(), &mut MixedOutcomes::default());
+    History::from_events(&run.events)
+        .expect("no process continues after an indeterminate operation");
+    let last_event_types = last_event_types(&run.events);
+    // There are three clients, so a client's next process ID is 3 higher.
+    let replaced = last_event_types
+        .iter()
+        .filter(|(process, _)| last_event_types.contains_key(&(*process + 3)));
+    let replaced: Vec<EventType> = replaced.map(|(_, ending)| *ending).collect();
+    assert!(replaced.len() > 10 && replaced.iter().all(|ending| *ending == EventType::Info));
+    let failed = run.events.iter().filter(|event| event.kind == EventType::Fail).count();
+    assert!(failed > 10, "only {failed} operations failed");
 }
 
-/// Nobody answers the first client.
-struct Deaf;
+/// Never responds to the first client.
+struct IgnoresFirstClient;
 
-impl Conduct for Deaf {
+impl Behaviour for IgnoresFirstClient {
     fn perform(&mut self, _: u64, client: usize, _: &Operation) -> Completion {
         if client == 0 { Completion::Lost } else { Completion::Done(MS) }
     }
 }
 
 #[test]
-fn nobody_knows_of_a_write_that_is_not_answered_in_time() {
+fn a_timed_out_write_is_indeterminate() {
     let plan = Plan { rate: 30.0, time_limit_s: 10.0, ..plan("") };
-    let run = drive(&plan, &profile(), &mut Deaf);
-    History::from_events(&run.events).expect("it is well-formed");
+    let run = drive(&plan, &profile(), &mut IgnoresFirstClient);
+    History::from_events(&run.events).expect("the history is well-formed");
     let of_first = |event: &&Event| client(event).is_some_and(|(it, _)| it % 3 == 0);
     let ended = run.events.iter().filter(|event| event.kind != EventType::Invoke);
     let ended: Vec<&Event> = ended.filter(of_first).take(12).collect();
@@ -62,59 +66,60 @@ fn nobody_knows_of_a_write_that_is_not_answered_in_time() {
     for event in &ended {
         assert_eq!(event.process, Process::Client(process));
         assert_eq!(event.error, Some(Value::text("timeout")));
-        // A read tells nothing then, and so has failed.
+        // A timed-out read has no effect, so it is recorded as failed.
         let kind = if &*event.f == "read" { EventType::Fail } else { EventType::Info };
         assert_eq!(event.kind, kind);
         process += if kind == EventType::Info { 3 } else { 0 };
     }
-    assert!(process > 0 && process < 3 * 12, "there are reads and others");
+    assert!(process > 0 && process < 3 * 12, "both reads and writes occur");
 }
 
-/// No operation ends before a second has passed.
+/// Completes no operation during the first second.
 struct Stall;
 
-impl Conduct for Stall {
+impl Behaviour for Stall {
     fn perform(&mut self, now: u64, _: usize, _: &Operation) -> Completion {
         Completion::Done(MS.max((1_000 * MS).saturating_sub(now)))
     }
 }
 
 #[test]
-fn busy_clients_begin_nothing_and_make_up_for_nothing() {
+fn a_stall_is_not_followed_by_a_burst() {
     let run = drive(&plan(""), &profile(), &mut Stall);
-    let begun = run.events.iter().filter(|event| event.kind == EventType::Invoke);
-    let begun: Vec<u64> = begun.filter_map(client).map(|(_, time)| time).collect();
-    let during = |from: u64, to: u64| begun.iter().filter(|at| (from..to).contains(at)).count();
+    let invocations = run.events.iter().filter(|event| event.kind == EventType::Invoke);
+    let invocations: Vec<u64> = invocations.filter_map(client).map(|(_, time)| time).collect();
+    let during =
+        |from: u64, to: u64| invocations.iter().filter(|at| (from..to).contains(at)).count();
     assert_eq!(during(0, 1_000 * MS), 3, "as many as there are clients");
     assert!((50..150).contains(&during(1_000 * MS, 2_000 * MS)), "100 a second");
     assert!(during(1_000 * MS, 1_100 * MS) < 30, "no burst after the stall");
 }
 
 #[test]
-fn an_operation_of_a_script_is_left_out_while_its_client_is_busy() {
+fn scripted_operation_is_skipped_while_its_client_is_busy() {
     let script = "at 0.9s client 0 write x0 1\n\
                   at 0.95s client 0 write x0 2\n\
                   at 0.96s client 4 write x0 3\n\
                   at 1.2s client 0 read x0";
-    let operations = Some(script.parse().expect("it is a script"));
+    let operations = Some(script.parse().expect("the script is valid"));
     let run = drive(&Plan { operations, ..plan("") }, &profile(), &mut Stall);
-    assert_eq!(run.begun, [0, 2, 3]);
+    assert_eq!(run.invoked, [0, 2, 3]);
     assert!(
-        run.said.contains(&"left out, the client is busy: at 0.95s client 0 write x0 2".into())
+        run.messages.contains(&"left out, the client is busy: at 0.95s client 0 write x0 2".into())
     );
     let read = run.events.iter().find(|event| &*event.f == "read" && event.kind == EventType::Ok);
     assert_eq!(read.map(|read| &read.value), Some(&Value::Int(3)));
 }
 
 #[test]
-fn clients_of_a_script_have_processes_of_their_own() {
+fn script_clients_have_distinct_process_ids() {
     let lines: Vec<String> = (0..40)
         .map(|number| format!("at {}ms client {} write x0 {number}", 40 * number, number % 5))
         .collect();
-    let operations = Some(lines.join("\n").parse().expect("it is a script"));
+    let operations = Some(lines.join("\n").parse().expect("the script is valid"));
     let plan = Plan { operations, concurrency: 2, ..plan("") };
-    let run = drive(&plan, &profile(), &mut Mixed::default());
-    History::from_events(&run.events).expect("none is used twice");
+    let run = drive(&plan, &profile(), &mut MixedOutcomes::default());
+    History::from_events(&run.events).expect("no process ID is shared");
 }
 
 #[test]
@@ -123,9 +128,9 @@ fn a_pool_replaces_a_busy_client_with_an_idle_one_of_the_same_node() {
     let nodes = u64::from(base.nodes);
     let invoked = |pool: &str| -> Vec<u64> {
         let reads = "at 10ms client 1 read x\n".repeat(4) + "at 900ms client 1 read x";
-        let script = format!("{pool}\n{reads}").parse().expect("it is a script");
+        let script = format!("{pool}\n{reads}").parse().expect("the script is valid");
         let plan = Plan { operations: Some(script), ..base.clone() };
-        let events = drive(&plan, &profile(), &mut Deaf).events;
+        let events = drive(&plan, &profile(), &mut IgnoresFirstClient).events;
         let invocations = events.iter().filter(|event| event.kind == EventType::Invoke);
         let processes = invocations.filter_map(|event| Some(client(event)?.0));
         processes.filter(|process| *process < crate::run::FINAL_READERS).collect()

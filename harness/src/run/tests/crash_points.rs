@@ -1,4 +1,4 @@
-//! Live runs with crash points and administrative actions, on a cluster that logs what it is asked.
+//! Tests live runs with crash points and admin actions, against a mock cluster that logs its calls.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,14 +12,14 @@ use crate::run::live::{Control, record};
 use crate::run::run_dir::RunDir;
 use crate::system::*;
 
-/// The last armed node reaches every point at once, except the functions `never` and `missing`. While a thread is
-/// held, the cluster does not say who leads.
+/// A cluster whose last armed node immediately reaches every point, except the functions `never`
+/// and `missing`. Leader queries block while a thread is held.
 #[derive(Clone, Default)]
 struct Mock {
     log: Arc<Mutex<Vec<String>>>,
     is_held: Arc<AtomicBool>,
     lacks_hosts: bool,
-    /// How many more restarts it takes until the nodes agree.
+    /// Number of further restarts needed before the nodes converge.
     restarts_needed: usize,
 }
 
@@ -156,7 +156,7 @@ impl Client for Mock {
     }
 }
 
-struct Ran {
+struct RunRecord {
     log: Vec<String>,
     faults: Vec<FaultSpan>,
     hits: Vec<RecordedHit>,
@@ -164,17 +164,17 @@ struct Ran {
     has_recovered: bool,
 }
 
-impl Ran {
+impl RunRecord {
     fn effects(&self) -> Vec<(&str, bool)> {
         self.faults.iter().map(|fault| (&*fault.done, fault.took_effect)).collect()
     }
 }
 
-async fn live(schedule: &str) -> Ran {
+async fn live(schedule: &str) -> RunRecord {
     live_on(Mock::default(), schedule).await
 }
 
-async fn live_on(mock: Mock, schedule: &str) -> Ran {
+async fn live_on(mock: Mock, schedule: &str) -> RunRecord {
     let plan = plan(schedule);
     let parent = tempfile::tempdir().unwrap();
     let directory = RunDir::create(parent.path(), "mock", SystemTime::now()).unwrap();
@@ -184,7 +184,7 @@ async fn live_on(mock: Mock, schedule: &str) -> Ran {
     assert!(ending.failure.is_none(), "{ending:?}");
     let bytes = std::fs::read(directory.history()).unwrap();
     let events = rashomon_checker::history::read_bytes(&bytes, "h.jsonl", None).unwrap().events;
-    Ran {
+    RunRecord {
         log: mock.log.lock().unwrap().clone(),
         faults: chronicle::faults(&events),
         hits: hits_in(&events),
@@ -195,7 +195,7 @@ async fn live_on(mock: Mock, schedule: &str) -> Ran {
 
 #[tokio::test]
 async fn a_stuck_recovery_lets_the_cluster_restart_nodes() {
-    // The first restart is the one that undoes all faults.
+    // The first restart comes from healing all faults.
     assert!(live_on(Mock { restarts_needed: 2, ..Mock::default() }, "").await.has_recovered);
 }
 
@@ -203,89 +203,92 @@ async fn a_stuck_recovery_lets_the_cluster_restart_nodes() {
 async fn spaced_points_fire_one_at_a_time_and_each_once() {
     let step = |name| format!("when n2 enters {name} hold 5ms then kill n2 for 10ms");
     let steps = ["a", "never", "b", "missing", "c"].map(step).join("; ");
-    let ran = live(&format!("space crash-points by 10ms; {steps}")).await;
-    let actions = ran.log.iter().filter(|line| line.ends_with("n2"));
+    let recorded = live(&format!("space crash-points by 10ms; {steps}")).await;
+    let actions = recorded.log.iter().filter(|line| line.ends_with("n2"));
     assert_eq!(Vec::from_iter(actions), ["kill n2", "restart n2"].repeat(3));
-    let fired = BTreeSet::from_iter(ran.hits.iter().map(|hit| hit.point.to_string()));
+    let fired = BTreeSet::from_iter(recorded.hits.iter().map(|hit| hit.point.to_string()));
     assert_eq!(Vec::from_iter(fired), ["enters a", "enters b", "enters c"]);
-    let kills = ran.faults.iter().filter(|fault| fault.kind == "kill");
-    for (kill, next) in kills.zip(&ran.hits[1..]) {
-        assert!(kill.to_ns.unwrap() <= next.time_ns, "{:?}", ran.faults);
+    let kills = recorded.faults.iter().filter(|fault| fault.kind == "kill");
+    for (kill, next) in kills.zip(&recorded.hits[1..]) {
+        assert!(kill.to_ns.unwrap() <= next.time_ns, "{:?}", recorded.faults);
     }
 }
 
 #[tokio::test]
 async fn the_node_that_reached_the_point_is_killed_before_its_thread_is_released() {
-    let ran = live(
+    let recorded = live(
         "at 0s kill n1
          when everyone calls fsync on wal/* hold 250ms then kill everyone for 100ms",
     )
     .await;
-    assert_eq!(ran.log, ["kill n1", "kill n3", "release None", "restart n3", "restart n1"]);
-    assert_eq!(ran.effects(), [("kill n1", true), ("crash-point n3", true), ("kill n3", true)]);
-    let [hit] = &ran.hits[..] else { panic!("{:?}", ran.hits) };
+    assert_eq!(recorded.log, ["kill n1", "kill n3", "release None", "restart n3", "restart n1"]);
+    assert_eq!(
+        recorded.effects(),
+        [("kill n1", true), ("crash-point n3", true), ("kill n3", true)]
+    );
+    let [hit] = &recorded.hits[..] else { panic!("{:?}", recorded.hits) };
     assert_eq!((hit.step, hit.fault, hit.node), (1, 2, Node(3)));
     assert_eq!(hit.point.to_string(), "calls fsync on wal/*");
     assert_eq!(hit.stack, ["inner", "outer"]);
-    assert_eq!(ran.faults[1].stack(), Some(vec!["inner", "outer"]));
+    assert_eq!(recorded.faults[1].stack(), Some(vec!["inner", "outer"]));
 }
 
 #[tokio::test]
 async fn a_step_that_waits_for_the_leader_does_not_delay_a_crash() {
-    let ran = live("when n3 enters f hold 500ms kill n3; at 250ms kill leader").await;
-    let mut log = ran.log;
+    let recorded = live("when n3 enters f hold 500ms kill n3; at 250ms kill leader").await;
+    let mut log = recorded.log;
     log.sort();
     assert_eq!(log, ["kill n1", "kill n3", "release None", "restart n1, n3"]);
 }
 
 #[tokio::test]
-async fn a_call_fails() {
-    let ran = live("when leader calls write on * then fail ENOSPC").await;
-    assert_eq!(ran.log, ["release Some(NoSpace)"]);
-    assert_eq!(ran.effects(), [("crash-point n1", true), ("disk-error n1", true)]);
+async fn fail_step_injects_a_disk_error() {
+    let recorded = live("when leader calls write on * then fail ENOSPC").await;
+    assert_eq!(recorded.log, ["release Some(NoSpace)"]);
+    assert_eq!(recorded.effects(), [("crash-point n1", true), ("disk-error n1", true)]);
 }
 
 #[tokio::test]
-async fn the_end_of_the_work_releases_and_disarms() {
-    let mut ran = live("when n1 enters never kill n1; when n2 enters f hold 1h kill n2").await;
-    ran.log.sort();
-    assert_eq!(ran.log, ["disarm", "release None"]);
-    assert_eq!(ran.effects(), [("crash-point n2", true), ("crash-point", false)]);
-    assert!(!ran.lacks_faults);
+async fn end_of_workload_releases_threads_and_disarms_points() {
+    let mut recorded = live("when n1 enters never kill n1; when n2 enters f hold 1h kill n2").await;
+    recorded.log.sort();
+    assert_eq!(recorded.log, ["disarm", "release None"]);
+    assert_eq!(recorded.effects(), [("crash-point n2", true), ("crash-point", false)]);
+    assert!(!recorded.lacks_faults);
 }
 
 #[tokio::test]
 async fn points_that_do_not_fire_have_no_effect() {
-    let ran =
+    let recorded =
         live("when n1 enters missing kill n1; at 0s until 100ms when n1 enters never kill n1")
             .await;
-    assert_eq!(ran.log, ["disarm"]);
-    let observed: Vec<&str> = ran.faults.iter().map(|fault| &*fault.observed).collect();
+    assert_eq!(recorded.log, ["disarm"]);
+    let observed: Vec<&str> = recorded.faults.iter().map(|fault| &*fault.observed).collect();
     assert_eq!(observed, ["no such function", "not reached before `until`"]);
-    assert!(ran.lacks_faults && ran.hits.is_empty());
+    assert!(recorded.lacks_faults && recorded.hits.is_empty());
 }
 
 #[tokio::test]
 async fn admin_actions_do_not_block_faults() {
     let steps = ["admin endless on n2", "admin broken on n3", "admin compact on leader", "kill n2"];
-    let ran = live(&steps.map(|step| format!("at 0s {step};")).concat()).await;
+    let recorded = live(&steps.map(|step| format!("at 0s {step};")).concat()).await;
     let expected =
         [("admin n2", false), ("admin n3", false), ("admin n1", true), ("kill n2", true)];
-    assert_eq!(ran.effects(), expected);
-    assert_eq!(ran.faults[1].observed, "failed: no quorum");
-    assert_eq!(ran.faults[2].observed, "compacted n1");
-    assert!(!ran.lacks_faults);
+    assert_eq!(recorded.effects(), expected);
+    assert_eq!(recorded.faults[1].observed, "failed: no quorum");
+    assert_eq!(recorded.faults[2].observed, "compacted n1");
+    assert!(!recorded.lacks_faults);
 }
 
 #[test]
 fn other_drivers_record_directives_without_effect() {
     let plan = plan("when n1 enters f kill n1; at 1s admin compact on n1");
-    let faults = drive(&plan, &profile(), &mut Sound).faults();
+    let faults = drive(&plan, &profile(), &mut Healthy).faults();
     assert_eq!(faults.iter().map(|fault| fault.took_effect).collect::<Vec<_>>(), [false, false]);
 }
 
 #[test]
-fn a_plan_asks_only_for_what_the_system_has() {
+fn plan_with_unsupported_directives_is_rejected() {
     let mock = Mock { lacks_hosts: true, ..Mock::default() };
     let error = |schedule| plan(schedule).validate(&mock).unwrap_err().0;
     assert_eq!(

@@ -1,4 +1,4 @@
-//! The third driver of a run: one queue, virtual time, and nodes that are a few sets.
+//! A test driver for [`Run`], with one event queue, virtual time and in-memory nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,27 +17,28 @@ use crate::run::recorder::Entry;
 use crate::run::{Alarm, Effect, Input, Loudness, Query, Recovery, Run, Worker};
 use crate::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
 
-/// A run that is not over after this time never will be.
-const FOREVER: u64 = 3_600_000 * MS;
-/// Nor does one go on that does so much at one moment.
-const AT_ONCE: u64 = 100_000;
+/// Virtual time after which a run is considered stuck.
+const MAX_RUN_TIME: u64 = 3_600_000 * MS;
+/// Number of events at a single instant after which a run is considered stuck.
+const MAX_EVENTS_PER_INSTANT: u64 = 100_000;
 
-/// How an operation ends, and how long after it began.
+/// The outcome of an operation, with its latency in nanoseconds.
 pub(super) enum Completion {
     Done(u64),
-    Refused(u64),
-    Unsure(u64),
-    /// The answer never comes.
+    Failed(u64),
+    Indeterminate(u64),
+    /// The response never arrives.
     Lost,
 }
 
-/// What nodes make of what they are asked. All goes well unless a test says otherwise.
-pub(super) trait Conduct {
+/// The behaviour of the fake cluster. By default, everything succeeds.
+pub(super) trait Behaviour {
     fn perform(&mut self, _now: u64, _client: usize, _operation: &Operation) -> Completion {
         Completion::Done(MS)
     }
 
-    /// What is answered to an order, and how late; `None` if the answer never comes.
+    /// Returns the latency and the response for a cluster request, or `None` if the response is
+    /// lost.
     fn order(&mut self, _now: u64, _node: Node, _task: Task) -> Option<(u64, Reply)> {
         Some((MS, Reply::Done))
     }
@@ -50,40 +51,40 @@ pub(super) trait Conduct {
         Ok(())
     }
 
-    /// Whether a node never starts again that was down.
+    /// Returns whether `node` fails to restart permanently.
     fn is_lost(&mut self, _node: Node) -> bool {
         false
     }
 
-    /// How long it takes until something is done to the nodes, or they have answered a question.
-    fn takes(&mut self) -> u64 {
+    /// Returns the latency of an action or a status query.
+    fn action_latency(&mut self) -> u64 {
         MS
     }
 }
 
-/// What there is to see of a run when it is over.
+/// Everything observed during a run.
 #[derive(Debug, PartialEq)]
 pub(super) struct Recorded {
     pub(super) events: Vec<Event>,
-    /// What was done to the nodes, and when.
+    /// The actions applied to the nodes, with their times.
     pub(super) done: Vec<(u64, String)>,
-    /// Which node was ordered what, and when.
+    /// The membership and leadership requests, with their times and target nodes.
     pub(super) orders: Vec<(u64, Node, Task)>,
-    pub(super) said: Vec<String>,
+    pub(super) messages: Vec<String>,
     pub(super) counts: Vec<(&'static str, u64)>,
-    pub(super) begun: Vec<usize>,
+    pub(super) invoked: Vec<usize>,
     pub(super) recovery: Recovery,
-    /// When it was over.
+    /// The run's end time.
     pub(super) over: u64,
 }
 
-/// Nodes in memory, as faults leave them.
+/// The state of the in-memory nodes, including active faults.
 struct Nodes {
     members: BTreeSet<Node>,
     down: BTreeSet<Node>,
     lost: BTreeSet<Node>,
     links_are_broken: bool,
-    ailing: BTreeSet<Part>,
+    faulty_parts: BTreeSet<Part>,
     values: BTreeMap<Option<Value>, Value>,
 }
 
@@ -93,45 +94,45 @@ struct Client {
     operation: Option<Operation>,
 }
 
-enum Due {
+enum QueuedEvent {
     Input(Input),
-    /// A client has the answer to its operation.
+    /// A client receives the outcome of its operation.
     Answer(usize, Outcome),
 }
 
 struct Driver<'a> {
     plan: &'a Plan,
-    conduct: &'a mut dyn Conduct,
+    behaviour: &'a mut dyn Behaviour,
     run: Run,
     now: u64,
-    queue: BTreeMap<(u64, u64), Due>,
+    queue: BTreeMap<(u64, u64), QueuedEvent>,
     queued: u64,
     clients: Vec<Client>,
     nodes: Nodes,
-    /// Whether something is being done to the nodes: only one thing is at a time.
+    /// Whether an action is in progress. Only one may be at a time.
     is_acting: bool,
     recorded: Recorded,
     is_over: bool,
 }
 
-/// Goes through a run to its end.
-pub(super) fn drive(plan: &Plan, profile: &Profile, conduct: &mut dyn Conduct) -> Recorded {
-    drive_until(u64::MAX, plan, profile, conduct)
+/// Drives a run to completion.
+pub(super) fn drive(plan: &Plan, profile: &Profile, behaviour: &mut dyn Behaviour) -> Recorded {
+    drive_until(u64::MAX, plan, profile, behaviour)
 }
 
-/// Goes through a run that is told at a time to stop.
+/// Drives a run to completion, sending a stop request at time `stop`.
 pub(super) fn drive_until(
     stop: u64,
     plan: &Plan,
     profile: &Profile,
-    conduct: &mut dyn Conduct,
+    behaviour: &mut dyn Behaviour,
 ) -> Recorded {
     let mut run = Run::new(plan, profile);
     run.set_loudness(Loudness::Everything);
     let mut driver = Driver {
         clients: (0..run.clients()).map(|number| Client::new(plan, number, &run)).collect(),
         plan,
-        conduct,
+        behaviour,
         run,
         now: 0,
         queue: BTreeMap::new(),
@@ -141,60 +142,64 @@ pub(super) fn drive_until(
         recorded: Recorded::new(),
         is_over: false,
     };
-    driver.enqueue(stop, Due::Input(Input::Stop));
-    driver.tell(Input::Begin);
-    driver.go_through();
+    driver.enqueue(stop, QueuedEvent::Input(Input::Stop));
+    driver.deliver(Input::Begin);
+    driver.run_to_completion();
     driver.recorded.over = driver.now;
     driver.recorded.counts = driver.run.orders();
-    driver.recorded.begun = driver.run.begun().to_vec();
+    driver.recorded.invoked = driver.run.begun().to_vec();
     driver.recorded
 }
 
 impl Driver<'_> {
-    fn go_through(&mut self) {
-        let mut at_once = 0;
+    fn run_to_completion(&mut self) {
+        let mut events_at_instant = 0;
         while !self.is_over {
             let before = self.now;
-            // What is due when a pause ends comes after that.
+            // Events due exactly at the end of a pause come after `PauseOver`.
             let next = self.queue.first_entry().filter(|due| due.key().0 < self.run.pause());
             self.now = self.now.max(next.as_ref().map_or(self.run.pause(), |due| due.key().0));
-            let due = next.map_or(Due::Input(Input::PauseOver), |due| due.remove());
-            at_once = if self.now == before { at_once + 1 } else { 0 };
-            assert!(self.now < FOREVER && at_once < AT_ONCE, "it never ends: {:?}", self.run);
+            let due = next.map_or(QueuedEvent::Input(Input::PauseOver), |due| due.remove());
+            events_at_instant = if self.now == before { events_at_instant + 1 } else { 0 };
+            assert!(
+                self.now < MAX_RUN_TIME && events_at_instant < MAX_EVENTS_PER_INSTANT,
+                "the run does not terminate: {:?}",
+                self.run
+            );
             match due {
-                Due::Input(input) => self.tell(input),
-                Due::Answer(client, outcome) => self.answer(client, outcome),
+                QueuedEvent::Input(input) => self.deliver(input),
+                QueuedEvent::Answer(client, outcome) => self.answer(client, outcome),
             }
         }
     }
 
-    fn enqueue(&mut self, at: u64, due: Due) {
+    fn enqueue(&mut self, at: u64, due: QueuedEvent) {
         self.queued += 1;
         self.queue.insert((at, self.queued), due);
     }
 
     fn reply(&mut self, input: Input) {
-        let at = self.now + self.conduct.takes();
-        self.enqueue(at, Due::Input(input));
+        let at = self.now + self.behaviour.action_latency();
+        self.enqueue(at, QueuedEvent::Input(input));
     }
 
-    fn tell(&mut self, input: Input) {
+    fn deliver(&mut self, input: Input) {
         if matches!(input, Input::Applied(_)) {
             self.is_acting = false;
         }
         self.run.step(self.now, input);
         while let Some(effect) = self.run.next_effect() {
             assert!(!self.is_over, "{effect:?} after the end");
-            self.carry_out(effect);
+            self.execute(effect);
         }
     }
 
-    fn carry_out(&mut self, effect: Effect) {
+    fn execute(&mut self, effect: Effect) {
         match effect {
             Effect::Record(entry) => self.record(entry),
             Effect::Wake { at, alarm } => {
                 assert!(at >= self.now || !matches!(alarm, Alarm::Order { .. }), "{alarm:?}");
-                self.enqueue(at, Due::Input(Input::Alarm(alarm)));
+                self.enqueue(at, QueuedEvent::Input(Input::Alarm(alarm)));
             }
             Effect::Invoke { client, operation } => self.begin(client, operation),
             Effect::Reader(node) => {
@@ -204,21 +209,24 @@ impl Driver<'_> {
             Effect::Ask(query) => self.ask(query),
             Effect::Apply { action, ends, .. } => self.apply(&action, &ends),
             Effect::Calm => {
-                assert!(!std::mem::replace(&mut self.is_acting, true), "two things at a time");
+                assert!(!std::mem::replace(&mut self.is_acting, true), "two actions overlap");
                 self.reply(Input::Applied(Applied::default()));
             }
             Effect::Order { request, node, task } => {
                 self.recorded.orders.push((self.now, node, task));
-                if let Some((late, reply)) = self.conduct.order(self.now, node, task) {
-                    self.nodes.obey(task, reply);
-                    self.enqueue(self.now + late, Due::Input(Input::Replied { request, reply }));
+                if let Some((latency, reply)) = self.behaviour.order(self.now, node, task) {
+                    self.nodes.apply_task(task, reply);
+                    self.enqueue(
+                        self.now + latency,
+                        QueuedEvent::Input(Input::Replied { request, reply }),
+                    );
                 }
             }
             Effect::Membership(Membership::Retired(node)) => {
                 self.nodes.down.remove(&node);
             }
             Effect::Membership(_) => {}
-            Effect::Say(what) => self.recorded.said.push(what),
+            Effect::Say(what) => self.recorded.messages.push(what),
             Effect::Done(recovery) => {
                 self.recorded.recovery = recovery;
                 self.is_over = true;
@@ -229,60 +237,65 @@ impl Driver<'_> {
     fn record(&mut self, entry: Entry) {
         if &*entry.f == FINAL_READS {
             let busy = self.clients.iter().any(|client| client.operation.is_some());
-            assert!(self.nodes.are_healed() && !busy, "the last reads come last");
+            assert!(
+                self.nodes.are_healed() && !busy,
+                "final reads start only after healing and draining"
+            );
         }
         self.recorded.events.push(entry.event(self.recorded.events.len() as u64, self.now));
     }
 
     fn begin(&mut self, number: usize, operation: Operation) {
-        let fate = self.conduct.perform(self.now, number, &operation);
+        let completion = self.behaviour.perform(self.now, number, &operation);
         let client = &mut self.clients[number];
         assert_eq!(client.operation, None, "client {number} has two operations");
         let entry = client.worker.begins(&operation, client.name());
-        let (late, outcome) = match fate {
-            Completion::Done(late) => (late, Outcome::Ok(Value::Nil)),
-            Completion::Refused(late) => (late, Outcome::Fail("refused".into())),
-            Completion::Unsure(late) => (late, Outcome::Info("unsure".into())),
-            Completion::Lost => (self.plan.operation_timeout_ms * MS, client.gives_up(&operation)),
+        let (latency, outcome) = match completion {
+            Completion::Done(latency) => (latency, Outcome::Ok(Value::Nil)),
+            Completion::Failed(latency) => (latency, Outcome::Fail("refused".into())),
+            Completion::Indeterminate(latency) => (latency, Outcome::Info("unsure".into())),
+            Completion::Lost => {
+                (self.plan.operation_timeout_ms * MS, client.timeout_outcome(&operation))
+            }
         };
         client.operation = Some(operation);
         self.record(entry);
-        self.enqueue(self.now + late, Due::Answer(number, outcome));
+        self.enqueue(self.now + latency, QueuedEvent::Answer(number, outcome));
     }
 
     fn answer(&mut self, number: usize, mut outcome: Outcome) {
         let client = &mut self.clients[number];
-        let operation = client.operation.take().expect("it has one");
+        let operation = client.operation.take().expect("the client has a pending operation");
         if let Outcome::Ok(value) = &mut outcome {
             *value = self.nodes.perform(&operation);
         }
         let (mut answer, name) = (Answer { outcome, node: client.node }, client.name());
         let entry = client.worker.ends(&operation, &mut answer, name);
         self.record(entry);
-        self.tell(Input::Ended { client: number, answer });
+        self.deliver(Input::Ended { client: number, answer });
     }
 
     fn ask(&mut self, query: Query) {
         let answer = match query {
             Query::Watch | Query::Strike => {
                 let took_effect = self.run.unproven().collect();
-                Input::Leader { query, leader: self.conduct.leader(self.now), took_effect }
+                Input::Leader { query, leader: self.behaviour.leader(self.now), took_effect }
             }
             Query::Members { order, age, .. } => {
-                let members = self.nodes.members(self.conduct.leader(self.now));
+                let members = self.nodes.members(self.behaviour.leader(self.now));
                 Input::Members { order, age, members }
             }
-            Query::Settled { .. } => Input::Settled(self.conduct.settled(self.now)),
+            Query::Settled { .. } => Input::Settled(self.behaviour.settled(self.now)),
         };
         self.reply(answer);
     }
 
     fn apply(&mut self, action: &Action, ends: &[u64]) {
-        assert!(!std::mem::replace(&mut self.is_acting, true), "two things at a time");
+        assert!(!std::mem::replace(&mut self.is_acting, true), "two actions overlap");
         self.recorded.done.push((self.now, action.to_string()));
         let lost = match action {
             Action::Restart(nodes) => {
-                nodes.iter().copied().filter(|node| self.conduct.is_lost(*node)).collect()
+                nodes.iter().copied().filter(|node| self.behaviour.is_lost(*node)).collect()
             }
             _ => Vec::new(),
         };
@@ -304,9 +317,9 @@ impl Recorded {
             events: Vec::new(),
             done: Vec::new(),
             orders: Vec::new(),
-            said: Vec::new(),
+            messages: Vec::new(),
             counts: Vec::new(),
-            begun: Vec::new(),
+            invoked: Vec::new(),
             recovery: Recovery { took_ms: None, missing: None },
             over: 0,
         }
@@ -323,8 +336,8 @@ impl Client {
         self.node.to_string().into()
     }
 
-    /// What a client makes of an answer that does not come in its time.
-    fn gives_up(&self, operation: &Operation) -> Outcome {
+    /// Returns the outcome of `operation` after a timeout.
+    fn timeout_outcome(&self, operation: &Operation) -> Outcome {
         let mut pursuit = Pursuit::new(self.node, 1, operation.is_read());
         match pursuit.after(Attempt::Unsure("timeout".into()), Duration::ZERO) {
             Next::End(answer) => answer.outcome,
@@ -340,13 +353,13 @@ impl Nodes {
             down: BTreeSet::new(),
             lost: BTreeSet::new(),
             links_are_broken: false,
-            ailing: BTreeSet::new(),
+            faulty_parts: BTreeSet::new(),
             values: BTreeMap::new(),
         }
     }
 
     fn are_healed(&self) -> bool {
-        self.down.is_empty() && !self.links_are_broken && self.ailing.is_empty()
+        self.down.is_empty() && !self.links_are_broken && self.faulty_parts.is_empty()
     }
 
     fn apply(&mut self, action: &Action, lost: &[Node]) {
@@ -355,14 +368,14 @@ impl Nodes {
             Action::Heal => self.links_are_broken = false,
             Action::Shutdown(_, nodes) => self.down.extend(nodes),
             Action::Restart(nodes) => self.down.retain(|node| !nodes.contains(node)),
-            Action::Node(ailment, _) => drop(self.ailing.insert(ailment.part())),
-            Action::Cure(part) => drop(self.ailing.remove(part)),
+            Action::Node(fault, _) => drop(self.faulty_parts.insert(fault.part())),
+            Action::Cure(part) => drop(self.faulty_parts.remove(part)),
             _ => {}
         }
         self.lost.extend(lost);
     }
 
-    fn obey(&mut self, task: Task, reply: Reply) {
+    fn apply_task(&mut self, task: Task, reply: Reply) {
         match task {
             _ if reply != Reply::Done => {}
             Task::Add(node) => drop(self.members.insert(node)),
@@ -371,12 +384,12 @@ impl Nodes {
         }
     }
 
-    /// What those say that run, and what is known of the others.
+    /// Returns the membership views of the running and the lost nodes.
     fn members(&self, leader: Option<Leader>) -> Vec<Member> {
         let voters: Vec<Node> = self.members.iter().copied().collect();
         let (leads, term) = (leader.map(|it| it.node), leader.map_or(0, |it| it.term));
         let up = self.members.difference(&self.lost).filter(|node| !self.down.contains(node));
-        let said = up.map(|node| Member {
+        let views = up.map(|node| Member {
             node: *node,
             leads: Some(leads == Some(*node)),
             term,
@@ -384,7 +397,7 @@ impl Nodes {
             learners: Vec::new(),
             damaged: false,
         });
-        said.chain(self.lost.iter().map(|node| Member::damaged(*node))).collect()
+        views.chain(self.lost.iter().map(|node| Member::damaged(*node))).collect()
     }
 
     fn perform(&mut self, operation: &Operation) -> Value {

@@ -1,4 +1,5 @@
-//! An operation that only succeeds after the final heal is no evidence for a valid verdict.
+//! Tests that operations which succeed only after the final heal do not count towards a VALID
+//! verdict.
 
 use rashomon_checker::verdict::VerdictWord;
 
@@ -7,10 +8,10 @@ use super::*;
 use crate::judge::evidence::Evidence;
 use crate::judge::{Scope, judge_events};
 
-/// Answers no operation before this time.
+/// Completes no operation before this time.
 struct DownUntil(u64);
 
-impl Conduct for DownUntil {
+impl Behaviour for DownUntil {
     fn perform(&mut self, now: u64, _client: usize, _operation: &Operation) -> Completion {
         Completion::Done(self.0.saturating_sub(now) + MS)
     }

@@ -1,4 +1,4 @@
-//! A run ends as soon as its history cannot be written, rather than lose operations.
+//! Tests that a run ends as soon as its history cannot be written, instead of losing operations.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -17,7 +17,7 @@ use crate::run::recorder::Recorder;
 use crate::run::run_dir::RunDir;
 use crate::system::{BoxFuture, Client, Cluster, System, SystemError};
 
-/// A system that takes every operation and answers none, so that no run of it ever ends by itself.
+/// A system that never responds to an operation, so its runs never end on their own.
 struct Silent;
 
 impl System for Silent {
@@ -85,40 +85,42 @@ impl Watcher for Silent {
     fn say(&self, _: Duration, _: &str) {}
 }
 
-/// An error and what caused it, as commands print them.
-fn told(error: &dyn Error) -> String {
-    let cause = error.source().map(told).unwrap_or_default();
+/// Formats an error with its causes, as commands print it.
+fn error_chain(error: &dyn Error) -> String {
+    let cause = error.source().map(error_chain).unwrap_or_default();
     format!("{error}\n{cause}")
 }
 
 #[tokio::test]
 async fn a_run_ends_when_the_disk_is_full() {
-    let parent = tempfile::tempdir().expect("a directory for a while");
-    let directory = RunDir::create(parent.path(), "full", SystemTime::UNIX_EPOCH).expect("another");
+    let parent = tempfile::tempdir().expect("a temporary directory");
+    let directory =
+        RunDir::create(parent.path(), "full", SystemTime::UNIX_EPOCH).expect("a run directory");
     std::os::unix::fs::symlink("/dev/full", directory.history()).expect("a link");
     let (_stop, stopped) = tokio::sync::watch::channel(false);
     let (plan, tally) = (plan(""), Arc::new(Tally::default()));
     let run = live::run(&Silent, &plan, &directory, &Silent, tally, stopped);
-    // Only a run that goes on for ever takes so long.
-    let ended = tokio::time::timeout(Duration::from_secs(60), run).await.expect("it ends");
-    let told = told(&ended.expect_err("nothing can be written"));
+    // The timeout expires only if the run hangs.
+    let ended = tokio::time::timeout(Duration::from_secs(60), run).await.expect("the run ends");
+    let message = error_chain(&ended.expect_err("nothing can be written"));
     let file = directory.history().display().to_string();
-    assert!(told.starts_with(&format!("cannot write the history {file}\n")), "{told}");
-    assert!(told.contains("No space left on device"), "{told}");
+    assert!(message.starts_with(&format!("cannot write the history {file}\n")), "{message}");
+    assert!(message.contains("No space left on device"), "{message}");
 }
 
 #[test]
-fn what_was_lost_is_not_forgotten() {
-    let recorder = Recorder::create(Path::new("/dev/full")).expect("it is there");
+fn write_error_is_returned_by_every_finish() {
+    let recorder = Recorder::create(Path::new("/dev/full")).expect("/dev/full exists");
     recorder.record(chronicle::final_reads());
     for _ in 0..2 {
         let lost = recorder.finish().expect_err("nothing can be written");
-        assert!(told(&lost).contains("No space left on device"));
+        assert!(error_chain(&lost).contains("No space left on device"));
     }
 }
 
 #[test]
 fn a_file_that_cannot_be_created_is_named() {
-    let lost = Recorder::create(Path::new("/nowhere/history.jsonl")).expect_err("there is no such");
+    let lost = Recorder::create(Path::new("/nowhere/history.jsonl"))
+        .expect_err("the directory does not exist");
     assert_eq!(lost.to_string(), "cannot write the history /nowhere/history.jsonl");
 }

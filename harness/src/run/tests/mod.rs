@@ -1,4 +1,4 @@
-//! Runs in virtual time on nodes in memory: what a [`Run`] decides, without processes and without the
+//! Tests the decisions of [`Run`] in virtual time with in-memory nodes, without processes or the
 //! simulator.
 
 mod clients;
@@ -20,17 +20,17 @@ use super::chronicle::{self, FaultSpan};
 use super::*;
 use crate::guarantees::Guarantees;
 use crate::workload::WorkloadName;
-use driver::{Conduct, Recorded, drive};
+use driver::{Behaviour, Recorded, drive};
 
 /// Nanoseconds in a millisecond.
 const MS: u64 = 1_000_000;
 
-/// Everything goes well.
-struct Sound;
+/// A cluster in which everything succeeds.
+struct Healthy;
 
-impl Conduct for Sound {}
+impl Behaviour for Healthy {}
 
-/// Three clients work for two seconds on three nodes that are linearizable.
+/// Returns a two-second plan with three clients and three linearizable nodes.
 fn plan(schedule: &str) -> Plan {
     Plan {
         version: String::new(),
@@ -50,11 +50,11 @@ fn plan(schedule: &str) -> Plan {
         memory_limit_mib: None,
         seed: 1,
         operations: None,
-        faults: FaultPlan::Given(schedule.parse().expect("it is a schedule")),
+        faults: FaultPlan::Given(schedule.parse().expect("the schedule is valid")),
     }
 }
 
-/// A system that can be told who is a member, but not who leads.
+/// Returns the profile of a system that supports membership changes but not leadership transfers.
 fn profile() -> Profile {
     Profile {
         name: "memory".into(),
@@ -71,25 +71,25 @@ fn profile() -> Profile {
 }
 
 impl Recorded {
-    /// The faults, as the history tells them.
+    /// Returns the faults recorded in the history.
     fn faults(&self) -> Vec<FaultSpan> {
         chronicle::faults(&self.events)
     }
 
-    /// What was done to the nodes before a time, each with its own.
-    fn done_before(&self, end: u64) -> Vec<(u64, &str)> {
+    /// Returns the actions applied before `end`, with their times.
+    fn actions_before(&self, end: u64) -> Vec<(u64, &str)> {
         let done = self.done.iter().filter(|(at, _)| *at < end);
         done.map(|(at, action)| (*at, action.as_str())).collect()
     }
 
-    /// When the last reads began.
+    /// Returns the start time of the final reads.
     fn final_reads(&self) -> u64 {
         let begin = self.events.iter().find(|event| &*event.f == "final-reads");
-        begin.and_then(|event| event.time).expect("every run has last reads")
+        begin.and_then(|event| event.time).expect("every run has final reads")
     }
 }
 
-/// The process of an event, if a client's, and its time.
+/// Returns the process ID and time of a client event.
 fn client(event: &Event) -> Option<(u64, u64)> {
     match event.process {
         Process::Client(process) => Some((process, event.time?)),
@@ -97,7 +97,7 @@ fn client(event: &Event) -> Option<(u64, u64)> {
     }
 }
 
-/// When operations ended.
+/// Returns the completion times of all operations.
 fn ends(events: &[Event]) -> Vec<u64> {
     let ended = events.iter().filter(|event| event.kind != EventType::Invoke);
     ended.filter_map(client).map(|(_, time)| time).collect()

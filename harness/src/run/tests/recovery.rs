@@ -1,5 +1,5 @@
-//! After the work everything is undone, the system recovers, and every key is read at every node; a
-//! system that does not recover is given up, and that is reported.
+//! Tests the recovery phase: faults are healed, every key is read at every node, and a system that
+//! does not recover is reported.
 
 use std::collections::BTreeSet;
 
@@ -9,17 +9,18 @@ use crate::system::Unsettled;
 use driver::{Completion, drive_until};
 use rashomon_nemesis::Node;
 
-/// When the clients' work ends.
+/// End time of the workload.
 const END: u64 = 2_000 * MS;
 
 fn eventual(schedule: &str) -> Plan {
     Plan { guarantees: Guarantees::lasting(), ..plan(schedule) }
 }
 
-/// The nodes agree from a time on. Until then they change as often as a clock of this resolution.
+/// Nodes that converge at the first time given. Until then, their state changes with the period
+/// given second.
 struct AgreeFrom(u64, u64);
 
-impl Conduct for AgreeFrom {
+impl Behaviour for AgreeFrom {
     fn settled(&mut self, now: u64) -> Result<(), Unsettled> {
         if now >= self.0 {
             return Ok(());
@@ -48,25 +49,25 @@ fn every_key_is_read_at_every_node_when_all_have_recovered() {
 }
 
 #[test]
-fn a_system_that_stands_still_is_given_up_after_half_a_minute() {
+fn recovery_without_progress_fails_after_30_seconds() {
     let run = drive(&eventual("at 1s kill n2"), &profile(), &mut AgreeFrom(u64::MAX, u64::MAX));
     let missing = Some("n2 does not answer".to_owned());
     assert_eq!(run.recovery, Recovery { took_ms: None, missing });
     assert!((END + 30_000 * MS..END + 32_000 * MS).contains(&run.over), "{}", run.over);
-    assert!(run.final_reads() > 0, "what it has is read nevertheless");
+    assert!(run.final_reads() > 0, "the final reads still happen");
 }
 
 #[test]
-fn a_system_that_changes_for_ever_is_given_up_after_ten_minutes() {
+fn recovery_that_never_converges_fails_after_ten_minutes() {
     let run = drive(&eventual(""), &profile(), &mut AgreeFrom(u64::MAX, 1_000 * MS));
     assert_eq!(run.recovery.missing.as_deref(), Some("n2 does not answer"));
     assert!((END + 600_000 * MS..END + 602_000 * MS).contains(&run.over), "{}", run.over);
 }
 
-/// A node that answers nobody once the work is over.
-struct Mute;
+/// A cluster in which n2 never responds to the final reads.
+struct UnresponsiveNode;
 
-impl Conduct for Mute {
+impl Behaviour for UnresponsiveNode {
     fn perform(&mut self, now: u64, client: usize, _: &Operation) -> Completion {
         if now > END && client == 4 { Completion::Lost } else { Completion::Done(MS) }
     }
@@ -74,42 +75,42 @@ impl Conduct for Mute {
 
 #[test]
 fn a_node_that_does_not_serve_again_is_reported() {
-    let run = drive(&plan(""), &profile(), &mut Mute);
+    let run = drive(&plan(""), &profile(), &mut UnresponsiveNode);
     assert_eq!(run.recovery.missing.as_deref(), Some("read x0 fails at n2: timeout"));
     assert!((END + 30_000 * MS..END + 35_000 * MS).contains(&run.over), "{}", run.over);
     let mut by_third = run.events.iter().filter(|event| event.node.as_deref() == Some("n3"));
     assert!(
         by_third.next_back().is_some_and(|event| event.kind == EventType::Ok),
-        "others are read"
+        "the other nodes are still read"
     );
 }
 
-/// A cluster that takes no orders, and says so without delay.
-struct Closed;
+/// A cluster that rejects every membership request immediately.
+struct RejectsRequests;
 
-impl Conduct for Closed {
+impl Behaviour for RejectsRequests {
     fn order(&mut self, _: u64, _: Node, _: Task) -> Option<(u64, Reply)> {
         Some((0, Reply::Impossible))
     }
 
-    fn takes(&mut self) -> u64 {
+    fn action_latency(&mut self) -> u64 {
         0
     }
 }
 
 #[test]
 fn members_that_cannot_be_restored_are_reported() {
-    let run = drive(&plan("at 1s add"), &profile(), &mut Closed);
-    let missing = "not every node that should be a member is one";
+    let run = drive(&plan("at 1s add"), &profile(), &mut RejectsRequests);
+    let missing = "the cluster's membership could not be restored";
     assert_eq!(run.recovery.missing.as_deref(), Some(missing));
     assert!((END + 30_000 * MS..END + 32_000 * MS).contains(&run.over), "{}", run.over);
     assert!(run.orders.len() < 3_000, "{} orders in half a minute", run.orders.len());
 }
 
-/// A node never starts again.
+/// A cluster in which n2 never restarts.
 struct Damaged;
 
-impl Conduct for Damaged {
+impl Behaviour for Damaged {
     fn is_lost(&mut self, node: Node) -> bool {
         node == Node(2)
     }
@@ -128,9 +129,9 @@ fn a_node_that_is_lost_is_replaced() {
 }
 
 #[test]
-fn a_run_that_is_stopped_heals_and_reads_nevertheless() {
+fn a_stopped_run_still_heals_and_reads() {
     let (schedule, stop) = (plan("at 0.5s kill n2; at 1.5s kill n3"), 1_000 * MS);
-    let run = drive_until(stop, &schedule, &profile(), &mut Sound);
+    let run = drive_until(stop, &schedule, &profile(), &mut Healthy);
     assert_eq!(run.faults().len(), 1);
     assert_eq!(run.recovery.missing, None);
     assert!(run.over < END && run.final_reads() > stop);

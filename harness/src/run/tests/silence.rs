@@ -1,4 +1,4 @@
-//! Live runs of a system of which one part never answers: each ends, and says what it lacked.
+//! Tests that a live run terminates and reports the problem when one kind of call never returns.
 
 use std::sync::atomic::Ordering;
 use std::time::SystemTime;
@@ -10,9 +10,9 @@ use crate::run::live::{Control, RunError, Tally, record};
 use crate::run::run_dir::RunDir;
 use crate::system::*;
 
-/// What is asked of a system.
+/// A kind of call into the system.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Asked {
+enum Call {
     Start,
     Operation,
     Leader,
@@ -21,14 +21,14 @@ enum Asked {
     Stop,
 }
 
-/// Answers everything at once but one thing, which it never does.
+/// A system that responds immediately, except that the given kind of call never returns.
 #[derive(Clone, Copy)]
-struct Silent(Asked);
+struct Silent(Call);
 
 impl Silent {
-    fn answer<'a, T: Send + 'a>(self, asked: Asked, answer: T) -> BoxFuture<'a, T> {
+    fn answer<'a, T: Send + 'a>(self, call: Call, answer: T) -> BoxFuture<'a, T> {
         Box::pin(async move {
-            if self.0 == asked {
+            if self.0 == call {
                 std::future::pending::<()>().await;
             }
             answer
@@ -54,7 +54,7 @@ impl System for Silent {
         _plan: &'a Plan,
         _directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        self.answer(Asked::Start, Ok(Box::new(*self)))
+        self.answer(Call::Start, Ok(Box::new(*self)))
     }
 }
 
@@ -64,7 +64,7 @@ impl Cluster for Silent {
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
-        self.answer(Asked::Leader, Some(Leader { node: Node(1), term: 1 }))
+        self.answer(Call::Leader, Some(Leader { node: Node(1), term: 1 }))
     }
 
     fn apply<'a>(
@@ -73,11 +73,11 @@ impl Cluster for Silent {
         _fault: Option<u64>,
         _ends: &'a [u64],
     ) -> BoxFuture<'a, Result<Applied, SystemError>> {
-        self.answer(Asked::Action, Ok(Applied::default()))
+        self.answer(Call::Action, Ok(Applied::default()))
     }
 
     fn took_effect(&self, faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
-        self.answer(Asked::Leader, faults)
+        self.answer(Call::Leader, faults)
     }
 
     fn patience(&self) -> Duration {
@@ -85,11 +85,11 @@ impl Cluster for Silent {
     }
 
     fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
-        self.answer(Asked::Settled, Ok(()))
+        self.answer(Call::Settled, Ok(()))
     }
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
-        self.answer(Asked::Stop, ())
+        self.answer(Call::Stop, ())
     }
 }
 
@@ -102,22 +102,24 @@ impl Client for Silent {
 
     fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
         let outcome = Outcome::Ok(operation.value.clone());
-        self.answer(Asked::Operation, Answer { outcome, node: Node(1) })
+        self.answer(Call::Operation, Answer { outcome, node: Node(1) })
     }
 }
 
-/// What a run comes to, and how many of its operations ended well and with unknown outcome.
-async fn live(asked: Asked) -> (Result<Option<Recovery>, RunError>, u64, u64) {
+/// Runs a live test, and returns its result and the numbers of successful and indeterminate
+/// operations.
+async fn live(call: Call) -> (Result<Option<Recovery>, RunError>, u64, u64) {
     let short = Duration::from_millis(200);
     let limits =
         Limits { start: short, operation: short, question: short, action: short, stop: short };
     let mut plan = plan("at 100ms cut leader | rest for 200ms");
     (plan.time_limit_s, plan.operation_timeout_ms) = (1.0, 100);
-    let parent = tempfile::tempdir().expect("a directory can be made");
-    let directory = RunDir::create(parent.path(), "silent", SystemTime::now()).expect("it can");
+    let parent = tempfile::tempdir().expect("a temporary directory");
+    let directory =
+        RunDir::create(parent.path(), "silent", SystemTime::now()).expect("a run directory");
     let control = Control { limits, ..Control::default() };
     let tally = std::sync::Arc::new(Tally::default());
-    let system = Silent(asked);
+    let system = Silent(call);
     let run = async {
         let ending = record(control, &system, &plan, &directory, &(), tally.clone()).await?;
         ending.map(|ending| ending.failure.map_or(Ok(ending.recovery), Err)).transpose()
@@ -125,7 +127,7 @@ async fn live(asked: Asked) -> (Result<Option<Recovery>, RunError>, u64, u64) {
     let ended = tokio::time::timeout(Duration::from_secs(60), run).await;
     let count = |count: &std::sync::atomic::AtomicU64| count.load(Ordering::Relaxed);
     (
-        ended.unwrap_or_else(|_| panic!("{asked:?}: it goes on")),
+        ended.unwrap_or_else(|_| panic!("{call:?}: the run did not terminate")),
         count(&tally.ok),
         count(&tally.info),
     )
@@ -133,19 +135,19 @@ async fn live(asked: Asked) -> (Result<Option<Recovery>, RunError>, u64, u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-async fn a_run_ends_though_a_part_of_the_system_never_answers() {
-    for asked in [Asked::Start, Asked::Action] {
-        let (ended, ..) = live(asked).await;
-        let error = ended.expect_err("it cannot go on").to_string();
+async fn a_run_ends_even_if_a_call_never_returns() {
+    for call in [Call::Start, Call::Action] {
+        let (ended, ..) = live(call).await;
+        let error = ended.expect_err("the run fails").to_string();
         assert!(error.contains("did not") && error.ends_with("within 0.2 s"), "{error}");
     }
-    for asked in [Asked::Leader, Asked::Stop] {
-        let (ended, ok, _) = live(asked).await;
-        assert!(matches!(ended, Ok(Some(_))) && ok > 0, "{asked:?}: {ended:?}");
+    for call in [Call::Leader, Call::Stop] {
+        let (ended, ok, _) = live(call).await;
+        assert!(matches!(ended, Ok(Some(_))) && ok > 0, "{call:?}: {ended:?}");
     }
-    let (ended, ok, unknown) = live(Asked::Operation).await;
+    let (ended, ok, unknown) = live(Call::Operation).await;
     assert!(ended.is_ok() && ok == 0 && unknown > 0, "{ended:?}, {ok} ok, {unknown} unknown");
-    let (ended, ..) = live(Asked::Settled).await;
-    let told = format!("{ended:?}");
-    assert!(told.contains("does not say whether its nodes agree"), "{told}");
+    let (ended, ..) = live(Call::Settled).await;
+    let text = format!("{ended:?}");
+    assert!(text.contains("did not report in time whether its nodes agree"), "{text}");
 }
