@@ -1,11 +1,11 @@
-//! Numbers as people read them.
+//! Formats numbers, times and sizes for display.
 
-/// A point in time since the run began: `4.102 s`.
+/// Formats a time since the start of the run: `4.102 s`.
 pub fn instant(ns: u64) -> String {
     format!("{:.3} s", ns as f64 / 1e9)
 }
 
-/// A span of time in the unit that suits it: `120 µs`, `3.1 ms`, `1.20 s`.
+/// Formats a duration in a suitable unit: `120 µs`, `3.1 ms`, `1.20 s`.
 pub fn span(ns: u64) -> String {
     let ns_f64 = ns as f64;
     match ns {
@@ -16,7 +16,7 @@ pub fn span(ns: u64) -> String {
     }
 }
 
-/// A count with its thousands apart: `96,412`.
+/// Formats a count with thousands separators: `96,412`.
 pub fn count(number: usize) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
@@ -29,12 +29,12 @@ pub fn count(number: usize) -> String {
     text
 }
 
-/// A count with its noun: `1 election`, `3 elections`.
+/// Formats a count followed by a singular or plural noun: `1 election`, `3 elections`.
 pub fn many(number: usize, noun: &str) -> String {
     format!("{} {noun}{}", count(number), if number == 1 { "" } else { "s" })
 }
 
-/// A number of bytes, in units of 1024: `1.5 KiB`.
+/// Formats a number of bytes in binary units: `1.5 KiB`.
 pub fn size(bytes: usize) -> String {
     let units = ["KiB", "MiB", "GiB", "TiB"];
     let mut size = bytes as f64 / 1024.0;
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_read_well() {
+    fn formats_counts_and_times() {
         assert_eq!(
             [0, 999, 1000, 96_412, 1_234_567].map(count).join(" "),
             "0 999 1,000 96,412 1,234,567"

@@ -42,7 +42,7 @@ fn add_old_names(value: &mut Value) {
         for (sibling, old, current) in RENAMED {
             if let Some(field) = object.get(current).filter(|_| object.contains_key(sibling)) {
                 let field = match field {
-                    // A contract did not name the store's clocks.
+                    // The `contract` field of format 1 did not include the store's clock type.
                     Value::String(text) => text.split(" by ").next().unwrap_or_default().into(),
                     other => other.clone(),
                 };
@@ -129,13 +129,14 @@ pub(crate) fn upgrade_plan(plan: &mut Value) -> bool {
     plan.insert("faults".into(), json!({ "given": schedule }));
 
     let store = plan.get("store").and_then(Value::as_str).unwrap_or_default();
-    let own = contract(store, plan.get("nodes").and_then(Value::as_u64).unwrap_or(1));
-    let asked = plan.remove("contract").or_else(|| local_reads_contract(plan));
-    plan.insert("expected".into(), asked.is_some().into());
-    let guarantees = match asked {
-        None => json!(own),
-        Some(asked) => Guarantees::deserialize(&asked)
-            .map_or(asked, |asked| json!(Guarantees { clocks: own.clocks, ..asked })),
+    let claimed = contract(store, plan.get("nodes").and_then(Value::as_u64).unwrap_or(1));
+    let requested = plan.remove("contract").or_else(|| local_reads_contract(plan));
+    plan.insert("expected".into(), requested.is_some().into());
+    let guarantees = match requested {
+        None => json!(claimed),
+        Some(requested) => Guarantees::deserialize(&requested).map_or(requested, |requested| {
+            json!(Guarantees { clocks: claimed.clocks, ..requested })
+        }),
     };
     plan.insert("guarantees".into(), guarantees);
     move_settings_into_store(plan);
@@ -150,7 +151,8 @@ pub fn upgrade_scenario(scenario: &mut Map<String, Value>) {
     move_settings_into_store(scenario);
 }
 
-/// Raft with local reads was required to be linearizable. Today's `raft:reads=local` is not.
+/// Format 1 required Raft with local reads to be linearizable. The current `raft:reads=local` does
+/// not claim that.
 fn local_reads_contract(plan: &Object) -> Option<Value> {
     (plan.get("reads")? == "local").then(|| json!(Guarantees::linearizable()))
 }
@@ -198,15 +200,15 @@ mod tests {
     use super::*;
     use crate::plan::Plan;
 
-    /// Returns a plan of format 1 with the fields of `more`.
-    fn old_plan(more: &Value) -> Value {
+    /// Returns a format 1 plan, extended with the fields of `extra`.
+    fn old_plan(extra: &Value) -> Value {
         let mut plan = json!({
             "version": "0.1.0", "seed": 1, "store": "raft", "nodes": 3, "concurrency": 2,
             "rate": 15.0, "time_limit_s": 3.0, "operation_timeout_ms": 1000,
             "workload": "register", "nemesis": "kill",
             "schedule": "seed 1\nat 0.54s kill leader\nat 1.77s restart\n",
         });
-        plan.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        plan.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
         plan
     }
 
@@ -214,7 +216,7 @@ mod tests {
     fn old_plans_keep_their_settings_and_guarantees() {
         let lasting = Guarantees::lasting().names();
         let election = json!({ "min_ms": 2000, "max_ms": 2200 });
-        for (more, store, guarantees) in [
+        for (extra, store, guarantees) in [
             (json!({}), "raft", "linearizable".to_owned()),
             (json!({ "reads": "local" }), "raft:reads=local", "linearizable".to_owned()),
             (json!({ "reads": "local", "contract": lasting }), "raft:reads=local", lasting.clone()),
@@ -235,7 +237,7 @@ mod tests {
                 format!("{lasting}, no-false-concurrency, read-your-writes by unknown clocks"),
             ),
         ] {
-            let old = old_plan(&more);
+            let old = old_plan(&extra);
             let mut upgraded = old.clone();
             assert!(upgrade_plan(&mut upgraded));
             assert!(!upgrade_plan(&mut upgraded.clone()), "a current plan is left alone");
@@ -244,7 +246,7 @@ mod tests {
 
             let written = with_old_names(&plan);
             for (name, field) in old.as_object().unwrap().iter().filter(|it| it.0 != "store") {
-                assert_eq!(written[name], *field, "{name} of {more}");
+                assert_eq!(written[name], *field, "{name} of {extra}");
             }
         }
     }

@@ -1,23 +1,24 @@
-//! One run of any system: clients work, faults strike, a recorder writes down, and then there is a verdict.
+//! Runs a test against any system: drives clients, injects faults, records the history and checks
+//! it.
 //!
-//! To test something of your own, implement [`system::System`] and hand it to a [`run::Runner`] with a
-//! plan, which a [`plan::Request`] builds.
+//! To test your own system, implement [`system::System`] and pass it to a [`run::Runner`] together
+//! with a plan built from a [`plan::Request`].
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | [`operation`], [`script`] | what clients do, as data |
-//! | [`workload`] | where operations come from |
-//! | [`system`] | what a system under test must offer |
-//! | [`pursuit`] | what a client may conclude from answers |
-//! | [`plan`] | a run before it is run |
-//! | [`run`] | a run, as a state machine without I/O, and its driver for real processes |
-//! | [`guarantees`] | what systems guarantee, and so by what they are judged |
-//! | [`subject`] | what a history is judged as: an object, a collection, transactions |
-//! | [`judge`], [`isolation`], [`results`] | from a history to a verdict |
-//! | [`cause`] | why it is that verdict: what was so with the nodes, and what to look for |
-//! | [`streams`] | what is drawn from the seed of a run |
-//! | [`comparison`] | systems side by side |
-//! | [`campaign`] | many runs, and one answer |
+//! | [`operation`], [`script`] | client operations as data |
+//! | [`workload`] | operation generators |
+//! | [`system`] | the traits that a system under test implements |
+//! | [`pursuit`] | client retry logic, and classification of outcomes |
+//! | [`plan`] | the configuration of a run |
+//! | [`run`] | a run as a state machine without I/O, and its driver for real processes |
+//! | [`guarantees`] | the guarantees that systems claim and are checked against |
+//! | [`subject`] | the kind of model for a history: an object, a collection or transactions |
+//! | [`judge`], [`isolation`], [`results`] | checking a history, and the results |
+//! | [`cause`] | diagnosis of a violation: cluster state and likely bugs |
+//! | [`streams`] | random number streams derived from a run's seed |
+//! | [`comparison`] | comparison of several systems under the same plan |
+//! | [`campaign`] | many runs with one combined verdict |
 //! | [`hunt`] | campaigns that choose their own runs |
 //! | [`version`], [`format1`] | the version in stored files, and the format of the first release |
 

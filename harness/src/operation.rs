@@ -1,8 +1,8 @@
-//! Operations: what a client is asked to do, as data.
+//! Client operations, represented as data.
 //!
-//! An operation has the same three parts at the workload, at the client and in the history: a function,
-//! the key it is on, and a value. A new kind of operation is new data, not a new type. Its text form,
-//! used in scenarios, is the function, the key and what belongs to it:
+//! An operation has the same three parts in the workload, the client and the history: a function, a
+//! key and a value. Adding a kind of operation therefore needs no new type. The text form, used in
+//! scenarios, is the function followed by the key and the arguments:
 //!
 //! ```text
 //! read x0      write x0 5      cas x0 5 6      append x1 7      increment x3 -1      delete x0
@@ -24,64 +24,65 @@ use rashomon_nemesis::Node;
 /// One operation that a client is to perform.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Operation {
-    /// What is to be done, by its name in the history: `read`, `write`, `cas`, …
+    /// The function's name in the history: `read`, `write`, `cas`, …
     pub f: Arc<str>,
-    /// The key, where the store has several.
+    /// The key, if the operation is on a single key.
     pub key: Option<Value>,
     /// The argument; nil for a read, `[expected new]` for a compare-and-set.
     pub value: Value,
 }
 
 impl Operation {
-    /// An operation on a key.
+    /// Creates an operation on `key`.
     pub fn new(f: &str, key: Value, value: impl Into<Value>) -> Self {
         Operation { f: f.into(), key: Some(key), value: value.into() }
     }
 
-    /// A read of a key, by a function that reads.
+    /// Creates a read of `key` with the function `f`.
     pub fn read(f: &str, key: Value) -> Self {
         Operation::new(f, key, Value::Nil)
     }
 
-    /// An operation on no key, or on several that its value names.
+    /// Creates an operation that has no key, or whose keys are part of `value`.
     pub fn keyless(f: &str, value: Value) -> Self {
         Operation { f: f.into(), key: None, value }
     }
 
-    /// A transaction of these steps, which happen all at once or not at all.
+    /// Creates a transaction that performs `steps` atomically.
     pub fn transaction(steps: impl IntoIterator<Item = Step>) -> Self {
         Operation::keyless(TRANSACTION, Value::list(steps.into_iter().map(Value::from)))
     }
 
-    /// The steps of a transaction; none of anything else.
+    /// Returns the steps of a transaction, or nothing for other operations.
     pub fn steps(&self) -> Vec<Step> {
         if &*self.f == TRANSACTION { steps(&self.value).collect() } else { Vec::new() }
     }
 
-    /// The keys that it is on, as far as it names them.
+    /// Returns the keys that the operation names.
     pub fn keys(&self) -> Vec<Value> {
         match (&self.key, &self.value) {
             (Some(key), _) => vec![key.clone()],
             (None, Value::Map(pairs)) => {
-                let accounts = pairs.iter().filter(|(role, _)| ENDS.contains(&&*role.name()));
+                let accounts =
+                    pairs.iter().filter(|(role, _)| ACCOUNT_FIELDS.contains(&&*role.name()));
                 accounts.map(|(_, account)| account.clone()).collect()
             }
             (None, _) => self.steps().into_iter().map(|step| step.key).collect(),
         }
     }
 
-    /// Whether it leaves the store as it was. A read of unknown outcome is a failed one: it constrains
-    /// nothing.
+    /// Returns whether the operation is read-only. An indeterminate read constrains nothing, so it
+    /// can be recorded as failed.
     pub fn is_read(&self) -> bool {
         is_read(&self.f, || self.value.clone())
     }
 
-    /// The name of its key; empty if it has none.
+    /// Returns the key as text, or an empty string if there is no key.
     pub fn key_name(&self) -> String {
         self.key.as_ref().map_or_else(String::new, Value::name)
     }
 
-    /// The argument of a compare-and-set: what is expected, and what is to replace it.
+    /// Returns the expected and the new value of a compare-and-set.
     pub fn expected_and_new(&self) -> Option<(&Value, &Value)> {
         match self.value.as_list() {
             Some([expected, new]) if &*self.f == "cas" => Some((expected, new)),
@@ -90,40 +91,40 @@ impl Operation {
     }
 }
 
-/// The function of transactions.
+/// The function name of transactions.
 pub const TRANSACTION: &str = "txn";
 
-/// What the value of a `transfer` calls the accounts.
-const ENDS: [&str; 2] = ["from", "to"];
+/// The fields of a `transfer` value that hold account names.
+const ACCOUNT_FIELDS: [&str; 2] = ["from", "to"];
 
 /// One step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Step {
     /// `r`, `w` or `append`.
     pub f: Arc<str>,
-    /// The key that it is on.
+    /// The key that the step reads or writes.
     pub key: Value,
-    /// What it writes; nil for a read, until it was answered.
+    /// The value written, or the value read (nil until the read has returned).
     pub value: Value,
 }
 
 impl Step {
-    /// A read.
+    /// Creates a read of `key`.
     pub fn read(key: Value) -> Self {
         Step { f: "r".into(), key, value: Value::Nil }
     }
 
-    /// A write, which replaces what was there.
+    /// Creates a write that replaces the value of `key`.
     pub fn write(key: Value, value: impl Into<Value>) -> Self {
         Step { f: "w".into(), key, value: value.into() }
     }
 
-    /// An append to a list.
+    /// Creates an append to the list at `key`.
     pub fn append(key: Value, value: impl Into<Value>) -> Self {
         Step { f: "append".into(), key, value: value.into() }
     }
 
-    /// Whether it reads.
+    /// Returns whether the step is a read.
     pub fn is_read(&self) -> bool {
         &*self.f == "r"
     }
@@ -140,15 +141,16 @@ impl From<Step> for Value {
     }
 }
 
-/// The steps in the value of a transaction.
+/// Parses the steps from a transaction's value.
 pub fn steps(value: &Value) -> impl Iterator<Item = Step> {
     value.as_list().unwrap_or_default().iter().filter_map(Step::of)
 }
 
-/// Whether an operation of a history only reads: by its function, or by the steps of a transaction.
+/// Returns whether an operation with function `f` is read-only. `value` is evaluated only for
+/// transactions.
 pub fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
     match f {
-        // Who generates an identifier, gets an echo or chooses its logs leaves nothing behind.
+        // Generating an ID, echoing and assigning logs do not change stored data.
         "read" | "get" | "generate" | "echo" | "poll" | "assign" => true,
         "fetch" | "alive" | "watch" => true,
         TRANSACTION => steps(&value()).all(|step| step.is_read()),
@@ -156,8 +158,8 @@ pub fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
     }
 }
 
-/// Whether an operation of a history tells something of the state. What takes a message out of a queue changes it
-/// as well.
+/// Returns whether an operation observes the store's state. Unlike [`is_read`], this includes
+/// operations that also modify it, such as `dequeue`.
 pub fn tells(f: &str, value: impl FnOnce() -> Value) -> bool {
     match f {
         "dequeue" | "drain" => true,
@@ -166,32 +168,33 @@ pub fn tells(f: &str, value: impl FnOnce() -> Value) -> bool {
     }
 }
 
-/// How an operation ended, as far as its client can know.
+/// The outcome of an operation, as known to its client.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
-    /// It happened; a read carries what it saw, anything else its argument.
+    /// The operation succeeded. Holds the result of a read, or the argument of any other operation.
     Ok(Value),
-    /// It certainly did not happen.
+    /// The operation definitely did not take effect.
     Fail(String),
-    /// It may have happened, may still happen, or never.
+    /// The operation is indeterminate: it may have taken effect, or may still do so.
     Info(String),
 }
 
-/// How an operation ended, and which node said so.
+/// An operation's outcome and the node that handled it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer {
-    /// What the client knows.
+    /// The outcome as known to the client.
     pub outcome: Outcome,
-    /// The node that answered last, or was asked last.
+    /// The last node that the request was sent to.
     pub node: Node,
 }
 
-/// A text that is no operation.
+/// An error parsing an operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is no operation; write `read KEY`, `write KEY INT`, `cas KEY INT INT`, `get KEY`, \
+    "invalid operation {0:?}; write `read KEY`, `write KEY INT`, `cas KEY INT INT`, `get KEY`, \
      `append KEY INT`, `add KEY INT`, `increment KEY INT`, `delete KEY`, `transfer KEY KEY INT`, \
-     `enqueue INT`, `dequeue`, `drain`, or `txn` before `r KEY`, `w KEY INT` and `append KEY INT`, with commas"
+     `enqueue INT`, `dequeue`, `drain`, or `txn` followed by a comma-separated list of \
+     `r KEY`, `w KEY INT` and `append KEY INT`"
 )]
 pub struct OperationError(String);
 
@@ -217,7 +220,7 @@ impl fmt::Display for Operation {
     }
 }
 
-/// A field of a map.
+/// Returns the field `name` if `value` is a map that has it.
 pub fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     let Value::Map(pairs) = value else { return None };
     pairs.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
@@ -261,7 +264,7 @@ fn step(text: &str) -> Option<Step> {
 
 fn parse(words: &[&str]) -> Option<Operation> {
     let (f, key, value) = match *words {
-        // A set is read by its elements, a counter by its count: older scenarios say so.
+        // Older scenarios use `elements` to read a set and `count` to read a counter.
         ["read" | "elements" | "count", key] => ("read", key, Value::Nil),
         [f @ ("get" | "fetch" | "alive" | "revoke" | "put"), key] => (f, key, Value::Nil),
         ["delete", key] => ("write", key, Value::Nil),
@@ -287,7 +290,7 @@ fn parse(words: &[&str]) -> Option<Operation> {
     Some(Operation::new(f, Value::text(key), value))
 }
 
-/// Moves money between accounts of a bank.
+/// Creates an operation that transfers `amount` between two bank accounts.
 pub fn transfer(from: &str, to: &str, amount: impl Into<Value>) -> Operation {
     let parts = [("from", from.into()), ("to", to.into()), ("amount", amount.into())];
     Operation::keyless("transfer", Value::map(parts.map(|(name, value)| (name.into(), value))))
@@ -298,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_are_written_and_read() {
+    fn text_form_round_trips() {
         for text in [
             "read x0",
             "write x0 5",
@@ -328,11 +331,11 @@ mod tests {
             assert_eq!(operation.to_string(), text);
         }
         let read: Operation = "elements x2".parse().expect("an older name");
-        assert_eq!(read, "read x2".parse().expect("its name now"));
+        assert_eq!(read, "read x2".parse().expect("the current name"));
     }
 
     #[test]
-    fn nonsense_is_refused() {
+    fn invalid_operations_are_rejected() {
         for text in [
             "",
             "txn",
@@ -350,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_knows_its_keys_and_whether_it_only_reads() {
+    fn reports_keys_and_read_only_status() {
         for (text, keys, is_read) in [
             ("read x0", &["x0"] as &[&str], true),
             ("write x0 5", &["x0"], false),

@@ -1,10 +1,10 @@
-//! One operation from node to node until it ends: what a client does after each answer.
+//! Client retry logic: decides whether and where to resend an operation after each attempt.
 //!
-//! No clock and no network, so live and simulated clients decide alike. A client begins at its
-//! home node, also when that node is cut off from the others, and follows a node's word about who
-//! leads. An attempt whose fate is unknown is repeated under the same session and sequence number,
-//! so that the store can make it take effect once (Ongaro's dissertation, §6.3); from then on the
-//! operation can end well or unknown, but not for want of a node that takes it.
+//! This module uses no clock or network, so live and simulated clients behave identically. A client
+//! starts at its home node, even if that node is partitioned, and follows leader hints. An
+//! indeterminate attempt is retried with the same session and sequence number, so that the store
+//! can deduplicate it (Ongaro's dissertation, §6.3). After such an attempt, a write that finds no
+//! node to accept it is indeterminate, not failed.
 
 use std::time::Duration;
 
@@ -13,57 +13,57 @@ use rashomon_nemesis::Node;
 
 use crate::operation::{Answer, Outcome};
 
-/// Wait before asking another node, so that an election is not drowned in questions.
+/// Delay before trying the next node, to avoid flooding the cluster during an election.
 pub const PAUSE: Duration = Duration::from_millis(50);
 
-/// What one attempt at one node came to.
+/// The result of sending an operation to one node.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Attempt {
-    /// Happened, with this result.
+    /// The operation succeeded with this result.
     Done(Value),
-    /// Certainly did not happen and will not, wherever it is asked.
+    /// The operation was rejected, and retrying at another node would not help.
     Refused(String),
-    /// Certainly did not happen at this node; another may do it.
+    /// This node did not execute the operation, but another node might.
     Elsewhere {
-        /// The node that does, as far as this one knows.
+        /// The leader, if this node knows it.
         leader: Option<Node>,
-        /// What it said.
+        /// The node's error message.
         why: String,
     },
-    /// Nobody knows.
+    /// The attempt is indeterminate, for example after a timeout.
     Unsure(String),
 }
 
-/// What to do after an attempt.
+/// The client's next action after an attempt.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Next {
-    /// Ask the pursuit's node at once.
+    /// Retry immediately at [`Pursuit::node`].
     Ask,
-    /// Ask the pursuit's node after a [`PAUSE`].
+    /// Retry at [`Pursuit::node`] after a [`PAUSE`].
     AskLater,
-    /// The operation is over.
+    /// The operation is complete.
     End(Answer),
 }
 
-/// An operation under way.
+/// The retry state of one operation in progress.
 #[derive(Clone, Debug)]
 pub struct Pursuit {
-    /// The node to ask.
+    /// The node to send the next attempt to.
     pub node: Node,
     nodes: u16,
-    /// How many nodes can be reached, those included that a client only hears of.
+    /// Highest node number that a leader hint may name, including nodes added after the start.
     reachable: u16,
     is_read: bool,
-    /// Whether what is sent again takes effect once.
+    /// Whether the store deduplicates retries, so an indeterminate write can be resent.
     repeats: bool,
-    /// Whether a rejection also settles the earlier attempts.
+    /// Whether a rejection also proves that the earlier attempts failed.
     rejections_are_final: bool,
-    /// Why nobody knows, once an attempt ended like that.
-    unsure: Option<String>,
+    /// The error of the latest indeterminate attempt, if there was one.
+    indeterminate_error: Option<String>,
 }
 
 impl Pursuit {
-    /// Begins an operation at the home node of its client, one of so many nodes.
+    /// Starts an operation at the client's `home` node, in a cluster of `nodes` nodes.
     pub fn new(home: Node, nodes: u16, is_read: bool) -> Self {
         Pursuit {
             node: home,
@@ -72,17 +72,17 @@ impl Pursuit {
             is_read,
             repeats: true,
             rejections_are_final: true,
-            unsure: None,
+            indeterminate_error: None,
         }
     }
 
-    /// Follows the word of a node also to nodes that were not there at first, up to this number.
+    /// Allows leader hints to name nodes up to number `reachable`, beyond the initial cluster.
     pub fn reaching(self, reachable: u16) -> Self {
         Pursuit { reachable, ..self }
     }
 
-    /// Sends a write again of which nobody knows, or not: a store that does not know it again would
-    /// carry it out twice.
+    /// Sets whether indeterminate writes are retried. Pass `false` if the store does not
+    /// deduplicate retries and would apply them twice.
     pub fn repeating(self, repeats: bool) -> Self {
         Pursuit { repeats, ..self }
     }
@@ -94,12 +94,13 @@ impl Pursuit {
         Pursuit { rejections_are_final: false, ..self }
     }
 
-    /// What to do after this attempt, with so much of the client's patience left.
+    /// Decides the next action after `attempt`. `left` is the time remaining until the operation
+    /// times out.
     pub fn after(&mut self, attempt: Attempt, left: Duration) -> Next {
         let reason = match attempt {
             Attempt::Done(value) => return self.end(Outcome::Ok(value)),
             Attempt::Refused(why) => {
-                let outcome = match &self.unsure {
+                let outcome = match &self.indeterminate_error {
                     Some(earlier) if !self.is_read && !self.rejections_are_final => {
                         Outcome::Info(format!("{earlier}; the retry was rejected: {why}"))
                     }
@@ -120,10 +121,10 @@ impl Pursuit {
             Attempt::Unsure(why) if !self.repeats && !self.is_read => {
                 return self.end(Outcome::Info(why));
             }
-            Attempt::Unsure(why) => self.unsure.insert(why).clone(),
+            Attempt::Unsure(why) => self.indeterminate_error.insert(why).clone(),
         };
         if left <= PAUSE {
-            let outcome = match self.unsure.take() {
+            let outcome = match self.indeterminate_error.take() {
                 Some(why) if !self.is_read => Outcome::Info(why),
                 _ => Outcome::Fail(reason),
             };
@@ -142,55 +143,59 @@ impl Pursuit {
 mod tests {
     use super::*;
 
-    const PLENTY: Duration = Duration::from_secs(1);
+    const AMPLE_TIME: Duration = Duration::from_secs(1);
 
     fn elsewhere(leader: Option<u16>) -> Attempt {
         Attempt::Elsewhere { leader: leader.map(Node), why: "not-leader".into() }
     }
 
-    fn ended(next: Next) -> Outcome {
-        let Next::End(answer) = next else { panic!("{next:?} is no end") };
+    fn final_outcome(next: Next) -> Outcome {
+        let Next::End(answer) = next else { panic!("expected the operation to end, got {next:?}") };
         answer.outcome
     }
 
     #[test]
-    fn a_leader_is_asked_at_once_and_a_stranger_after_a_pause() {
+    fn leader_hint_is_followed_at_once_and_other_nodes_after_a_pause() {
         let mut pursuit = Pursuit::new(Node(2), 3, false);
-        assert_eq!(pursuit.after(elsewhere(Some(1)), PLENTY), Next::Ask);
+        assert_eq!(pursuit.after(elsewhere(Some(1)), AMPLE_TIME), Next::Ask);
         assert_eq!(pursuit.node, Node(1));
-        assert_eq!(pursuit.after(elsewhere(Some(1)), PLENTY), Next::AskLater, "it leads itself?");
+        assert_eq!(
+            pursuit.after(elsewhere(Some(1)), AMPLE_TIME),
+            Next::AskLater,
+            "the hint names the same node"
+        );
         assert_eq!(pursuit.node, Node(2));
-        assert_eq!(pursuit.after(elsewhere(Some(8)), PLENTY), Next::AskLater, "there is no n8");
-        assert_eq!(pursuit.after(elsewhere(None), PLENTY), Next::AskLater);
+        assert_eq!(pursuit.after(elsewhere(Some(8)), AMPLE_TIME), Next::AskLater, "there is no n8");
+        assert_eq!(pursuit.after(elsewhere(None), AMPLE_TIME), Next::AskLater);
         assert_eq!(pursuit.node, Node(1));
     }
 
     #[test]
-    fn a_node_that_is_new_is_found_by_another_s_word() {
+    fn added_node_is_reached_through_a_leader_hint() {
         let mut pursuit = Pursuit::new(Node(2), 3, false).reaching(9);
-        assert_eq!(pursuit.after(elsewhere(Some(8)), PLENTY), Next::Ask);
+        assert_eq!(pursuit.after(elsewhere(Some(8)), AMPLE_TIME), Next::Ask);
         assert_eq!(pursuit.node, Node(8));
-        assert_eq!(pursuit.after(elsewhere(None), PLENTY), Next::AskLater);
-        assert!(pursuit.node <= Node(3), "then those that it knows");
+        assert_eq!(pursuit.after(elsewhere(None), AMPLE_TIME), Next::AskLater);
+        assert!(pursuit.node <= Node(3), "falls back to the initial nodes");
     }
 
     #[test]
-    fn what_was_unsure_once_never_fails_for_want_of_a_node() {
+    fn indeterminate_write_stays_indeterminate_when_no_node_accepts_it() {
         let mut write = Pursuit::new(Node(1), 3, false);
-        assert_eq!(write.after(Attempt::Unsure("timeout".into()), PLENTY), Next::AskLater);
-        let end = ended(write.after(elsewhere(Some(3)), Duration::ZERO));
+        assert_eq!(write.after(Attempt::Unsure("timeout".into()), AMPLE_TIME), Next::AskLater);
+        let end = final_outcome(write.after(elsewhere(Some(3)), Duration::ZERO));
         assert_eq!(end, Outcome::Info("timeout".into()));
 
         let mut sure = Pursuit::new(Node(1), 3, false);
-        let end = ended(sure.after(elsewhere(None), PAUSE));
+        let end = final_outcome(sure.after(elsewhere(None), PAUSE));
         assert_eq!(end, Outcome::Fail("not-leader".into()));
     }
 
     #[test]
     fn a_rejected_retry_does_not_settle_an_indeterminate_write() {
         let reject = |mut pursuit: Pursuit, first: Attempt| {
-            assert_eq!(pursuit.after(first, PLENTY), Next::AskLater);
-            ended(pursuit.after(Attempt::Refused("full".into()), PLENTY))
+            assert_eq!(pursuit.after(first, AMPLE_TIME), Next::AskLater);
+            final_outcome(pursuit.after(Attempt::Refused("full".into()), AMPLE_TIME))
         };
         let new = |is_read| Pursuit::new(Node(1), 3, is_read);
         let timeout = || Attempt::Unsure("timeout".into());
@@ -203,19 +208,23 @@ mod tests {
     }
 
     #[test]
-    fn what_would_take_effect_twice_is_sent_once() {
+    fn write_is_not_retried_without_deduplication() {
         let mut write = Pursuit::new(Node(1), 3, false).repeating(false);
-        assert_eq!(write.after(elsewhere(None), PLENTY), Next::AskLater, "it was not taken");
-        let end = ended(write.after(Attempt::Unsure("timeout".into()), PLENTY));
+        assert_eq!(
+            write.after(elsewhere(None), AMPLE_TIME),
+            Next::AskLater,
+            "the write was not executed"
+        );
+        let end = final_outcome(write.after(Attempt::Unsure("timeout".into()), AMPLE_TIME));
         assert_eq!(end, Outcome::Info("timeout".into()));
         let mut read = Pursuit::new(Node(1), 3, true).repeating(false);
-        assert_eq!(read.after(Attempt::Unsure("timeout".into()), PLENTY), Next::AskLater);
+        assert_eq!(read.after(Attempt::Unsure("timeout".into()), AMPLE_TIME), Next::AskLater);
     }
 
     #[test]
-    fn a_read_that_nobody_answered_has_failed() {
+    fn timed_out_read_fails() {
         let mut read = Pursuit::new(Node(1), 3, true);
-        let end = ended(read.after(Attempt::Unsure("timeout".into()), PAUSE));
+        let end = final_outcome(read.after(Attempt::Unsure("timeout".into()), PAUSE));
         assert_eq!(end, Outcome::Fail("timeout".into()));
     }
 }

@@ -1,5 +1,5 @@
-//! The results of a run, as written to `results.json`. The schema is versioned: fields may be
-//! added, but what a field means changes only with [`Results::SCHEMA`].
+//! The results of a run, as written to `results.json`. The schema is versioned: fields may be added
+//! at any time, but a field's meaning changes only with [`Results::SCHEMA`].
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -24,37 +24,37 @@ pub struct Results {
     pub schema: u32,
     /// The verdict, which follows from the [findings](Self::findings).
     pub verdict: VerdictWord,
-    /// Whether there is no verdict because nothing was really tested.
+    /// Whether the verdict is UNKNOWN because the run tested nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub untested: bool,
-    /// The verdict in a sentence.
+    /// One sentence that explains the verdict.
     pub why: String,
-    /// The model that the history was judged by.
+    /// The model that the history was checked against.
     pub model: String,
-    /// Why no order explains the history, if none does: a violation if the system is to be linearizable,
-    /// and else an example of what it does not guarantee.
+    /// The counterexample, if the history is not linearizable. It is a violation only if the system
+    /// claims linearizability.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finding: Option<Finding>,
-    /// Why a guarantee was broken, as far as that is recorded.
+    /// The diagnosis of the violation, if the history supports one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
     /// A row for each guarantee that was checked, and then one for each other finding ([`Row::is_finding`]).
     /// In JSON these are the two lists `guarantees` and `findings`.
     #[serde(flatten, with = "rows")]
     pub guarantees: Vec<Row>,
-    /// What became of the store after healing.
+    /// Whether and how quickly the store recovered after all faults were healed.
     pub recovery: Recovery,
-    /// What was really tested.
+    /// The faults, leader changes and reads that the run covered.
     pub coverage: Coverage,
-    /// What the system's documentation says about the reported anomaly, a line each.
+    /// Statements from the system's documentation about the reported anomaly, one per line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// What the system's clients measured beside that, a line each.
+    /// Additional measurements and notes, one per line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub figures: Vec<String>,
-    /// Counts and latencies, function by function.
+    /// Outcome counts and latencies for each operation type.
     pub functions: Vec<FunctionSummary>,
-    /// What the nodes concerned by a violation said to each other before it, where that is known.
+    /// Messages exchanged before the violation by the nodes involved, if they were recorded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<MessageLine>,
     /// The signal that ended the run early, if one did.
@@ -64,7 +64,7 @@ pub struct Results {
     pub reproduce: String,
     /// The run's directory.
     pub run: PathBuf,
-    /// The plan.
+    /// The run's plan.
     pub plan: Plan,
 }
 
@@ -72,10 +72,11 @@ impl Results {
     /// The current version of the schema.
     pub const SCHEMA: u32 = 2;
 
-    /// Reads the results of a run. Returns `None` if it has none, as after it was killed.
+    /// Reads the results of a run. Returns `None` if there are none, for example because the run
+    /// was killed.
     ///
     /// # Errors
-    /// If the file cannot be read or parsed. The error names it.
+    /// Fails, naming the file, if it cannot be read or parsed.
     pub fn read(run: &RunDir) -> io::Result<Option<Self>> {
         let results = match fs::read(run.results()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -104,15 +105,15 @@ impl Results {
         Findings::of_rows(&self.guarantees)
     }
 
-    /// Adds a finding, and computes the verdict again.
+    /// Adds a finding and recomputes the verdict.
     pub fn add_finding(&mut self, finding: verdict::Finding) {
         let mut findings = self.findings();
         findings.add(finding);
         self.set_findings(&findings);
     }
 
-    /// Stops findings of `kind` from affecting the verdict, and computes it again. A guarantee cannot be waived:
-    /// plan the run with other guarantees instead.
+    /// Excludes findings of `kind` from the verdict and recomputes it. A guarantee cannot be
+    /// waived: plan the run with different guarantees instead.
     pub fn waive(&mut self, kind: FindingKind) {
         let mut findings = self.findings();
         findings.waive(kind);
@@ -127,25 +128,27 @@ impl Results {
         self.why = findings.decisive().map_or_else(|| self.why_valid(), |it| it.message.clone());
     }
 
-    /// Says which guarantees held.
+    /// Returns the sentence for a VALID verdict, which lists the guarantees that held.
     fn why_valid(&self) -> String {
         let operations = count(self.totals()[0]);
         let given: Vec<&str> =
             self.guarantees.iter().filter(|row| row.given).map(|row| &*row.guarantee).collect();
-        let kept = match given.as_slice() {
+        let held = match given.as_slice() {
             [LINEARIZABLE] => return format!("{operations} operations are linearizable"),
             [] => {
                 return format!(
-                    "{operations} operations, with nothing guaranteed that they could break"
+                    "{operations} operations, but the store claims no guarantee to check"
                 );
             }
-            given => format!("{operations} operations keep every guarantee: {}", given.join(", ")),
+            given => {
+                format!("{operations} operations satisfy every guarantee: {}", given.join(", "))
+            }
         };
         match self.explained() {
             Some(Row { guarantee, why: Some(why), .. }) => {
-                format!("{kept}; not {guarantee}, as expected of this store: {why}")
+                format!("{held}; not {guarantee}, as expected of this store: {why}")
             }
-            _ => kept,
+            _ => held,
         }
     }
 
@@ -156,23 +159,23 @@ impl Results {
         if let Some(decisive) = self.findings().decisive() {
             return rows.find(|row| verdict::Finding::of_row(row).as_ref() == Some(decisive));
         }
-        // Of transactions, the weakest level that does not hold comes first.
+        // Isolation levels are ordered so that the weakest violated one comes first.
         let is_example = |row: &&Row| row.guarantee == LINEARIZABLE || row.transactions.is_some();
         rows.filter(is_example).find(|row| !row.given && row.verdict == Kept::Violated)
     }
 
-    /// The name of the history beside the results.
+    /// Returns the file name of the run's history.
     pub fn history_name(&self) -> String {
         let history = RunDir::open(&self.run).history();
         history.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }
 
-    /// The first guarantee of the system that was broken.
+    /// Returns the first claimed guarantee that was violated.
     pub fn broken(&self) -> Option<&Row> {
         guarantees::broken(&self.guarantees)
     }
 
-    /// The operations that prove that it was broken; none if no guarantee was.
+    /// Returns the operations of the counterexample, or nothing if no guarantee was violated.
     pub fn proof(&self) -> Vec<&OperationLine> {
         match (&self.finding, self.broken()) {
             (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => finding.shown(),
@@ -181,7 +184,8 @@ impl Results {
         }
     }
 
-    /// What the violation of a guarantee is called: the cause, the anomaly of transactions, or else the guarantee.
+    /// Returns the name of the violation in `row`: the linearizability cause, the transaction
+    /// anomaly, or else the guarantee's name.
     pub fn cause_of(&self, row: &Row) -> String {
         match (&self.finding, &row.transactions) {
             (Some(finding), _) if row.guarantee == LINEARIZABLE => {
@@ -192,12 +196,12 @@ impl Results {
         }
     }
 
-    /// Whether the system guarantees that one order explains everything.
+    /// Returns `false` if linearizability was checked but is not claimed by the system.
     pub fn guarantees_linearizable(&self) -> bool {
         self.guarantees.iter().all(|row| row.given || row.guarantee != LINEARIZABLE)
     }
 
-    /// Operations, and how many of them ended ok, fail, and info.
+    /// Returns the number of operations as `[total, ok, fail, info]`.
     pub fn totals(&self) -> [usize; 4] {
         let [ok, fail, info] = self.functions.iter().fold([0; 3], |[ok, fail, info], function| {
             [ok + function.ok, fail + function.fail, info + function.info]
@@ -206,7 +210,7 @@ impl Results {
     }
 }
 
-/// Keeps guarantees and findings in one list of rows, and in two JSON fields.
+/// Serialises the combined list of rows as the two JSON fields `guarantees` and `findings`.
 mod rows {
     use std::borrow::Cow;
 
@@ -235,17 +239,18 @@ mod rows {
     }
 }
 
-/// What a cluster knows of its run that the history does not tell. It may leave it in the run's directory when it
-/// stops.
+/// Information about a run that is not in its history. A cluster may save it in the run directory
+/// when it stops.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remarks {
-    /// What the system's documentation warns of, a line each.
+    /// Warnings from the system's documentation, one per line.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// What was measured, a line each.
+    /// Measurements, one per line.
     #[serde(default)]
     pub figures: Vec<String>,
-    /// What went wrong that is a violation whatever clients saw: a node broke its protocol, or crashed by itself.
+    /// A violation that is independent of client results, such as a protocol error or an unprovoked
+    /// crash.
     #[serde(default)]
     pub broken: Option<String>,
 }
@@ -253,65 +258,66 @@ pub struct Remarks {
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageLine {
-    /// When it arrived or was stopped, in nanoseconds since the run began.
+    /// Time at which the message arrived or was blocked, in nanoseconds since the start of the run.
     pub time_ns: u64,
     /// The sender.
     pub from: String,
     /// The receiver.
     pub to: String,
-    /// What became of it.
+    /// Whether the message was delivered.
     pub fate: MessageFate,
-    /// What it said.
+    /// The message's contents.
     pub text: String,
 }
 
-/// What became of a message.
+/// The delivery status of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MessageFate {
-    /// It arrived.
+    /// The message was delivered.
     Arrived,
-    /// The network lost it.
+    /// The network dropped the message.
     Lost,
-    /// It ran into a link that was cut.
+    /// A partition blocked the message.
     Cut,
-    /// It waits until its link is open again.
+    /// The message is delayed until its link is restored.
     Held,
 }
 
-/// What a run really tested.
+/// The conditions that a run actually exercised.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Coverage {
     /// Every fault, and whether it took effect.
     pub faults: Vec<FaultSpan>,
-    /// Every leader that was noticed. Those after the time limit were made to lead for the final reads.
+    /// All observed leader changes. Those after the time limit are transfers made for the final
+    /// reads.
     pub leaders: Vec<LeaderChange>,
-    /// How much memory the processes had, from time to time; nothing of simulated ones.
+    /// Periodic samples of the processes' memory use. Empty for simulated runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub memory: Vec<MemoryUse>,
-    /// How many operations were under way while a fault stood.
+    /// Number of operations that overlapped an active fault.
     pub overlapping: usize,
-    /// How many reads were answered.
+    /// Number of reads that succeeded.
     pub successful_reads: usize,
 }
 
-/// How the operations of one function ended.
+/// Outcome counts and latency for one operation type.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FunctionSummary {
-    /// The function.
+    /// The operation's function name, such as `read`.
     pub f: String,
-    /// How many happened.
+    /// Number of operations that succeeded.
     pub ok: usize,
-    /// How many certainly did not.
+    /// Number of operations that definitely failed.
     pub fail: usize,
-    /// How many nobody knows of.
+    /// Number of indeterminate operations.
     pub info: usize,
-    /// How long those that happened took; `None` if there are none.
+    /// Latency of the successful operations; `None` if there were none.
     pub latency: Option<Latency>,
 }
 
 impl FunctionSummary {
-    /// Nothing counted yet.
+    /// Creates an empty summary for the function `f`.
     pub fn new(f: &str) -> Self {
         FunctionSummary { f: f.to_owned(), ok: 0, fail: 0, info: 0, latency: None }
     }
@@ -322,14 +328,14 @@ impl FunctionSummary {
 pub struct Latency {
     /// The median.
     pub p50_ns: u64,
-    /// 99 of 100 are no slower.
+    /// The 99th percentile.
     pub p99_ns: u64,
-    /// The slowest.
+    /// The maximum.
     pub max_ns: u64,
 }
 
 impl Latency {
-    /// The quantiles of a sample, by nearest rank; `None` if it is empty.
+    /// Computes the nearest-rank quantiles of `sample`. Returns `None` if it is empty.
     pub fn of(mut sample: Vec<u64>) -> Option<Self> {
         sample.sort_unstable();
         let rank = |percent: usize| sample.get((sample.len() * percent).div_ceil(100).max(1) - 1);

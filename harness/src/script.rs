@@ -1,13 +1,13 @@
-//! The operations of a run, drawn up before it begins, one a line:
+//! A fixed list of operations, generated before the run and written one per line:
 //!
 //! ```text
 //! at 0.731s client 2 write x0 5
 //! at 0.742s client 0 read x0
 //! ```
 //!
-//! An operation whose client is still busy when it is due is left out, unless the script has a line such as
-//! `pool 250`. The run then has that many clients, and hands the operation to an idle one with the same home
-//! node. It is left out only if all of those are busy.
+//! An operation is skipped if its client is still busy when it is due, unless the script has a line
+//! such as `pool 250`. The run then has that many clients, and hands the operation to an idle one
+//! with the same home node. It is skipped only if all of those are busy.
 
 use std::fmt;
 use std::str::FromStr;
@@ -23,38 +23,38 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::operation::{Operation, OperationError, Outcome};
 use crate::workload::WorkloadName;
 
-/// An operation and its time.
+/// An operation with its scheduled time and client.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Planned {
-    /// When its client begins it, since the run began.
+    /// Invocation time, measured from the start of the run.
     pub at: Duration,
-    /// Which client, counted from 0.
+    /// Index of the client, starting at 0.
     pub client: u16,
-    /// What the client is to do.
+    /// The operation to perform.
     pub operation: Operation,
 }
 
-/// Operations in order of time. Cheap to clone.
+/// A list of operations sorted by time. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Script {
     operations: Arc<[Planned]>,
     pool: Option<u16>,
 }
 
-/// A text that is no script.
+/// An error parsing a script.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("operation {line}: {wrong}")]
+#[error("operation {line}: {problem}")]
 pub struct ScriptError {
-    /// The line of the script, from 1.
+    /// Line number, starting at 1.
     line: usize,
-    wrong: Wrong,
+    problem: LineError,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-enum Wrong {
-    #[error("{0:?} is no operation; write it as `at 1.5s client 0 read x0`")]
+enum LineError {
+    #[error("invalid operation {0:?}; write it as `at 1.5s client 0 read x0`")]
     Form(String),
-    #[error("{0:?} is no time; write it as `1.5s` or `350ms`")]
+    #[error("invalid time {0:?}; write it as `1.5s` or `350ms`")]
     Time(String, ParseError),
     #[error("{0:?} is not a pool size; write it as `pool 250`, with 1 to {CLIENTS_MAX} clients")]
     Pool(String),
@@ -66,7 +66,7 @@ enum Wrong {
 const STEADY: (usize, u64) = (1, 1);
 
 impl Script {
-    /// A script of these operations, put in order of time; those at one time keep their order.
+    /// Creates a script by sorting `operations` by time. The sort is stable.
     pub fn new(mut operations: Vec<Planned>) -> Self {
         operations.sort_by_key(|planned| planned.at);
         Script { operations: operations.into(), pool: None }
@@ -83,12 +83,12 @@ impl Script {
         self.pool
     }
 
-    /// The operations, in order of time.
+    /// Returns the operations, sorted by time.
     pub fn operations(&self) -> &[Planned] {
         &self.operations
     }
 
-    /// The operations of one client, in order of time.
+    /// Returns the operations of `client`, sorted by time.
     pub fn of(&self, client: u16) -> impl Iterator<Item = &Planned> {
         self.operations.iter().filter(move |planned| planned.client == client)
     }
@@ -98,15 +98,21 @@ impl Script {
         self.operations.iter().map(|planned| planned.client + 1).chain(self.pool).max().unwrap_or(0)
     }
 
-    /// The operations of a workload, drawn at a rate, for all clients in turn.
+    /// Generates a random script for `workload` at the given rate, assigning operations to clients
+    /// round-robin.
     ///
-    /// Nobody knows yet how they will end, so the workload is told that all succeed: a compare-and-set
-    /// expects what was to be written last, and fails where it was not. Gaps vary between nothing and
-    /// twice their mean, so that clients meet in ever new ways. Some runs have bursts with silence between
-    /// them, at the same rate over all: within a burst a read follows a write at once, and in the silence
-    /// clients are free and disks have nothing but elections to write. In some every other client only
-    /// reads: it goes on looking where nobody can write. And in some most operations are reads: logs
-    /// stand still then, and a node that missed a leader can still be elected.
+    /// Outcomes are not known yet, so the generator assumes that every operation succeeds: a
+    /// compare-and-set expects the last scheduled write, and fails if that write did not happen.
+    /// Gaps are uniform between zero and twice the mean, to vary how clients overlap.
+    ///
+    /// Each script also gets a random selection of variations:
+    ///
+    /// - Bursts with idle periods between them, at the same overall rate. Within a burst, reads
+    ///   immediately follow writes; while idle, clients are free and disks write only election
+    ///   state.
+    /// - Every other client only reads, and so keeps observing nodes that cannot accept writes.
+    /// - Most operations are reads, so logs barely grow and a node that missed a leader's term can
+    ///   still be elected.
     pub fn draw(
         workload: WorkloadName,
         (clients, rate): (u16, f64),
@@ -115,27 +121,29 @@ impl Script {
     ) -> Self {
         let bursts = [STEADY, STEADY, (10, 10), (40, 10)][rng.random_range(0..4)];
         let more_reads = (rng.random_bool(0.5), rng.random_range(0..3) == 0);
-        Self::draw_in_bursts(workload, (clients, rate), bursts, more_reads, time_limit, rng)
+        Self::generate_bursts(workload, (clients, rate), bursts, more_reads, time_limit, rng)
     }
 
-    /// Like [`draw`](Self::draw), but never in bursts, and with the workload's own mix of operations. The
-    /// variations help to find bugs in many runs, but distort the figures of one.
+    /// Like [`draw`](Self::draw), but without bursts and with the workload's own mix of operations.
+    /// The variations help to find bugs over many runs, but distort the measurements of a single
+    /// run.
     pub(crate) fn draw_steady(
         workload: WorkloadName,
         (clients, rate): (u16, f64),
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
-        Self::draw_in_bursts(workload, (clients, rate), STEADY, (false, false), time_limit, rng)
+        Self::generate_bursts(workload, (clients, rate), STEADY, (false, false), time_limit, rng)
     }
 
-    /// Generates bursts of `burst` operations, each at `haste` times the mean rate. With `readers`, every other
-    /// client only reads; with `quiet`, nine in ten operations become reads.
-    fn draw_in_bursts(
+    /// Generates bursts of `burst` operations, each at `speedup` times the mean rate. With
+    /// `readers`, every other client only reads; with `mostly_reads`, nine in ten operations become
+    /// reads.
+    fn generate_bursts(
         workload: WorkloadName,
         (clients, rate): (u16, f64),
-        (burst, haste): (usize, u64),
-        (readers, quiet): (bool, bool),
+        (burst, speedup): (usize, u64),
+        (readers, mostly_reads): (bool, bool),
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
@@ -143,14 +151,14 @@ impl Script {
         let gap_us = (1e6 / rate) as u64;
         let (mut at, mut operations) = (Duration::ZERO, Vec::new());
         for (number, client) in (0..clients.clamp(1, CLIENTS_MAX)).cycle().enumerate() {
-            let gap = rng.random_range(0..=2 * gap_us / haste);
-            let silence = if number % burst == 0 { gap * (haste - 1) * burst as u64 } else { 0 };
-            at += Duration::from_micros(gap + silence);
+            let gap = rng.random_range(0..=2 * gap_us / speedup);
+            let idle = if number % burst == 0 { gap * (speedup - 1) * burst as u64 } else { 0 };
+            at += Duration::from_micros(gap + idle);
             if at >= time_limit {
                 break;
             }
             let mut operation = generator.next(rng);
-            if (readers && client % 2 == 1 || quiet && rng.random_range(0..10) > 0)
+            if (readers && client % 2 == 1 || mostly_reads && rng.random_range(0..10) > 0)
                 && let Some(read) = workload.reads.of(&operation.keys()).pop()
             {
                 operation = read;
@@ -180,40 +188,41 @@ impl fmt::Display for Script {
 impl FromStr for Script {
     type Err = ScriptError;
 
-    /// Reads one operation a line; `#` begins a comment.
+    /// Parses one operation per line. `#` starts a comment.
     fn from_str(text: &str) -> Result<Self, ScriptError> {
         let (mut operations, mut pool) = (Vec::new(), None);
         for (line, text) in (1..).zip(text.lines()) {
             let text = text.split('#').next().unwrap_or_default().trim();
-            let error = |wrong| ScriptError { line, wrong };
+            let error = |problem| ScriptError { line, problem };
             if let Some(size) = text.strip_prefix("pool ") {
-                pool = Some(pool_size(size.trim()).map_err(error)?);
+                pool = Some(parse_pool_size(size.trim()).map_err(error)?);
             } else if !text.is_empty() {
-                operations.push(planned(text).map_err(error)?);
+                operations.push(parse_line(text).map_err(error)?);
             }
         }
         Ok(Script { pool, ..Script::new(operations) })
     }
 }
 
-fn pool_size(text: &str) -> Result<u16, Wrong> {
+fn parse_pool_size(text: &str) -> Result<u16, LineError> {
     let size = text.parse().ok().filter(|size| (1..=CLIENTS_MAX).contains(size));
-    size.ok_or_else(|| Wrong::Pool(text.to_owned()))
+    size.ok_or_else(|| LineError::Pool(text.to_owned()))
 }
 
-fn planned(text: &str) -> Result<Planned, Wrong> {
-    let form = || Wrong::Form(text.to_owned());
+fn parse_line(text: &str) -> Result<Planned, LineError> {
+    let form = || LineError::Form(text.to_owned());
     let words: Vec<&str> = text.split_whitespace().collect();
     let ["at", time, "client", client, operation @ ..] = words.as_slice() else {
         return Err(form());
     };
-    let moment: Moment = time.parse().map_err(|error| Wrong::Time((*time).to_owned(), error))?;
+    let moment: Moment =
+        time.parse().map_err(|error| LineError::Time((*time).to_owned(), error))?;
     let client = client.parse().ok().filter(|client| *client < CLIENTS_MAX).ok_or_else(form)?;
-    let operation = operation.join(" ").parse().map_err(Wrong::Operation)?;
+    let operation = operation.join(" ").parse().map_err(LineError::Operation)?;
     Ok(Planned { at: moment.0, client, operation })
 }
 
-/// More clients than these cannot be simulated.
+/// Maximum number of clients in a script.
 pub const CLIENTS_MAX: u16 = 10_000;
 
 impl Serialize for Script {
@@ -235,8 +244,8 @@ mod tests {
     const TEXT: &str = "at 0.731s client 2 write x0 5\nat 1s client 0 read x0\n";
 
     #[test]
-    fn a_script_is_written_and_read() {
-        let script: Script = TEXT.parse().expect("it is well-formed");
+    fn script_round_trips() {
+        let script: Script = TEXT.parse().expect("the script is valid");
         assert_eq!(script.to_string(), TEXT);
         assert_eq!(script.clients(), 3);
         let commented =
@@ -245,8 +254,8 @@ mod tests {
     }
 
     #[test]
-    fn a_pool_is_written_and_read() {
-        let plain: Script = TEXT.parse().expect("it is well-formed");
+    fn pool_size_round_trips() {
+        let plain: Script = TEXT.parse().expect("the script is valid");
         assert_eq!(plain.pool(), None);
         let pooled = plain.with_pool(20);
         assert_eq!(pooled.to_string(), format!("pool 20\n{TEXT}"));
@@ -255,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_pointed_at() {
+    fn errors_show_the_line_and_the_expected_form() {
         for (text, words) in [
             ("at 1s client 0 read x0\nat 2s client read x0", "operation 2: "),
             ("pool 0", "`pool 250`"),

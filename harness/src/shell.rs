@@ -1,3 +1,3 @@
-//! Quoting for the commands that are printed to be pasted into a shell.
+//! Shell quoting for printed commands.
 
 pub use rashomon_checker::text::quote;

@@ -1,47 +1,48 @@
-//! The random streams of a run's seed: what is drawn from one never shifts what is drawn from another.
+//! Independent random streams derived from a run's seed. Using one stream never affects the values
+//! of another.
 //!
-//! All crates that draw from the seed of a run name their stream here, so that no two of them get the same
-//! numbers: an enum with a number twice does not compile. Schedules of faults have a seed of their own.
+//! Every crate that uses the run's seed declares its stream here, so the compiler rejects duplicate
+//! stream numbers. Fault schedules have a separate seed.
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-/// What is drawn from a run's seed. The numbers are those of ChaCha's streams; a new stream gets a free
-/// one, and a number that changes changes all runs that draw from it.
+/// Identifies a random stream. The discriminants are ChaCha stream numbers: give a new stream an
+/// unused one, because changing a number changes every run that uses the stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u64)]
 pub enum Stream {
     /// The operations of a live run that has no script.
     Workload = 0,
-    /// The simulated nodes: their clocks and seeds.
+    /// The clocks and seeds of simulated nodes.
     World = 1,
-    /// How the simulated network treats messages.
+    /// The simulated network's handling of messages.
     Network = 2,
-    /// What simulated disks lose.
+    /// Data loss on simulated disks.
     Disks = 3,
-    /// Which simulated nodes have trouble by themselves, and when.
+    /// The targets and times of random faults on simulated nodes.
     RandomFaults = 4,
-    /// What becomes of the markers of snapshots on their way.
+    /// The delivery of snapshot markers.
     Markers = 5,
-    /// The faults of a scenario, and its climate.
+    /// All faults of a scenario, not only link faults, and its environment settings.
     LinkFault = 100,
     /// The script of operations.
     Operations = 101,
     /// The settings of the simulated nodes.
     Tuning = 102,
-    /// How long the clients of a scenario wait for an answer.
+    /// The operation timeout of a scenario.
     Patience = 103,
-    /// Whether the clients of a scenario go from node to node.
+    /// Whether a scenario's clients switch nodes between operations.
     Roaming = 104,
-    /// Who begins a snapshot when.
+    /// The initiators and times of snapshots.
     Snapshots = 105,
-    /// The workload, clients, nodes and values of a scenario, where they are left open.
+    /// A scenario's workload, clients, nodes and values, if the user did not specify them.
     Choices = 106,
-    /// What a lab test draws.
+    /// Random choices in lab tests.
     Lab = 200,
 }
 
-/// The generator of a stream of a seed.
+/// Returns the random number generator for `stream` of `seed`.
 pub fn stream(seed: u64, stream: Stream) -> ChaCha8Rng {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(stream as u64);

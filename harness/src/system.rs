@@ -1,8 +1,8 @@
-//! Systems under test: what they can do, how they are started, asked, broken and stopped.
+//! The traits that a system under test implements.
 //!
-//! A run knows a system only by these traits, all of which can be chosen at run time: a [`System`] says
-//! in its [`Profile`] what it can, and starts a [`Cluster`]; a cluster gives [`Client`]s and carries out
-//! faults; a client performs one operation at a time.
+//! A run accesses a system only through these traits, all of which can be used as trait objects. A
+//! [`System`] describes its capabilities in a [`Profile`] and starts a [`Cluster`]. A cluster
+//! creates [`Client`]s and applies faults. A client performs one operation at a time.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -27,123 +27,128 @@ use crate::run::orders::{Member, Reply, Task};
 use crate::run::run_dir::RunDir;
 use crate::workload::{self, Generator, Workload, WorkloadName};
 
-/// A future that can be kept and sent.
+/// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Something that can be tested.
+/// A system under test.
 pub trait System: Send + Sync {
-    /// Its name with its settings, as in `eventual:r=2,w=2`.
+    /// Returns the system's name with its settings, as in `eventual:r=2,w=2`.
     fn name(&self) -> String;
 
-    /// How many nodes it may have, and how many it has if nobody says.
+    /// Returns the supported cluster sizes and the default size.
     fn nodes(&self) -> (RangeInclusive<u16>, u16);
 
-    /// What it can on so many nodes.
+    /// Returns the system's capabilities for a cluster of `nodes` nodes.
     ///
     /// # Errors
-    /// When its settings do not allow that number.
+    /// Fails if the system's settings do not allow that size.
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable>;
 
-    /// Checks that this bug can be planted in it.
+    /// Checks that `bug` can be planted in this system.
     ///
     /// # Errors
-    /// When it cannot: other people's systems have none of ours.
+    /// Fails if the bug is unknown. By default, a system has no planted bugs.
     fn check_bug(&self, bug: &str) -> Result<(), Unsuitable> {
         Err(Unsuitable(format!("no bugs can be planted in {}, such as {bug:?}", self.name())))
     }
 
-    /// Whether its nodes get hosts of their own, in a network that is made for the run. The whole run takes
-    /// place in a sandbox then, which needs no root.
+    /// Returns whether each node runs on a separate virtual host, in a network created for the run.
+    /// The whole run then takes place in a sandbox, which does not need root.
     fn needs_hosts(&self) -> bool {
         false
     }
 
-    /// The program of others that its nodes run, if they run one.
+    /// Returns the path of the external binary that the nodes run, if any.
     ///
     /// # Errors
-    /// When it is not installed, with how to do that.
+    /// Fails with installation instructions if the binary is not installed.
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         Ok(None)
     }
 
-    /// Whether each client is a process of its own, so that clients are expensive.
+    /// Returns whether each client is a separate process, which makes clients expensive.
     fn has_client_processes(&self) -> bool {
         false
     }
 
-    /// Returns the files and programs that a run depends on, so that it can be [repeated](crate::run::inputs).
-    /// By default, this is its [program](Self::program).
+    /// Returns the files and binaries that a run depends on, so that it can be
+    /// [repeated](crate::run::inputs). By default, this is the system's [binary](Self::program).
     fn inputs(&self) -> Inputs {
         Inputs { programs: self.program().into_iter().flatten().collect(), ..Inputs::default() }
     }
 
-    /// Fetches what its nodes need, such as images, while the network can be reached: before a sandbox is entered.
+    /// Downloads anything the nodes need, such as images. Called before entering the sandbox, while
+    /// the network is still reachable.
     ///
     /// # Errors
-    /// When that fails.
+    /// Fails if a download fails.
     fn prepare(&self) -> Result<(), SystemError> {
         Ok(())
     }
 
-    /// Returns the workloads that it defines itself. The first is its default.
+    /// Returns the system's custom workloads. The first is its default.
     fn own_workloads(&self) -> Vec<WorkloadName> {
         Vec::new()
     }
 
-    /// Whether its clients can pad values to the size that a workload's option `value-size` gives.
+    /// Returns whether the clients support the workload option `value-size`, which pads values.
     fn pads_values(&self) -> bool {
         false
     }
 
-    /// Returns how long a client waits for one operation, unless the plan says otherwise.
+    /// Returns the default client timeout for one operation.
     fn operation_timeout(&self) -> Duration {
         Duration::from_millis(Plan::OPERATION_TIMEOUT_MS)
     }
 
-    /// Returns its roles, each with its nodes. A schedule can name them as `role:NAME`.
+    /// Returns the system's roles, each with its nodes. A schedule can refer to them as
+    /// `role:NAME`.
     fn roles(&self) -> Vec<(String, Vec<Node>)> {
         Vec::new()
     }
 
-    /// Returns the names of its [custom faults](Cluster::custom_fault).
+    /// Returns the names of the system's [custom faults](Cluster::custom_fault).
     fn custom_faults(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Returns the names of its [administrative actions](Cluster::admin), such as `compact`.
+    /// Returns the names of the system's [admin actions](Cluster::admin), such as `compact`.
     fn admin_actions(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Whether a hunt should leave out the workload or administrative action with this name, although it is supported.
+    /// Returns whether hunts should skip the workload or admin action with this name, even though
+    /// it is supported.
     fn is_unsuited_to(&self, _name: &str) -> bool {
         false
     }
 
-    /// Whether an administrative action takes seconds or reduces redundancy, so that hunts use it sparingly.
+    /// Returns whether an admin action takes seconds or reduces redundancy, so that hunts should
+    /// use it sparingly.
     fn is_disruptive(&self, _action: &str) -> bool {
         false
     }
 
-    /// Returns store names, with settings, that stress this system in other ways: frequent snapshots, other
-    /// statements, other kinds of read. Each keeps the user's program and configuration, and is safe to check by
-    /// its own guarantees.
+    /// Returns store names whose settings stress this system in other ways, such as frequent
+    /// snapshots or different statements or read modes. Each variant keeps the user's binary and
+    /// configuration, and can be checked against its own guarantees.
     fn stress_variants(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Returns how long a leader must be gone until it is certainly replaced.
+    /// Returns how long a leader must be unavailable before it is certain to be replaced.
     fn election_time(&self) -> Duration {
         Duration::from_secs(3)
     }
 
-    /// Whether it checksums its files, so that a flipped bit on one node must not break a guarantee.
+    /// Returns whether the system checksums its files, so that a bit flip on one node must not
+    /// violate a guarantee.
     fn detects_corruption(&self) -> bool {
         false
     }
 
-    /// Whether a node that crashes in its first start must be able to start again. One whose files a separate tool
-    /// creates, such as `initdb`, need not.
+    /// Returns whether a node that crashes during its first start must be able to start again. This
+    /// is not required if a separate tool, such as `initdb`, creates its files.
     fn resumes_first_start(&self) -> bool {
         false
     }
@@ -151,7 +156,8 @@ pub trait System: Send + Sync {
     /// Adds advice that is specific to this system to the results of a live run. Must not change the verdict.
     fn annotate(&self, _judged: &mut Judged) {}
 
-    /// Starts its nodes and waits until they serve. What was started ends when the future is dropped.
+    /// Starts the nodes and waits until they serve requests. Dropping the future stops any that
+    /// have started.
     fn start<'a>(
         &'a self,
         plan: &'a Plan,
@@ -159,239 +165,245 @@ pub trait System: Send + Sync {
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>>;
 }
 
-/// What a system can do.
+/// The capabilities and guarantees of a system.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Profile {
-    /// Its name with its settings.
+    /// The system's name with its settings.
     pub name: String,
-    /// The functions that its clients can perform: `read`, `write`, `cas`, …
+    /// The operations that its clients support: `read`, `write`, `cas`, …
     pub functions: &'static [&'static str],
-    /// The kinds of fault that it can have in a live run.
+    /// The fault kinds supported in a live run.
     pub faults: FaultKinds,
-    /// What it guarantees its clients.
+    /// The guarantees that the system claims.
     pub guarantees: Guarantees,
-    /// Whether one of its nodes leads the others.
+    /// Whether the system has a leader.
     pub has_leader: bool,
-    /// Whether members can be added and removed while it runs.
+    /// Whether members can be added and removed at run time.
     pub changes_members: bool,
-    /// Whether leadership can be handed over on request.
+    /// Whether leadership can be transferred on request.
     pub hands_over: bool,
-    /// Whether an operation that is sent again takes effect once.
+    /// Whether a retried operation takes effect at most once.
     pub retries_safe: bool,
-    /// Whether what it acknowledged survives that a minority loses its disks for good.
+    /// Whether acknowledged writes survive the permanent loss of a minority's disks.
     pub survives_disk_loss: bool,
-    /// Whether its guarantees rest on clocks that run at the same rate.
+    /// Whether the guarantees depend on clocks running at the same rate.
     pub trusts_clocks: bool,
 }
 
 impl Profile {
-    /// Whether its clients can do what a workload asks for.
+    /// Checks that the system's clients support `workload`.
     ///
     /// # Errors
-    /// When they cannot, with what is missing.
+    /// Names the missing operation and lists the supported workloads.
     pub fn check_workload(&self, workload: WorkloadName) -> Result<(), Unsuitable> {
         let missing = |workload: &Workload| {
             workload.functions.iter().copied().find(|f| !self.functions.contains(f))
         };
         missing(&workload).map_or(Ok(()), |f| {
-            let fit = workload::ALL.iter().filter(|it| missing(it).is_none()).map(|it| it.name);
-            let (name, fit) = (&self.name, fit.collect::<Vec<_>>().join(", "));
-            let why = format!("workload {workload} needs `{f}`, which {name} does not have");
-            Err(Unsuitable(format!("{why}; workloads that it can have: {fit}")))
+            let supported_names =
+                workload::ALL.iter().filter(|it| missing(it).is_none()).map(|it| it.name);
+            let (name, supported_names) =
+                (&self.name, supported_names.collect::<Vec<_>>().join(", "));
+            let why = format!("workload {workload} needs `{f}`, which {name} does not support");
+            Err(Unsuitable(format!("{why}; supported workloads: {supported_names}")))
         })
     }
 
-    /// The workload that is asked for, or else the first that its clients can do.
+    /// Returns the `requested` workload, or else the first one that the system supports.
     ///
     /// # Errors
-    /// When they cannot do what is asked for, with what is missing.
-    pub fn workload(&self, asked: Option<WorkloadName>) -> Result<WorkloadName, Unsuitable> {
-        let workload = asked.unwrap_or_else(|| {
+    /// Fails if the system does not support the workload.
+    pub fn workload(&self, requested: Option<WorkloadName>) -> Result<WorkloadName, Unsuitable> {
+        let workload = requested.unwrap_or_else(|| {
             let fits = |it: &WorkloadName| self.check_workload(*it).is_ok();
             WorkloadName::all().find(fits).unwrap_or_default()
         });
         self.check_workload(workload).map(|()| workload)
     }
 
-    /// The kinds of fault to draw mixtures from. Clocks are left alone where guarantees rest on them.
+    /// Returns the fault kinds to use in random mixtures. Clock faults are excluded if the
+    /// guarantees depend on clocks.
     pub fn mixed_faults(&self) -> FaultKinds {
         let fits = |kind: &FaultKind| *kind != FaultKind::Clock || !self.trusts_clocks;
         FaultKinds(self.faults.0.iter().copied().filter(fits).collect())
     }
 
-    /// Of the kinds of fault that are asked for, those that it can have, and the others.
-    pub fn split_faults(&self, asked: &FaultKinds) -> (FaultKinds, FaultKinds) {
-        let (can, cannot) = asked.0.iter().copied().partition(|kind| self.faults.0.contains(kind));
-        (FaultKinds(can), FaultKinds(cannot))
+    /// Splits the `requested` fault kinds into supported and unsupported ones.
+    pub fn split_faults(&self, requested: &FaultKinds) -> (FaultKinds, FaultKinds) {
+        let (supported, unsupported) =
+            requested.0.iter().copied().partition(|kind| self.faults.0.contains(kind));
+        (FaultKinds(supported), FaultKinds(unsupported))
     }
 
-    /// Checks that a plan of faults asks for nothing that the system cannot have.
+    /// Checks that the system supports every fault kind in `faults`.
     ///
     /// # Errors
-    /// When it does.
+    /// Names the unsupported kinds.
     pub fn check_faults(&self, faults: &FaultPlan) -> Result<(), Unsuitable> {
-        let (_, cannot) = self.split_faults(&faults.kinds());
-        if cannot.0.is_empty() {
+        let (_, unsupported) = self.split_faults(&faults.kinds());
+        if unsupported.0.is_empty() {
             return Ok(());
         }
-        let (name, can) = (&self.name, &self.faults);
+        let (name, supported) = (&self.name, &self.faults);
         Err(Unsuitable(format!(
-            "{name} cannot have faults of the kind {cannot}; it can have {can}"
+            "{name} does not support {unsupported} faults; it supports {supported}"
         )))
     }
 }
 
-/// Why a system cannot be tested as asked.
+/// An error that explains why a system cannot be tested as requested.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Unsuitable(pub String);
 
-/// Why a system could not do what it was asked to; the test cannot go on.
+/// A failure of the system or its environment that prevents the test from continuing.
 #[derive(Debug, thiserror::Error)]
 pub enum SystemError {
-    /// A node did not come up.
+    /// A node failed to start.
     #[error("node {node} did not come up; its log is {}: {reason}", log.display())]
     NotUp {
         /// The node.
         node: Node,
-        /// What was seen of it.
+        /// The observed symptom.
         reason: String,
-        /// Where it says why.
+        /// Path of the node's log.
         log: PathBuf,
     },
-    /// The nodes came up but never served.
+    /// The nodes started, but the cluster never served requests.
     #[error("the cluster came up but does not serve after {seconds} s; the nodes' logs are in {}", logs.display())]
     NotServing {
-        /// How long it was waited for.
+        /// Time waited, in seconds.
         seconds: u64,
-        /// Where the nodes' directories are.
+        /// The directory that contains the nodes' logs.
         logs: PathBuf,
     },
-    /// The system took longer than anybody waits.
+    /// A call into the system timed out.
     #[error("the system did not {what} within {seconds} s")]
     TooLate {
-        /// What it was asked to do.
+        /// The action that timed out, such as `start its nodes`.
         what: String,
-        /// How long it was waited for.
+        /// The timeout, in seconds.
         seconds: f64,
     },
-    /// The system, or this machine, lacks what the test needs.
+    /// The system or this machine lacks something that the test needs.
     #[error("{0}")]
     Missing(String),
-    /// A fault could not be carried out or undone, or a process not be started.
+    /// A fault could not be injected or healed, or a process could not be started.
     #[error(transparent)]
     Fault(#[from] InjectError),
     /// The links between the nodes could not be opened.
     #[error(transparent)]
     Links(#[from] LinkError),
-    /// What is started cannot be written into the journal for cleaning up.
+    /// The cleanup journal could not be written.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// The plan asks for what the system cannot do.
+    /// The plan requests something that the system does not support.
     #[error(transparent)]
     Unsuitable(#[from] Unsuitable),
-    /// A file, a socket or a process could not be had.
+    /// An I/O operation on a file, socket or process failed.
     #[error("{what}")]
     Io {
-        /// What was being done.
+        /// Description of the failed action.
         what: String,
-        /// What went wrong.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// Anything else, in the words of the system's own client.
+    /// Any other error, such as one from the system's client library.
     #[error("{what}")]
     Other {
-        /// What was being done.
+        /// Description of the failed action.
         what: String,
-        /// What went wrong.
+        /// The underlying error.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
 }
 
-/// The node that leads, and its term.
+/// A leader and its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leader {
     /// The node.
     pub node: Node,
-    /// Its term: of two that claim to lead, the one with the greater term does.
+    /// The leader's term. If two nodes claim leadership, the higher term wins.
     pub term: u64,
 }
 
-/// What an action came to.
+/// The result of injecting or healing a fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// Whether it took effect at once: somebody was killed, paused, damaged.
+    /// Whether the action took effect immediately, for example by killing, pausing or damaging a
+    /// node.
     pub took_effect: bool,
-    /// What was observed, in words; empty if there is nothing to tell.
+    /// Description of the observed effect; may be empty.
     pub observed: String,
-    /// What became of the faults that it ended.
+    /// The final state of each fault that the action healed.
     pub ended: Vec<Ended>,
-    /// Nodes that were to start and never will again, because their data is damaged.
+    /// Nodes that failed to restart and never will, because their data is damaged.
     pub lost: Vec<Node>,
 }
 
-/// What is known of a fault when it is over.
+/// The final state of a healed fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// Its number in the history.
+    /// The fault's ID in the history.
     pub fault: u64,
-    /// Whether it ever took effect.
+    /// Whether the fault ever took effect.
     pub took_effect: bool,
-    /// What was observed of it.
+    /// Description of the observed effect.
     pub observed: String,
 }
 
-/// Why a cluster has not settled.
+/// The reason why a cluster has not converged yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unsettled {
-    /// What is missing: `n2 does not answer`.
+    /// Description of the problem, such as `n2 does not answer`.
     pub why: String,
-    /// A digest of the nodes' state. While it changes, the cluster still makes progress.
+    /// A digest of the nodes' state. The cluster counts as making progress while this changes.
     pub state: u64,
 }
 
-/// Changes of the members, for a cluster that keeps its own list of nodes for clients.
+/// A membership change, reported to clusters that maintain a node list for their clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Membership {
-    /// The node is no longer a member, and goes on running.
+    /// The node was removed, and keeps running.
     Left(Node),
-    /// The node is no longer a member, and its process is to end for good.
+    /// The node was removed, and its process should be stopped permanently.
     Retired(Node),
-    /// The node was to leave, and stays.
+    /// The node's removal was abandoned, so it remains a member.
     Stays(Node),
 }
 
-/// What a run does after the work, once all faults are healed.
+/// The way a run ends after the workload, once all faults are healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Ending {
-    /// Leaves the nodes alone for this long, then reads every key until they agree.
+    /// Waits for this duration, then reads every key until the nodes agree.
     ReadUntilAgreed(Duration),
-    /// Leaves the nodes alone for this long, then reads every key once at each node. Only a read that fails is
-    /// repeated, and [`Cluster::settled`] is not called.
+    /// Waits for this duration, then reads every key once at each node. Only failed reads are
+    /// retried, and [`Cluster::settled`] is not called.
     ReadOnce(Duration),
     /// Makes no final reads.
     NoReads,
 }
 
-/// A running system. Dropping it ends every process of it.
+/// A running system. Dropping it stops all its processes.
 pub trait Cluster: Send + Sync {
-    /// A client for a process; `number` spreads the clients over the nodes.
+    /// Creates a client for the history process `process`. `number` is used to spread clients over
+    /// the nodes.
     ///
     /// # Errors
-    /// When no client can be made.
+    /// Fails if the client cannot be created.
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError>;
 
     /// Called once before the first operation, with the instant that the history's times count from.
     fn begin(&self, _origin: std::time::Instant) {}
 
-    /// The node that leads now, if one says so.
+    /// Returns the current leader, if any node claims leadership.
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
         Box::pin(async { None })
     }
 
-    /// Carries out an action, or undoes what was done. `fault` is the number of the fault that it is, if
-    /// it is one, and `ends` are the numbers of those that it ends.
+    /// Injects or heals a fault. `fault` is the ID of the fault that `action` injects, if any, and
+    /// `ends` are the IDs of the faults that it heals.
     fn apply<'a>(
         &'a mut self,
         action: &'a Action,
@@ -410,34 +422,35 @@ pub trait Cluster: Send + Sync {
         self.apply(action, None, ends)
     }
 
-    /// Waits until one of `nodes` reaches `point`, and holds that thread. Dropping the future disarms the point.
-    /// A node that is down is armed for its next start.
+    /// Waits until one of `nodes` reaches `point`, and holds that thread. Dropping the future
+    /// disarms the point. A node that is down is armed for its next start.
     ///
     /// # Errors
-    /// When the nodes are not supervised, or cannot reach such a point.
+    /// Fails if the nodes are not supervised or cannot reach such a point.
     fn arm(
         &self,
         _nodes: &BTreeSet<Node>,
         _point: &CrashPoint,
     ) -> Result<BoxFuture<'static, Hit>, Unsuitable> {
-        Err(Unsuitable("crash points need nodes that run on hosts of their own".into()))
+        Err(Unsuitable("crash points need each node to run on a separate host".into()))
     }
 
-    /// Performs one of [`System::admin_actions`] at `node`. Returns what was done, or why it failed.
+    /// Performs one of [`System::admin_actions`] at `node`. Returns a description of the result or
+    /// the error.
     fn admin(&self, action: &str, _node: Node) -> BoxFuture<'static, Result<String, String>> {
-        let error = format!("there is no action `{action}`");
+        let error = format!("unknown admin action `{action}`");
         Box::pin(async { Err(error) })
     }
 
-    /// Injects one of [`System::custom_faults`] at `node`, or heals it if `is_active` is false. A cluster must heal
-    /// what is still active when it stops.
+    /// Injects one of [`System::custom_faults`] at `node`, or heals it if `is_active` is false. A
+    /// cluster must heal any active custom faults when it stops.
     fn custom_fault(
         &self,
         name: &str,
         _node: Node,
         _is_active: bool,
     ) -> BoxFuture<'static, Result<(), String>> {
-        let error = format!("there is no fault `{name}`");
+        let error = format!("unknown custom fault `{name}`");
         Box::pin(async { Err(error) })
     }
 
@@ -446,10 +459,11 @@ pub trait Cluster: Send + Sync {
         BTreeSet::new()
     }
 
-    /// Of these faults of links those that anything has run into so far.
+    /// Returns those of the given link `faults` that have affected any traffic so far.
     fn took_effect(&self, faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>>;
 
-    /// How long it may go on without progress, when every fault is undone, until it is given up.
+    /// Returns how long the healed cluster may go without progress before its recovery counts as
+    /// failed.
     fn patience(&self) -> Duration {
         PATIENCE
     }
@@ -464,12 +478,13 @@ pub trait Cluster: Send + Sync {
         None
     }
 
-    /// Returns the names of n1, n2 and so on, if the nodes call themselves something else. The history uses them.
+    /// Returns the cluster's own names for n1, n2 and so on, if they differ. The history uses these
+    /// names.
     fn node_names(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// The processes that run on this machine, by their ids, to see how much memory they have.
+    /// Returns the IDs of the nodes' local processes, for memory monitoring.
     fn processes(&self) -> Vec<(Node, u32)> {
         Vec::new()
     }
@@ -483,49 +498,51 @@ pub trait Cluster: Send + Sync {
         Vec::new()
     }
 
-    /// Whether these nodes all serve and agree, or what is still missing.
+    /// Checks that all of `nodes` serve requests and have converged.
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>>;
 
-    /// What every node that answers says of the members.
+    /// Returns the membership view of each node that responds.
     fn members(&self) -> BoxFuture<'_, Vec<Member>> {
         Box::pin(async { Vec::new() })
     }
 
-    /// Orders a change of members or of the leader from a node, and says what it answered.
+    /// Sends a membership change or leadership transfer to `node`, and returns its response.
     fn order(&self, _node: Node, _task: Task) -> BoxFuture<'static, Reply> {
         Box::pin(async { Reply::Impossible })
     }
 
-    /// Takes note of what became of the members.
+    /// Notifies the cluster of a membership change.
     fn note(&mut self, _change: Membership) {}
 
-    /// Makes [`Cluster::stop`] leave the nodes' data, and returns where it will be. The caller copies it after a
-    /// violation, and removes it. By default the data is in the run's directory anyway, or out of reach.
+    /// Makes [`Cluster::stop`] keep the nodes' data directories, and returns their paths. The
+    /// caller copies them after a violation, and removes them. The default returns nothing, for
+    /// data that is already in the run directory or is inaccessible.
     fn leave_data(&mut self) -> Vec<(Node, PathBuf)> {
         Vec::new()
     }
 
-    /// Stops every node and leaves nothing behind.
+    /// Stops every node and cleans up.
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()>;
 }
 
 /// Performs operations against a system, one at a time.
 ///
-/// The rule that everything rests on: *fail* is only what certainly did not happen. Calling a write of
-/// unknown outcome a failure hides bugs. A read of unknown outcome is a failure: it tells nothing.
+/// Report an operation as failed only if it definitely did not take effect: reporting an
+/// indeterminate write as failed hides bugs. An indeterminate read can be reported as failed,
+/// because it has no effect.
 pub trait Client: Send {
-    /// The node that the next operation is sent to first.
+    /// Returns the node that the next operation is sent to first.
     fn home(&self) -> Node;
 
-    /// Whether it knows which node it has reached: with its last operation, or before the first, with any. If not,
-    /// the history names no node.
+    /// Returns whether the client knows which node handled its last operation or, before the first
+    /// one, whether it will know. If not, the history omits the node.
     fn knows_node(&self) -> bool {
         true
     }
 
-    /// Goes on as another process, because the outcome of the last operation is unknown.
+    /// Switches to the new process ID `process`, after an indeterminate operation.
     fn renew(&mut self, process: u64);
 
-    /// Performs one operation, within the client's own time-out.
+    /// Performs one operation, within the client's own timeout.
     fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer>;
 }

@@ -1,5 +1,5 @@
-//! Reads the text files that people write by hand: plans, scenarios, schedules, store files and campaigns.
-//! Replaces files atomically.
+//! Reads hand-written text files (plans, scenarios, schedules, store files and campaigns), and
+//! replaces files atomically.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -15,20 +15,20 @@ pub fn read(path: &Path) -> io::Result<String> {
     read_text(File::open(path)?)
 }
 
-/// Whether `name` ends with `.toml`, in any letter case.
+/// Returns whether `name` ends with `.toml`, ignoring case.
 pub fn is_toml(name: &str) -> bool {
     name.rsplit_once('.').is_some_and(|(_, extension)| extension.eq_ignore_ascii_case("toml"))
 }
 
-/// Replaces `path` by a rename, so that the file is complete or absent, and no link is followed. Writers that may
-/// run at the same time must differ in `writer`, which becomes a part of the temporary name.
+/// Replaces `path` atomically by a rename, without following links. Concurrent writers must pass
+/// different values for `writer`, which becomes part of the temporary file's name.
 ///
 /// # Errors
-/// When the file cannot be written.
+/// Fails if the file cannot be written.
 pub fn replace(path: &Path, writer: &str, contents: &[u8]) -> io::Result<()> {
-    let fresh = path.with_extension(format!("{writer}.tmp"));
-    // A writer that was killed may have left it.
-    let _ = fs::remove_file(&fresh);
-    File::create_new(&fresh)?.write_all(contents)?;
-    fs::rename(&fresh, path)
+    let temporary = path.with_extension(format!("{writer}.tmp"));
+    // A killed writer may have left the temporary file behind.
+    let _ = fs::remove_file(&temporary);
+    File::create_new(&temporary)?.write_all(contents)?;
+    fs::rename(&temporary, path)
 }

@@ -44,7 +44,7 @@ struct Requests {
     model: &'static str,
     generator: Box<dyn Generator>,
     read: Action,
-    /// The keys used so far, each after its length, so that `x9` sorts before `x10`.
+    /// The keys used so far, paired with their lengths so that `x9` sorts before `x10`.
     keys: BTreeSet<(usize, String)>,
 }
 

@@ -1,7 +1,7 @@
-//! `plan.toml`: the plan that a run keeps in its directory.
+//! Reads and writes `plan.toml`, the plan stored in a run directory.
 //!
-//! An unreadable plan is an error, because a history checked without it may get a wrong verdict. A key that only
-//! another release knows gives a warning.
+//! An unreadable plan is an error, because checking a history without it could give a wrong
+//! verdict. Unknown keys, which may come from another release, only cause a warning.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -34,15 +34,15 @@ pub struct PlanFile {
     unknown: BTreeMap<String, IgnoredAny>,
 }
 
-/// Why a `plan.toml` cannot be used.
+/// An error reading a `plan.toml`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PlanFileError {
     /// The file cannot be read.
     #[error("cannot read {}: {}", .0.display(), .1)]
     Io(PathBuf, io::Error),
-    /// The file is not a plan. The message names the line.
-    #[error("{} is no plan of a run: {}", .0.display(), .1)]
+    /// The file is not a valid plan. The message includes the line number.
+    #[error("{} is not a valid plan: {}", .0.display(), .1)]
     Syntax(PathBuf, String),
 }
 
@@ -54,20 +54,20 @@ impl PlanFile {
         PlanFile { recovery_timeout_ms, plan, unknown: BTreeMap::new() }
     }
 
-    /// Reads a file.
+    /// Reads the plan file at `path`.
     ///
     /// # Errors
-    /// When it cannot be read, or is not a plan.
+    /// Fails if the file cannot be read or is not a valid plan.
     pub fn read(path: &Path) -> Result<Self, PlanFileError> {
-        // Errors in flattened fields have no line, so the plan is first read alone.
+        // Errors in flattened fields have no line number, so parse the plan on its own first.
         read::<Plan>(path)?;
         read(path)
     }
 
-    /// Writes the file into a run's directory.
+    /// Writes the plan into a run directory.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if the file cannot be written.
     pub fn write(&self, directory: &RunDir) -> io::Result<()> {
         fs::write(directory.plan(), toml::to_string_pretty(self).map_err(io::Error::other)?)
     }
@@ -77,13 +77,13 @@ impl PlanFile {
         self.recovery_timeout_ms.map(Duration::from_millis)
     }
 
-    /// Returns the keys that this release does not know, and ignores.
+    /// Returns the keys that this release does not recognise and therefore ignores.
     pub fn unknown_keys(&self) -> impl Iterator<Item = &str> {
         self.unknown.keys().map(String::as_str)
     }
 }
 
-/// The part of a plan that says how its history is checked.
+/// The part of a plan that determines how its history is checked.
 #[derive(Clone, Debug, Deserialize)]
 #[non_exhaustive]
 pub struct Claims {
@@ -91,19 +91,20 @@ pub struct Claims {
     pub store: String,
     /// The workload.
     pub workload: WorkloadName,
-    /// The guarantees that the system gives, unless the plan omits them.
+    /// The guarantees that the system claims, unless the plan omits them.
     pub guarantees: Option<Guarantees>,
 }
 
 impl Claims {
-    /// Reads the plan beside `history`. Returns `None` unless that is the history in a run's directory.
+    /// Reads the plan next to `history`. Returns `None` unless `history` is the history file of a
+    /// run directory.
     ///
     /// # Errors
-    /// When there is a plan, and it cannot be read.
+    /// Fails if the plan exists but cannot be read.
     pub fn beside(history: &Path) -> Result<Option<Self>, PlanFileError> {
         let Some(directory) = history.parent().map(RunDir::open) else { return Ok(None) };
-        let is_of_run = directory.history() == history && directory.plan().exists();
-        is_of_run.then(|| read(&directory.plan())).transpose()
+        let is_run_history = directory.history() == history && directory.plan().exists();
+        is_run_history.then(|| read(&directory.plan())).transpose()
     }
 
     /// Makes the workload's model and the system's guarantees the defaults of `spec`.
@@ -128,7 +129,7 @@ fn read<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> {
     let mut fields: Value = toml::from_str(&text).map_err(|error| syntax(error.to_string()))?;
     match format1::upgrade_plan(&mut fields) || lift_unknown_fault_keys(&mut fields) {
         true => serde_json::from_value(fields).map_err(|error| syntax(error.to_string())),
-        // Errors name their line only if the text itself is parsed.
+        // Errors include a line number only when the original text is parsed.
         false => toml::from_str(&text).map_err(|error| syntax(error.to_string())),
     }
 }

@@ -1,4 +1,4 @@
-//! The plan of a run: every choice resolved, so that the run can be read about and repeated.
+//! The plan of a run, with every choice resolved so that the run can be inspected and repeated.
 
 mod file;
 pub(crate) mod models;
@@ -27,7 +27,7 @@ pub use request::{
 };
 pub use roles::{expand_roles, names_roles};
 
-/// What a run does, fully resolved; written to `plan.toml` in the run's directory.
+/// The fully resolved configuration of a run, saved as `plan.toml` in the run directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     /// The [version](crate::version::current) of Rashomon that made the plan.
@@ -37,47 +37,48 @@ pub struct Plan {
     /// The planted bug, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
-    /// By what the system is judged.
+    /// The guarantees to check.
     pub guarantees: Guarantees,
-    /// Whether that was asked for, and is not what the system guarantees.
+    /// Whether `guarantees` came from `--expect` rather than from the system's own claims.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expected: bool,
     /// Number of nodes.
     pub nodes: u16,
-    /// What the clients do.
+    /// The workload that the clients run.
     pub workload: WorkloadName,
-    /// Number of clients that work at the same time.
+    /// Number of concurrent clients.
     pub concurrency: u16,
-    /// Operations per second, all clients together.
+    /// Total operations per second over all clients.
     pub rate: f64,
-    /// How long the clients work, in seconds.
+    /// Duration of the workload, in seconds.
     pub time_limit_s: f64,
-    /// How long a client waits for one operation, in milliseconds.
+    /// Client timeout for one operation, in milliseconds.
     pub operation_timeout_ms: u64,
-    /// Whether every operation of a client begins at another node than the one before.
+    /// Whether clients switch to another node for each operation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub roam: bool,
-    /// Whether faults of links strike clients too: a client reaches only those nodes that its home node
-    /// exchanges messages with.
+    /// Whether link faults also affect clients, so that a client can reach only the nodes that its
+    /// home node can.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub client_links: bool,
-    /// Whether the nodes leave traces.
+    /// Whether the nodes write traces.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trace_nodes: bool,
-    /// How much memory the nodes and the test may take together, if not [`Plan::MEMORY_LIMIT_MIB`].
+    /// Memory limit for the nodes and the test together, in MiB. Defaults to
+    /// [`Plan::MEMORY_LIMIT_MIB`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_limit_mib: Option<u32>,
-    /// Seed of the operations and of what nodes leave to chance.
+    /// Seed for the operations and for the nodes' random choices.
     pub seed: u64,
-    /// Which client performs what, and when; if not given, every free client performs what the workload
-    /// has next.
+    /// A fixed script of operations with their clients and times. Without one, each idle client
+    /// takes the workload's next operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operations: Option<Script>,
-    /// Which fault strikes when.
+    /// The faults to inject, and their times.
     pub faults: FaultPlan,
 }
 
-/// Splits a store file that has a `name` into the store as the user gave it, and that name.
+/// Splits the store string of a named store file into the part that the user gave and the name.
 fn split_name(store: &str) -> Option<(&str, &str)> {
     let is_file = store.split(':').any(crate::text_file::is_toml);
     let (store, name) = store.rsplit_once(Plan::NAME_SETTING)?;
@@ -85,24 +86,23 @@ fn split_name(store: &str) -> Option<(&str, &str)> {
     (is_file && RunDir::file_name(name) == name).then_some((store, name))
 }
 
-/// Returns a store as the user gave it, for commands and messages.
+/// Returns the store string as the user gave it, for use in commands and messages.
 pub fn as_given(store: &str) -> &str {
     split_name(store).map_or(store, |(store, _)| store)
 }
 
 impl Plan {
-    /// How long a client waits for one operation, in milliseconds: longer than an election takes, so that most
-    /// operations outlive one, and much shorter than a partition.
+    /// Default operation timeout, in milliseconds. It is longer than an election, so that most
+    /// operations survive one, and much shorter than a partition.
     pub const OPERATION_TIMEOUT_MS: u64 = 1_000;
 
-    /// Begins the last setting of a store file that has a name.
+    /// Prefix of the final setting that carries the name of a store file.
     pub const NAME_SETTING: &'static str = "@name=";
 
-    /// How much memory a live run may take if nobody says, in MiB.
+    /// Default memory limit of a live run, in MiB.
     pub const MEMORY_LIMIT_MIB: u32 = 8_192;
 
-    /// A plan for a system with all faults that it can have, and otherwise what a run has if nobody asks
-    /// for anything else.
+    /// Creates a plan with default settings and every kind of fault that the system supports.
     pub fn new(profile: Profile, nodes: u16, seed: u64, time: Duration) -> Self {
         let Profile { name, guarantees, faults: kinds, .. } = profile;
         Plan {
@@ -127,31 +127,33 @@ impl Plan {
         }
     }
 
-    /// Whether there will be so many operations that the history is to be packed.
+    /// Returns whether the run has enough operations (a million) for its history to be compressed.
     pub fn is_long(&self) -> bool {
         self.rate * self.time_limit_s >= 1e6
     }
 
-    /// The model of its history, if the verdict can be had while that grows, without keeping it.
+    /// Returns the workload's model if the history can be checked incrementally, without keeping it
+    /// in memory.
     pub fn online_model(&self) -> Option<Model> {
         let has_keys = matches!(self.workload.reads, Reads::Each(_));
         let Ok(Subject::Object(model)) = self.workload.model.parse() else { return None };
         (has_keys && ByKey::can_judge(&model, &self.guarantees)).then_some(model)
     }
 
-    /// Returns the store as reports call it: `orders (store.toml:w=1)` for a store file with the name `orders`.
+    /// Returns the store's title for reports: `orders (store.toml:w=1)` for a store file named
+    /// `orders`.
     pub fn store_title(&self) -> String {
         split_name(&self.store)
             .map_or(self.store.clone(), |(store, name)| format!("{name} ({store})"))
     }
 
-    /// How long the clients work.
+    /// Returns the duration of the workload.
     pub fn time_limit(&self) -> Duration {
         Duration::from_secs_f64(self.time_limit_s)
     }
 
-    /// The command that repeats this run. A run of real processes is never the same twice; what is the
-    /// same are its operations, its faults and their times.
+    /// Returns the command that repeats this run. It has the same operations, faults and fault
+    /// times, but real processes will not behave identically.
     pub fn command(&self) -> String {
         let mut command = format!(
             "rashomon test --store {} --workload {} {} --nodes {} --concurrency {} --rate {} \

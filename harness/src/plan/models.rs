@@ -1,7 +1,8 @@
-//! The consistency models that a run of Maelstrom's nodes is checked for.
+//! The consistency models that a run of Maelstrom nodes is checked against.
 //!
-//! [`Guarantees`] hold one isolation level, while `--consistency-models` takes a list of Elle's models. A plan keeps
-//! the list as a setting of its store, as in `maelstrom:bin=./node,consistency-models=cursor-stability+prefix`.
+//! [`Guarantees`] holds one isolation level, while `--consistency-models` takes a list of Elle's
+//! models. A plan stores the list as a store setting, as in
+//! `maelstrom:bin=./node,consistency-models=cursor-stability+prefix`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,21 +12,21 @@ use rashomon_checker::transactions::{ElleLevel, Isolation, Level, Order};
 
 use crate::guarantees::Guarantees;
 
-/// A consistency model for transactions, by Elle's name or ours.
+/// A transactional consistency model, under Elle's name or Rashomon's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConsistencyModel {
-    /// An isolation level, which is decided exactly.
+    /// An isolation level, which is checked exactly.
     Level(Level),
-    /// A model that is decided by the anomalies that it prohibits.
+    /// A model that is checked by searching for the anomalies it prohibits.
     Elle(ElleLevel),
 }
 
 impl ConsistencyModel {
-    /// The setting that lists the models, with `+` between them.
+    /// Name of the store setting that lists the models, separated by `+`.
     pub const SETTING: &'static str = "consistency-models";
 
-    /// The level that every model includes, and that a store with the setting guarantees.
+    /// The level implied by every model. A store with the setting claims this level.
     pub const WEAKEST: Level = Level::new(Isolation::ReadUncommitted, Order::Free);
 }
 
@@ -51,7 +52,7 @@ impl fmt::Display for ConsistencyModel {
     }
 }
 
-/// Whether `store` names nodes that speak Maelstrom's protocol.
+/// Returns whether `store` refers to nodes that use Maelstrom's protocol.
 pub(crate) fn is_maelstrom(store: &str) -> bool {
     store.starts_with("maelstrom:")
 }
@@ -60,7 +61,7 @@ pub(crate) fn is_maelstrom(store: &str) -> bool {
 pub(crate) fn require(spec: Spec, store: &str, guarantees: &Guarantees) -> Spec {
     let setting = store.rsplit_once(&format!(",{}=", ConsistencyModel::SETTING));
     let Some((_, rest)) = setting.filter(|_| is_maelstrom(store)) else { return spec };
-    // The system has rejected unknown names.
+    // Unknown names were already rejected when the system was created.
     let models = rest.split(',').take(1).flat_map(|list| list.split('+')).flat_map(str::parse);
     let spec = spec.levels(guarantees.level().filter(|level| *level != ConsistencyModel::WEAKEST));
     models.fold(spec, |spec, model| match model {

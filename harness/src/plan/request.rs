@@ -1,4 +1,4 @@
-//! Builds a plan from what a user asks for, and validates plans against a system.
+//! Builds a plan from the user's options, and validates plans against a system.
 //!
 //! Errors name the flags of `rashomon test`, which correspond to the fields of [`Request`].
 
@@ -12,16 +12,17 @@ use crate::guarantees::Guarantees;
 use crate::system::{Profile, System, Unsuitable};
 use crate::workload::{Custom, WorkloadName};
 
-/// The longest run: a year.
+/// Maximum length of a run: one year.
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);
-/// The lowest and the highest rate, in operations per second.
+/// Minimum and maximum rate, in operations per second.
 const RATES: (f64, f64) = (0.01, 100_000.0);
-/// The shortest and the longest time that a client waits for an operation, in milliseconds.
+/// Minimum and maximum operation timeout, in milliseconds.
 const OPERATION_TIMEOUTS: (u64, u64) = (100, 600_000);
-/// The most clients.
+/// Maximum number of clients.
 const CONCURRENCY_MAX: u16 = 1_000;
 
-/// The choices for a run. Start from [`Request::default`], which is what `rashomon test` does without flags.
+/// The options for a run. Start from [`Request::default`], which matches `rashomon test` without
+/// flags.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Request {
@@ -29,17 +30,18 @@ pub struct Request {
     pub nodes: Option<u16>,
     /// A bug to plant in a built-in store.
     pub bug: Option<String>,
-    /// What the clients do; by default the system's first own workload, or else the first that it supports.
+    /// The workload; by default the system's first custom workload, or else the first built-in one
+    /// that it supports.
     pub workload: Option<WorkloadName>,
     /// The number of clients.
     pub concurrency: u16,
     /// Operations per second, over all clients.
     pub rate: f64,
-    /// How long the clients work.
+    /// Duration of the workload.
     pub time_limit: Duration,
-    /// How long a client waits for one operation; by default what the system says.
+    /// Client timeout for one operation; by default [`System::operation_timeout`].
     pub operation_timeout: Option<Duration>,
-    /// Whether clients change their node with each operation.
+    /// Whether clients switch to another node for each operation.
     pub roam: bool,
     /// The faults; by default partitions, or kills for a system that cannot be partitioned.
     pub nemesis: Option<Nemesis>,
@@ -55,7 +57,7 @@ pub struct Request {
     pub expect: Option<Guarantees>,
 }
 
-/// Which faults a run has.
+/// The faults to inject in a run.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Nemesis {
@@ -63,14 +65,14 @@ pub enum Nemesis {
     Kinds(FaultKinds),
     /// A random mixture of all kinds that the system supports.
     Swarm,
-    /// These steps.
+    /// A fixed schedule.
     Schedule(Schedule),
 }
 
 impl FromStr for Nemesis {
     type Err = ParseError;
 
-    /// Parses `swarm`, or kinds of fault with commas.
+    /// Parses `swarm` or a comma-separated list of fault kinds.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         match text {
             "swarm" => Ok(Nemesis::Swarm),
@@ -101,10 +103,10 @@ impl Default for Request {
 }
 
 impl Request {
-    /// Resolves every choice for `system`.
+    /// Resolves the options into a plan for `system`.
     ///
     /// # Errors
-    /// When the system cannot be tested as requested.
+    /// Fails if the system cannot be tested as requested.
     pub fn plan(&self, system: &dyn System) -> Result<Plan, Unsuitable> {
         let (nodes, profile) = profile(system, self.nodes)?;
         let time = self.time_limit;
@@ -112,15 +114,15 @@ impl Request {
             return Err(Unsuitable("--time-limit must be from a second to a year".into()));
         }
         let seed = self.seed.unwrap_or_else(random_seed);
-        let drawn = |kinds, swarm| FaultPlan::Drawn { kinds, swarm, seed, time, nodes };
+        let random = |kinds, swarm| FaultPlan::Drawn { kinds, swarm, seed, time, nodes };
         let faults = match &self.nemesis {
             Some(Nemesis::Schedule(schedule)) => FaultPlan::Given(schedule.clone()),
-            Some(Nemesis::Swarm) => drawn(profile.mixed_faults(), true),
-            Some(Nemesis::Kinds(asked)) => drawn(supported(&profile, asked)?, false),
+            Some(Nemesis::Swarm) => random(profile.mixed_faults(), true),
+            Some(Nemesis::Kinds(requested)) => random(supported(&profile, requested)?, false),
             None => {
                 let usual = [FaultKind::Partition, FaultKind::Kill];
                 let first = usual.into_iter().find(|kind| profile.faults.0.contains(kind));
-                drawn(FaultKinds(first.into_iter().collect()), false)
+                random(FaultKinds(first.into_iter().collect()), false)
             }
         };
         let guarantees = match &self.expect {
@@ -156,8 +158,8 @@ impl Request {
     /// Returns the kinds of fault that were requested as part of `all`, and that `plan` leaves out because its
     /// system does not support them.
     pub fn skipped_faults(&self, plan: &Plan) -> FaultKinds {
-        let Some(Nemesis::Kinds(asked)) = &self.nemesis else { return FaultKinds::default() };
-        FaultKinds(asked.0.difference(&plan.faults.kinds().0).copied().collect())
+        let Some(Nemesis::Kinds(requested)) = &self.nemesis else { return FaultKinds::default() };
+        FaultKinds(requested.0.difference(&plan.faults.kinds().0).copied().collect())
     }
 }
 
@@ -166,14 +168,17 @@ pub fn random_seed() -> u64 {
     rand::random_range(0..1_000_000)
 }
 
-/// Returns the supported kinds among those `asked` for. Only `all` may include unsupported ones.
-fn supported(profile: &Profile, asked: &FaultKinds) -> Result<FaultKinds, Unsuitable> {
-    let (can, cannot) = profile.split_faults(asked);
-    if cannot.0.is_empty() || asked.0.len() == FaultKind::ALL.len() {
-        return Ok(can);
+/// Returns the supported kinds among those requested. Unsupported kinds are an error unless `all`
+/// was requested.
+fn supported(profile: &Profile, requested: &FaultKinds) -> Result<FaultKinds, Unsuitable> {
+    let (kinds, unsupported) = profile.split_faults(requested);
+    if unsupported.0.is_empty() || requested.0.len() == FaultKind::ALL.len() {
+        return Ok(kinds);
     }
     let (name, possible) = (super::as_given(&profile.name), &profile.faults);
-    Err(Unsuitable(format!("--nemesis {cannot}: {name} cannot have that; it can have {possible}")))
+    Err(Unsuitable(format!(
+        "--nemesis {unsupported}: not supported by {name}, which supports {possible}"
+    )))
 }
 
 /// Returns the cluster size, which is `nodes` or else the system's usual one, and the system's capabilities at
@@ -185,11 +190,12 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
     let (range, usual) = system.nodes();
     let nodes = nodes.unwrap_or(usual);
     if !range.contains(&nodes) {
-        let (least, most) = range.into_inner();
-        let can = if least == most { format!("{least}") } else { format!("{least} to {most}") };
+        let (lowest, highest) = range.into_inner();
+        let sizes =
+            if lowest == highest { format!("{lowest}") } else { format!("{lowest} to {highest}") };
         let name = system.name();
         return Err(Unsuitable(format!(
-            "--nodes {nodes}: {} runs on {can}",
+            "--nodes {nodes}: {} runs on {sizes}",
             super::as_given(&name)
         )));
     }
@@ -197,26 +203,26 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
     Ok((nodes, profile))
 }
 
-/// Returns the workload that `text` names: one of the system's own, or a built-in one.
+/// Looks up the workload named `text` among the system's custom workloads and the built-in ones.
 ///
 /// # Errors
-/// When there is none.
+/// Fails if there is no such workload.
 pub fn workload(system: &dyn System, text: &str) -> Result<WorkloadName, Unsuitable> {
     WorkloadName::among(&system.own_workloads(), text)
         .map_err(|error| Unsuitable(error.to_string()))
 }
 
-/// Checks that `bug`, if there is one, can be planted in `system`.
+/// Checks that `bug`, if given, can be planted in `system`.
 ///
 /// # Errors
-/// When it cannot.
+/// Fails if the system has no such bug.
 pub fn check_bug(system: &dyn System, bug: Option<&str>) -> Result<(), Unsuitable> {
     let unknown = |error| Unsuitable(format!("--bug: {error}\nSee `rashomon list bugs`."));
     bug.map_or(Ok(()), |bug| system.check_bug(bug)).map_err(unknown)
 }
 
-/// Checks that a schedule fits a cluster of `nodes` nodes and ends within `time_limit`. Faults of processes and
-/// disks that the system does not support are accepted here, and skipped with a message when they are due.
+/// Checks that a schedule fits a cluster of `nodes` nodes and ends within `time_limit`. Unsupported
+/// process and disk faults are accepted here, and skipped with a message when they are due.
 ///
 /// # Errors
 /// Names the first step that does not fit.
@@ -239,7 +245,7 @@ pub fn check_schedule(
         };
         if !is_supported {
             return Err(unsuitable(format!(
-                "`{}`: members of {} never change",
+                "`{}`: {} does not support membership changes",
                 text(),
                 super::as_given(&profile.name)
             )));
@@ -248,16 +254,16 @@ pub fn check_schedule(
     Ok(())
 }
 
-/// Checks that `system` has the crash points, administrative actions and custom faults that a schedule asks for.
+/// Checks that `system` supports the crash points, admin actions and custom faults in a schedule.
 ///
 /// # Errors
-/// Says what it lacks.
+/// Names the first unsupported one.
 pub fn check_directives(schedule: &Schedule, system: &dyn System) -> Result<(), Unsuitable> {
     let name = super::as_given(&system.name()).to_owned();
     if schedule.needs_supervisor() && !system.needs_hosts() {
         return Err(Unsuitable(format!(
-            "--schedule: crash points need nodes that run on hosts of their own, and those of {name} do not; \
-             use a database, or a store file that starts its nodes"
+            "--schedule: crash points need each node to run on a separate host, and the nodes of \
+             {name} do not; use a database, or a store file that starts its nodes"
         )));
     }
     for directive in schedule.directives() {
@@ -277,11 +283,11 @@ pub fn check_directives(schedule: &Schedule, system: &dyn System) -> Result<(), 
 }
 
 impl Plan {
-    /// Returns the plan with the system's full definition of its workload. A plan that was read from a file has only
-    /// the name and the model of a system's own workload.
+    /// Returns the plan with the system's full definition of its workload. A plan read from a file
+    /// has only the name and the model of a custom workload.
     ///
     /// # Errors
-    /// When the system no longer has that workload.
+    /// Fails if the system does not define that workload.
     pub fn resolved(&self, system: &dyn System) -> Result<Plan, Unsuitable> {
         let Some(custom) = self.workload.custom() else { return Ok(self.clone()) };
         let found = system.own_workloads().into_iter().find(|it| it.name == custom.name);
@@ -298,7 +304,8 @@ impl Plan {
         }
         if workload.custom().is_some_and(Custom::has_program) && !guarantees.linearizable {
             return Err(Unsuitable(format!(
-                "the model of {workload} is a program, by which only linearizability can be checked, not {}",
+                "the model of {workload} is an external program, which can check only \
+                 linearizability, not {}",
                 guarantees.names()
             )));
         }
@@ -314,10 +321,10 @@ impl Plan {
         let (_, profile) = profile(system, Some(self.nodes))?;
         profile.check_workload(self.workload)?;
         self.check_options(system)?;
-        let (least, most) = RATES;
+        let (lowest, highest) = RATES;
         let is_idle = self.rate == 0.0 && self.operations.is_some();
-        if !(least..=most).contains(&self.rate) && !is_idle {
-            return Err(Unsuitable(format!("--rate must be from {least} to {most}")));
+        if !(lowest..=highest).contains(&self.rate) && !is_idle {
+            return Err(Unsuitable(format!("--rate must be from {lowest} to {highest}")));
         }
         if !(0.0..=TIME_LIMIT_MAX.as_secs_f64()).contains(&self.time_limit_s) {
             return Err(Unsuitable("--time-limit must be at most a year".into()));

@@ -1,10 +1,10 @@
-//! Replaces `role:NAME` in the text of a schedule by the nodes of that role.
+//! Expands `role:NAME` in a schedule's text to the nodes that have that role.
 
 use crate::system::{System, Unsuitable};
 
 const PREFIX: &str = "role:";
 
-/// Returns where the first `role:` outside quotes and comments begins.
+/// Returns the offset of the first `role:` outside quotes and comments.
 fn find(text: &str) -> Option<usize> {
     let (mut is_quoted, mut is_comment, mut previous) = (false, false, ' ');
     for (at, character) in text.char_indices() {
@@ -19,21 +19,21 @@ fn find(text: &str) -> Option<usize> {
             }
             _ => {}
         }
-        // An escaped backslash escapes nothing.
+        // An escaped backslash does not escape the next character.
         previous = if (previous, character) == ('\\', '\\') { ' ' } else { character };
     }
     None
 }
 
-/// Whether the text of a schedule names a role, so that it can be read only with [`expand_roles`].
+/// Returns whether a schedule's text mentions a role, and so needs [`expand_roles`] before parsing.
 pub fn names_roles(text: &str) -> bool {
     find(text).is_some()
 }
 
-/// Returns the text of a schedule with the nodes of `system` in place of its roles.
+/// Returns the schedule's text with each role replaced by its nodes in `system`.
 ///
 /// # Errors
-/// When the system has no such role.
+/// Fails if the system has no such role.
 pub fn expand_roles(text: &str, system: &dyn System) -> Result<String, Unsuitable> {
     let (roles, mut text) = (system.roles(), text.to_owned());
     while let Some(start) = find(&text) {
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_word_of_the_schedule_is_a_role() {
+    fn roles_are_not_found_in_quotes_comments_or_longer_words() {
         for (text, expected) in [
             ("at 1s kill role:a", true),
             ("at 1s cut n1|role:a", true),

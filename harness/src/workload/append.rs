@@ -1,13 +1,13 @@
-//! Append: clients put unique elements at the end of lists and read them back.
+//! Append workload: clients append unique elements to lists and read them back.
 //!
-//! A list keeps every write that ever reached it, in order, so one read says more than many reads of a
-//! register do (Kingsbury and Alvaro, "Elle", VLDB 2020).
+//! A list preserves all its writes in order, so one read reveals more than many reads of a register
+//! (Kingsbury and Alvaro, "Elle", VLDB 2020).
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::keys::Keys;
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::Operation;
 
 /// The `append` workload.
@@ -17,11 +17,11 @@ pub(super) const WORKLOAD: Workload = Workload {
     model: "kv",
     functions: &["get", "append"],
     reads: Reads::Each("get"),
-    initial: nothing,
+    initial: nil,
     generator: || Box::new(Append { keys: Keys::new(4, 120), next_element: 1 }),
 };
 
-/// Lists `x0`, `x1`, … and elements `1`, `2`, …
+/// Generates operations on lists `x0`, `x1`, … with elements `1`, `2`, …
 #[derive(Debug)]
 struct Append {
     keys: Keys,

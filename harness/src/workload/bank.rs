@@ -1,15 +1,15 @@
-//! Bank: money is moved between accounts, and all balances are read at once.
+//! Bank workload, from Jepsen: clients transfer money between accounts and read all balances at
+//! once.
 //!
-//! Accounts begin empty and may be overdrawn, so that all of them together always hold nothing. Snapshot
-//! isolation and everything above it keeps that total; an update that is lost changes it for good. The
-//! workload is Jepsen's.
+//! Accounts start at zero and may be overdrawn, so the total is always zero. Snapshot isolation and
+//! stronger levels preserve the total, while a lost update changes it permanently.
 
 use rand::RngExt;
 use rand::seq::index;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::{Operation, transfer};
 
 /// The `bank` workload.
@@ -19,14 +19,14 @@ pub(super) const WORKLOAD: Workload = Workload {
     model: "bank(total=0, negative)",
     functions: &["transfer", "read"],
     reads: Reads::Whole("read"),
-    initial: nothing,
+    initial: nil,
     generator: || Box::new(Bank),
 };
 
-/// The accounts. One that was never used holds nothing.
+/// The account names. An unused account has a balance of zero.
 pub const ACCOUNTS: [&str; 5] = ["a0", "a1", "a2", "a3", "a4"];
 
-/// Moves up to five at a time.
+/// Generates reads, and transfers of 1 to 5 units.
 #[derive(Debug)]
 struct Bank;
 

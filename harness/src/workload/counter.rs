@@ -1,7 +1,7 @@
-//! Counter: clients add to counters, subtract from them, and read the sums.
+//! Counter workload: clients increment, decrement and read counters.
 //!
-//! No read tells which operations it saw, only what they add up to: a workload for what counts twice or
-//! not at all.
+//! A read shows only the sum, not the individual operations. The workload detects updates that are
+//! applied twice or lost.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -19,11 +19,11 @@ pub(super) const WORKLOAD: Workload = Workload {
     functions: &["read", "increment"],
     reads: Reads::Each("read"),
     initial: || Value::Int(0),
-    // Sums do not tell operations apart, so the judge has to search: short histories.
+    // Sums do not identify operations, so the checker must search. Keep each key's history short.
     generator: || Box::new(Counter { keys: Keys::new(4, 40) }),
 };
 
-/// Counters `x0`, `x1`, …
+/// Generates operations on counters `x0`, `x1`, …
 #[derive(Debug)]
 struct Counter {
     keys: Keys,

@@ -6,28 +6,29 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 use rashomon_checker::model::ModelProgram;
 
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::Operation;
 
-/// What a plan says in place of the model's name if the model is a program. A plan never holds its command, so that
-/// checking someone else's run executes nothing.
+/// Model name that a plan stores if the model is an external program. A plan never contains the
+/// program's command, so checking an untrusted run executes nothing.
 pub(super) const PROGRAM: &str = "program";
 
-/// The definition of a system's own workload. Its operations come from [`Cluster::generator`](crate::system::Cluster::generator).
+/// The definition of a custom workload. Its operations come from
+/// [`Cluster::generator`](crate::system::Cluster::generator).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Custom {
-    /// Its name on the command line.
+    /// The workload's name on the command line.
     pub name: String,
-    /// The name of its model, as for `rashomon check --model`; `program` if the model is a program.
+    /// The model's name, as for `rashomon check --model`, or `program` for an external program.
     pub model: String,
-    /// That program. A workload that was read from a plan has none.
+    /// The external model program. Always `None` for a workload read from a plan.
     pub program: Option<ModelProgram>,
     /// The functions that leave the store unchanged.
     pub reads: Vec<String>,
-    /// The other functions.
+    /// The functions that may modify the store.
     pub writes: Vec<String>,
-    /// The function that reads each key at each node after the work.
+    /// The function used for the final read of each key at each node.
     pub final_read: Option<String>,
 }
 
@@ -43,12 +44,13 @@ impl Custom {
         Custom { program: Some(program), ..Custom::new(name, PROGRAM) }
     }
 
-    /// Whether its model is a program.
+    /// Returns whether the model is an external program.
     pub fn has_program(&self) -> bool {
         self.model == PROGRAM
     }
 
-    /// Returns the definition and its [`Workload`] for the life of the process. Equal definitions share them.
+    /// Returns `'static` references to the definition and its [`Workload`], leaking memory once per
+    /// distinct definition.
     pub(super) fn intern(self) -> (&'static Custom, &'static Workload) {
         static KNOWN: Mutex<Vec<(&Custom, &Workload)>> = Mutex::new(Vec::new());
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -63,7 +65,7 @@ impl Custom {
             model: &custom.model,
             functions: functions.collect::<Vec<_>>().leak(),
             reads: Reads::Whole(custom.final_read.as_deref().unwrap_or_default()),
-            initial: nothing,
+            initial: nil,
             generator: || Box::new(Missing),
         }));
         known.push((custom, workload));
@@ -71,7 +73,7 @@ impl Custom {
     }
 }
 
-/// Takes the place of the generator until a cluster has supplied it.
+/// A placeholder for the generator that the cluster must supply.
 #[derive(Debug)]
 struct Missing;
 

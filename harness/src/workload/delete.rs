@@ -1,8 +1,8 @@
-//! Registers that are deleted now and then: a deleted value must not come back, however long ago its key
-//! was forgotten.
+//! Delete workload: registers that are occasionally deleted. A deleted value must never reappear,
+//! even after its tombstone is purged.
 //!
-//! A delete is a write of nil, and judged as one. A key is used less often than those of `register`, so
-//! that a store has time to collect what is left of it before it is used again.
+//! A delete is checked as a write of nil. Each key is used less often than in `register`, so the
+//! store has time to garbage-collect it between uses.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -21,7 +21,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     ..register::WORKLOAD
 };
 
-/// Keys `x0`, `x1`, … and values `1`, `2`, …
+/// Generates register operations, and turns a quarter of them into deletes.
 #[derive(Debug)]
 struct Delete {
     register: Register,

@@ -1,7 +1,9 @@
-//! Logs with offsets, as in Kafka: producers, and consumers that read on from where they were.
+//! Kafka-style workload: producers append to logs with offsets, and consumers poll from their last
+//! position.
 //!
-//! What it asks for is Maelstrom's workload of that name (<https://github.com/jepsen-io/maelstrom>,
-//! `doc/workloads.md`), the fifth challenge of Gossip Glomers. Where a consumer is in a log is known to its client.
+//! This is Maelstrom's `kafka` workload (<https://github.com/jepsen-io/maelstrom>,
+//! `doc/workloads.md`), the fifth challenge of Gossip Glomers. Each client tracks its own consumer
+//! position.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +17,7 @@ use crate::operation::{Operation, Outcome};
 
 pub(super) const WORKLOAD: Workload = Workload {
     name: "kafka",
-    summary: "messages sent to logs, and consumers that read on from where they were",
+    summary: "messages sent to logs, and consumers that poll from their last offset",
     model: "log",
     functions: &["send", "poll", "commit", "assign", "read"],
     reads: Reads::Each("read"),
@@ -23,11 +25,12 @@ pub(super) const WORKLOAD: Workload = Workload {
     generator: || Box::new(Logs::new(KeyOptions::default())),
 };
 
-/// Sends and polls, with a commit after each poll that has messages. The shares are those of `jepsen.tests.kafka`.
+/// Generates sends and polls, with a commit after each non-empty poll. The proportions match
+/// `jepsen.tests.kafka`.
 #[derive(Debug)]
 pub(super) struct Logs {
     keys: KeyPool,
-    /// The highest offset sent to each log in which no poll has reached that offset.
+    /// The highest offset sent to each log, for logs that no poll has read up to that offset.
     unseen: BTreeMap<Value, i64>,
 }
 
@@ -37,7 +40,7 @@ impl Logs {
     }
 }
 
-/// Returns the offset of a pair of an offset and a message.
+/// Returns the offset from an `[offset, message]` pair.
 fn offset(pair: &Value) -> Option<i64> {
     pair.as_list()?.first()?.as_int()
 }

@@ -1,4 +1,5 @@
-//! The keys and values of Maelstrom's transactions and logs, distributed as by Elle's `wr-txns` (`elle/txn.clj`).
+//! Generates keys and values for Maelstrom's transaction and log workloads, with the distribution
+//! of Elle's `wr-txns` (`elle/txn.clj`).
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -6,13 +7,13 @@ use rashomon_checker::history::Value;
 
 use super::keys::name;
 
-/// Maelstrom's options for the workloads of transactions and logs. The default is Maelstrom's.
+/// Maelstrom's options for transaction and log workloads, with Maelstrom's defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyOptions {
     /// The number of keys in use at a time.
     pub key_count: u32,
-    /// The most steps in a transaction.
+    /// Maximum number of steps in a transaction.
     pub max_txn_length: u32,
     /// The number of writes after which a key is replaced by a fresh one.
     pub max_writes_per_key: u32,
@@ -24,15 +25,16 @@ impl Default for KeyOptions {
     }
 }
 
-/// The most keys that are kept. Any further key would be chosen less than once in 2^63 times.
+/// Maximum number of active keys. Any further key would be chosen less than once in 2^63 times.
 const SLOTS_MAX: u32 = 63;
 
-/// The keys in use. Each is chosen twice as often as the one with the next lower initial number.
+/// The active keys, with an exponential distribution: each slot is chosen twice as often as the
+/// next.
 #[derive(Debug)]
 pub(super) struct KeyPool {
-    /// The number of each key and of its writes so far, the most popular key first.
+    /// Each key's number and write count, most popular key first.
     slots: Vec<(u32, u32)>,
-    fresh: u32,
+    next_key: u32,
     max_writes: u32,
 }
 
@@ -40,7 +42,7 @@ impl KeyPool {
     pub(super) fn new(options: KeyOptions) -> Self {
         let count = options.key_count.max(1);
         let slots = (count.saturating_sub(SLOTS_MAX)..count).rev().map(|key| (key, 0)).collect();
-        KeyPool { slots, fresh: count, max_writes: options.max_writes_per_key.max(1) }
+        KeyPool { slots, next_key: count, max_writes: options.max_writes_per_key.max(1) }
     }
 
     fn slot(&self, rng: &mut ChaCha8Rng) -> usize {
@@ -58,8 +60,8 @@ impl KeyPool {
         let slot = self.slot(rng);
         let (key, writes) = &mut self.slots[slot];
         if *writes == self.max_writes {
-            (*key, *writes) = (self.fresh, 0);
-            self.fresh = self.fresh.wrapping_add(1);
+            (*key, *writes) = (self.next_key, 0);
+            self.next_key = self.next_key.wrapping_add(1);
         }
         *writes += 1;
         (name(*key), i64::from(*writes))

@@ -1,4 +1,4 @@
-//! Which key comes next: one of a few, each replaced by a fresh one when it has been used enough.
+//! Chooses keys from a small active set, replacing each key after a fixed number of operations.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -10,7 +10,7 @@ pub struct Keys {
     hot: Vec<Key>,
     next: u32,
     operations_per_key: u32,
-    /// After so many keys the first is used again.
+    /// Total number of keys, after which key numbers wrap around.
     cycle: u32,
 }
 
@@ -24,18 +24,19 @@ impl Keys {
     /// Uses `hot` keys at a time, each for `operations_per_key` operations. Both are at least 1.
     pub fn new(hot: u32, operations_per_key: u32) -> Self {
         let (hot, operations_per_key) = (hot.max(1), operations_per_key.max(1));
-        // The first keys end at different times, so that they are not all replaced at once.
+        // Stagger the first keys' lifetimes, so that they are not all replaced at once.
         let left = |number| u64::from(operations_per_key) * u64::from(number + 1) / u64::from(hot);
         let key = |number| Key { name: name(number), left: left(number) as u32 };
         Keys { hot: (0..hot).map(key).collect(), next: hot, operations_per_key, cycle: u32::MAX }
     }
 
-    /// The same with no more than so many keys in all.
+    /// Limits the total number of keys to `cycle`.
     pub(super) fn cycling(self, cycle: u32) -> Self {
         Keys { cycle, ..self }
     }
 
-    /// Starts again with `hot` keys at a time. Returns `true`, as [`set_key_count`](super::Generator::set_key_count) does.
+    /// Resets to `hot` active keys. Always returns `true`, for use in
+    /// [`set_key_count`](super::Generator::set_key_count).
     pub(super) fn resize(&mut self, hot: u32) -> bool {
         *self = Keys::new(hot, self.operations_per_key).cycling(self.cycle.max(2 * hot));
         true

@@ -1,11 +1,11 @@
-//! Leases: each is granted, renewed for a while, and then revoked or left to expire. All along clients ask whether it
-//! is alive.
+//! Lease workload: each lease is granted, renewed for a while, and then revoked or left to expire.
+//! Clients continually check whether it is alive.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::{Operation, Outcome};
 
 /// The `lease` workload.
@@ -15,21 +15,22 @@ pub(super) const WORKLOAD: Workload = Workload {
     model: "lease-ttl",
     functions: &["grant", "renew", "revoke", "alive"],
     reads: Reads::Each("alive"),
-    initial: nothing,
+    initial: nil,
     generator: || Box::<Leases>::default(),
 };
 
-/// The time to live in milliseconds: shorter than most faults, and the least that etcd grants.
+/// Time to live in milliseconds. It is shorter than most faults, and the minimum that etcd grants.
 const TTL: i64 = 2_000;
-/// So many leases are in use at a time.
-const AT_ONCE: usize = 8;
-/// A lease is replaced when it was found gone so often: it must not come back after the first time.
-const FOUND_GONE: u32 = 5;
-/// One of so many leases is revoked without a renewal, so that a short run sees leases end, too.
+/// Number of leases in use at a time.
+const ACTIVE_LEASES: usize = 8;
+/// A lease is replaced after this many reads found it gone. The extra reads check that it does not
+/// reappear.
+const GONE_READS_MAX: u32 = 5;
+/// One in this many leases is revoked without a renewal, so that even short runs see leases end.
 const SHORT_EVERY: u64 = 4;
 /// The number of leases that are renewed until they are lost, so that they span faults at any rate.
-const LASTING: usize = 3;
-/// The other leases are renewed fewer times than this.
+const LONG_LIVED_LEASES: usize = 3;
+/// Exclusive upper bound on the renewals of the other leases.
 const RENEWALS_MAX: u32 = 60;
 
 #[derive(Debug, Default)]
@@ -48,13 +49,13 @@ struct Lease {
 
 impl Generator for Leases {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
-        self.in_use.retain(|lease| lease.found_gone < FOUND_GONE);
-        if self.in_use.len() < AT_ONCE {
+        self.in_use.retain(|lease| lease.found_gone < GONE_READS_MAX);
+        if self.in_use.len() < ACTIVE_LEASES {
             let key = Value::text(format!("x{}", self.granted));
             let lasting = self.in_use.iter().filter(|it| it.renewals_left > RENEWALS_MAX).count();
             let (renewals_left, is_to_be_revoked) = match self.granted % SHORT_EVERY {
                 0 => (0, true),
-                _ if lasting < LASTING => (u32::MAX, false),
+                _ if lasting < LONG_LIVED_LEASES => (u32::MAX, false),
                 _ => (rng.random_range(0..RENEWALS_MAX), rng.random_bool(0.5)),
             };
             self.granted += 1;
@@ -66,12 +67,12 @@ impl Generator for Leases {
             });
             return Operation::new("grant", key, TTL);
         }
-        let lease = &mut self.in_use[rng.random_range(0..AT_ONCE)];
-        let (key, acts) = (lease.key.clone(), rng.random_bool(0.3));
-        if acts && lease.renewals_left > 0 {
+        let lease = &mut self.in_use[rng.random_range(0..ACTIVE_LEASES)];
+        let (key, modifies) = (lease.key.clone(), rng.random_bool(0.3));
+        if modifies && lease.renewals_left > 0 {
             lease.renewals_left -= 1;
             Operation::new("renew", key, TTL)
-        } else if acts && std::mem::take(&mut lease.is_to_be_revoked) {
+        } else if modifies && std::mem::take(&mut lease.is_to_be_revoked) {
             Operation::new("revoke", key, Value::Nil)
         } else {
             Operation::read("alive", key)
@@ -97,11 +98,11 @@ mod tests {
         let (mut leases, mut rng) = (Leases::default(), ChaCha8Rng::seed_from_u64(1));
         let late = (0..20_000).map(|_| leases.next(&mut rng)).skip(19_000);
         let renewed = late.filter(|it| &*it.f == "renew").map(|it| it.key);
-        assert_eq!(renewed.collect::<std::collections::BTreeSet<_>>().len(), LASTING);
+        assert_eq!(renewed.collect::<std::collections::BTreeSet<_>>().len(), LONG_LIVED_LEASES);
     }
 
     #[test]
-    fn with_every_seed_a_short_run_renews_a_lease_and_asks_for_a_revoked_one() {
+    fn every_short_run_reads_a_renewed_and_a_revoked_lease() {
         for seed in 0..1_000 {
             let (mut leases, mut rng) = (Leases::default(), ChaCha8Rng::seed_from_u64(seed));
             let operations: Vec<Operation> = (0..200).map(|_| leases.next(&mut rng)).collect();

@@ -1,14 +1,14 @@
-//! List-append: transactions that append unique elements to a few lists, and read them.
+//! List-append workload: transactions append unique elements to a few lists and read them.
 //!
-//! A list shows the order of all writes that it got, so that every isolation level is decided at once
-//! (Kingsbury and Alvaro, "Elle", VLDB 2020). Lists are hot and transactions of mixed sizes, because
-//! anomalies need transactions that meet.
+//! A list reveals the order of all its writes, so one history can be checked for every isolation
+//! level (Kingsbury and Alvaro, "Elle", VLDB 2020). There are few lists and transactions vary in
+//! size, because anomalies need conflicting transactions.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::keys::Keys;
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::{Operation, Step};
 
 /// The `list-append` workload.
@@ -18,16 +18,16 @@ pub(super) const WORKLOAD: Workload = Workload {
     model: "list-append",
     functions: &["txn"],
     reads: Reads::Transaction,
-    initial: nothing,
+    initial: nil,
     generator: || Box::new(ListAppend { keys: Keys::new(3, 100), next_element: 1, length: 4 }),
 };
 
-/// Lists `x0`, `x1`, … and elements `1`, `2`, …
+/// Generates transactions on lists `x0`, `x1`, … with elements `1`, `2`, …
 #[derive(Debug)]
 struct ListAppend {
     keys: Keys,
     next_element: i64,
-    /// The most steps of a transaction.
+    /// Maximum number of steps in a transaction.
     length: u32,
 }
 

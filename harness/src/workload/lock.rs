@@ -1,7 +1,9 @@
-//! Locks: clients add to a set under its lock. They take the lock, read the set, write it back, and release it.
+//! Lock workload: clients add to a set by acquiring its lock, reading the set, writing it back and
+//! releasing the lock.
 //!
-//! If two clients act as holders at a time, an element is lost. That is Jepsen's test of locks (Kingsbury, "Jepsen:
-//! etcd 3.4.3", 2020): it judges what a lock is used for, also where locks expire.
+//! If two clients act as the holder at the same time, an element is lost. This is Jepsen's lock
+//! test (Kingsbury, "Jepsen: etcd 3.4.3", 2020). It checks the data that the lock protects, so it
+//! also works for locks that expire.
 
 use super::{LOCKS, Workload, set};
 

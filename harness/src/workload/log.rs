@@ -1,7 +1,7 @@
-//! Logs: clients send unique messages to a few logs, and each reads on from where it was. In the end every log is
-//! read as a whole.
+//! Log workload: clients send unique messages to a few logs, and each client reads from its last
+//! position. The final reads fetch every log in full.
 //!
-//! It is Jepsen's test of logs (Kingsbury, "Jepsen: Redpanda 21.10.1", 2022) without consumer groups.
+//! This is Jepsen's log test (Kingsbury, "Jepsen: Redpanda 21.10.1", 2022) without consumer groups.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;

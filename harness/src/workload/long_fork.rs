@@ -1,15 +1,16 @@
-//! Long fork: transactions that write one register each, and others that read several at once.
+//! Long-fork workload, from Jepsen: some transactions write one register, and others read several
+//! at once.
 //!
-//! Two readers must not see two writes in different orders. Parallel snapshot isolation allows it; snapshot
-//! isolation does not (Sovran et al., "Transactional storage for geo-replicated systems", SOSP 2011). The
-//! workload is Jepsen's.
+//! Two readers must not see two writes in different orders. Parallel snapshot isolation allows that
+//! anomaly, but snapshot isolation does not (Sovran et al., "Transactional storage for
+//! geo-replicated systems", SOSP 2011).
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::{Operation, Step};
 
 /// The `long-fork` workload.
@@ -19,29 +20,30 @@ pub(super) const WORKLOAD: Workload = Workload {
     model: "rw-register",
     functions: &["txn"],
     reads: Reads::Transaction,
-    initial: nothing,
+    initial: nil,
     generator: || Box::new(LongFork::default()),
 };
 
-/// Registers that are read together.
-const GROUP: i64 = 3;
-/// Transactions for each group: a write to each register, and reads between and after them.
-const USES: i64 = 4 * GROUP;
+/// Number of registers that are read together.
+const GROUP_SIZE: i64 = 3;
+/// Number of transactions per group: at most one write to each register, and reads between and
+/// after them.
+const TRANSACTIONS_PER_GROUP: i64 = 4 * GROUP_SIZE;
 
-/// Registers `x0`, `x1`, …, in groups, each written once.
+/// Generates transactions on groups of registers `x0`, `x1`, …, writing each register at most once.
 #[derive(Debug, Default)]
 struct LongFork {
-    /// How many transactions there were.
+    /// Number of transactions generated so far.
     count: i64,
-    /// The registers of the group that are not written yet.
+    /// The registers of the current group that have not been written yet.
     unwritten: Vec<i64>,
 }
 
 impl Generator for LongFork {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
-        let first = self.count / USES * GROUP;
-        if self.count % USES == 0 {
-            self.unwritten = (first..first + GROUP).collect();
+        let first = self.count / TRANSACTIONS_PER_GROUP * GROUP_SIZE;
+        if self.count % TRANSACTIONS_PER_GROUP == 0 {
+            self.unwritten = (first..first + GROUP_SIZE).collect();
             self.unwritten.shuffle(rng);
         }
         self.count += 1;
@@ -51,7 +53,7 @@ impl Generator for LongFork {
         {
             return Operation::transaction([Step::write(name(number), number + 1)]);
         }
-        let mut group: Vec<i64> = (first..first + GROUP).collect();
+        let mut group: Vec<i64> = (first..first + GROUP_SIZE).collect();
         group.shuffle(rng);
         Operation::transaction(group.into_iter().map(|number| Step::read(name(number))))
     }

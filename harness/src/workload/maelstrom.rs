@@ -1,8 +1,9 @@
-//! Maelstrom's workloads that have one object without a key, and its generators for registers and transactions.
+//! Maelstrom's single-object workloads, and its generators for registers and transactions.
 //!
-//! What they mean is said in Maelstrom's documentation (<https://github.com/jepsen-io/maelstrom>,
-//! `doc/workloads.md`), and they are the challenges of Gossip Glomers. Its other workloads are `kafka`,
-//! `register`, `list-append` and `rw-register`.
+//! The workloads are specified in Maelstrom's documentation
+//! (<https://github.com/jepsen-io/maelstrom>, `doc/workloads.md`) and used by the Gossip Glomers
+//! challenges. Maelstrom's other workloads are `kafka`, `register`, `list-append` and
+//! `rw-register`.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -11,27 +12,27 @@ use rashomon_checker::history::Value;
 use super::kafka::Logs;
 use super::key_pool::{KeyOptions, KeyPool};
 use super::keys::name;
-use super::{Generator, ONE_OBJECT, Reads, Workload, nothing};
+use super::{Generator, ONE_OBJECT, Reads, Workload, nil};
 use crate::operation::{Operation, Outcome, Step};
 use crate::plan::Plan;
 
 pub(super) const ECHO: Workload = Workload {
     name: "echo",
-    summary: "messages that come back",
+    summary: "messages that each node must echo back",
     model: "echo",
     functions: &["echo"],
     reads: Reads::Whole("echo"),
-    initial: nothing,
+    initial: nil,
     generator: || Box::new(Numbered { f: "echo", reads: 0.0, next: 0 }),
 };
 
 pub(super) const UNIQUE_IDS: Workload = Workload {
     name: "unique-ids",
-    summary: "identifiers of which no two are the same",
+    summary: "requests for globally unique identifiers",
     model: "unique-ids",
     functions: &["generate"],
     reads: Reads::Whole("generate"),
-    initial: nothing,
+    initial: nil,
     generator: || Box::new(Identifiers),
 };
 
@@ -58,21 +59,21 @@ pub(super) const G_COUNTER: Workload = Workload {
     functions: &["read", "increment", ONE_OBJECT],
     reads: Reads::Whole("read"),
     initial: || Value::Int(0),
-    generator: || Box::new(Counter { least: 0 }),
+    generator: || Box::new(Counter { min_delta: 0 }),
 };
 
 pub(super) const PN_COUNTER: Workload = Workload {
     name: "pn-counter",
     summary: "additions to one counter and subtractions from it, and reads of it",
-    generator: || Box::new(Counter { least: -5 }),
+    generator: || Box::new(Counter { min_delta: -5 }),
     ..G_COUNTER
 };
 
-/// Operations with the numbers 0, 1, …, and reads between them.
+/// Generates operations with the arguments 0, 1, …, interleaved with reads.
 #[derive(Debug)]
 struct Numbered {
     f: &'static str,
-    /// The share of reads.
+    /// Fraction of operations that are reads.
     reads: f64,
     next: i64,
 }
@@ -98,8 +99,8 @@ impl Generator for Identifiers {
 
 #[derive(Debug)]
 struct Counter {
-    /// The least that is added; below 0 it is subtracted.
-    least: i64,
+    /// Minimum increment. A negative value allows decrements.
+    min_delta: i64,
 }
 
 impl Generator for Counter {
@@ -108,9 +109,9 @@ impl Generator for Counter {
             if rng.random_bool(0.5) {
                 return Operation::keyless("read", Value::Nil);
             }
-            // Maelstrom filters out the subtractions, so a counter that only grows has more reads.
+            // Maelstrom discards decrements, so a grow-only counter gets proportionally more reads.
             let delta = rng.random_range(-5..5);
-            if delta >= self.least {
+            if delta >= self.min_delta {
                 return Operation::keyless("increment", Value::Int(delta));
             }
         }
@@ -158,11 +159,12 @@ impl Generator for Transactions {
 const OPERATIONS_PER_KEY: u32 = 200;
 const INDETERMINATE_PER_KEY: u32 = 10;
 
-/// Reads, writes and compare-and-sets of the values 0 to 4, in the shares of `jepsen.tests.linearizable-register`.
+/// Generates reads, writes and compare-and-sets of the values 0 to 4, in the proportions of
+/// `jepsen.tests.linearizable-register`.
 #[derive(Debug)]
 struct Registers {
     slots: Vec<Register>,
-    fresh: u32,
+    next_key: u32,
     has_cas_succeeded: bool,
 }
 
@@ -183,10 +185,10 @@ impl Register {
 
 impl Registers {
     fn new(keys: u16) -> Self {
-        let fresh = u32::from(keys.max(1));
+        let next_key = u32::from(keys.max(1));
         Registers {
-            slots: (0..fresh).map(Register::new).collect(),
-            fresh,
+            slots: (0..next_key).map(Register::new).collect(),
+            next_key,
             has_cas_succeeded: false,
         }
     }
@@ -199,8 +201,8 @@ impl Generator for Registers {
         if register.operations == OPERATIONS_PER_KEY
             || register.indeterminate >= INDETERMINATE_PER_KEY
         {
-            *register = Register::new(self.fresh);
-            self.fresh = self.fresh.wrapping_add(1);
+            *register = Register::new(self.next_key);
+            self.next_key = self.next_key.wrapping_add(1);
         }
         register.operations += 1;
         let key = register.key.clone();
@@ -217,8 +219,8 @@ impl Generator for Registers {
     }
 
     fn observe(&mut self, operation: &Operation, outcome: &Outcome) {
-        let is_its = |register: &&mut Register| operation.key.as_ref() == Some(&register.key);
-        let Some(register) = self.slots.iter_mut().find(is_its) else { return };
+        let has_key = |register: &&mut Register| operation.key.as_ref() == Some(&register.key);
+        let Some(register) = self.slots.iter_mut().find(has_key) else { return };
         match (&*operation.f, outcome) {
             ("write", Outcome::Ok(_)) => register.written = operation.value.as_int(),
             ("cas", Outcome::Ok(_)) => self.has_cas_succeeded = true,

@@ -1,9 +1,9 @@
-//! Workloads: what clients do, and by which model their histories are judged.
+//! Workloads: the operations that clients perform, and the model that their histories are checked
+//! against.
 //!
-//! A workload is chosen so that its histories are cheap to judge: written values are unique, a key is
-//! used for a few hundred operations and then left for a fresh one, and only a few keys are in use at a
-//! time, so that clients compete for them. A new one is a file with a [`Workload`] in it, named in
-//! [`ALL`].
+//! Workloads are designed to be cheap to check: written values are unique, and each key is retired
+//! after a few hundred operations. Only a few keys are active at a time, so that clients contend
+//! for them. To add a workload, define a [`Workload`] in a new file and list it in [`ALL`].
 
 mod append;
 pub mod bank;
@@ -40,7 +40,7 @@ pub use keys::Keys;
 pub use maelstrom::generator as maelstrom_generator;
 pub use name::{UnknownWorkload, WorkloadName};
 
-/// Every workload.
+/// All built-in workloads, except those in [`OF_MAELSTROM`].
 pub static ALL: &[Workload] = &[
     register::WORKLOAD,
     delete::WORKLOAD,
@@ -60,16 +60,16 @@ pub static ALL: &[Workload] = &[
     watch::LONG,
 ];
 
-/// What a system must have whose clients are to change values under a lock.
+/// Capability of systems whose clients can update values under a lock.
 pub const LOCKS: &str = "locks";
 
-/// What a system must have whose clients keep a watch open between operations.
+/// Capability of systems whose clients can keep a watch open between operations.
 pub const LONG_WATCHES: &str = "long watches";
 
-/// What a system must have for workloads without keys.
+/// Capability required by workloads that operate on a single object without a key.
 pub const ONE_OBJECT: &str = "one object without a key";
 
-/// Workloads that only nodes have which speak Maelstrom's protocol.
+/// Workloads that are available only for nodes that use Maelstrom's protocol.
 pub static OF_MAELSTROM: &[Workload] = &[
     maelstrom::ECHO,
     maelstrom::UNIQUE_IDS,
@@ -80,72 +80,74 @@ pub static OF_MAELSTROM: &[Workload] = &[
     kafka::WORKLOAD,
 ];
 
-/// What a workload is.
+/// The definition of a workload.
 #[derive(Debug)]
 pub struct Workload {
     /// The name on the command line.
     pub name: &'static str,
-    /// What clients do, in a line.
+    /// One-line description.
     pub summary: &'static str,
-    /// What its histories are judged as: a [`Subject`](crate::subject::Subject).
+    /// The model that histories are checked against, parsed as a
+    /// [`Subject`](crate::subject::Subject).
     pub model: &'static str,
-    /// The functions that a system must have for it.
+    /// The operations and capabilities that a system must support.
     pub functions: &'static [&'static str],
-    /// How keys are read back.
+    /// The way to read keys back.
     pub reads: Reads,
-    /// What a read of a key says that nobody has written; stores answer that there is nothing.
+    /// The value recorded for a read of a key that was never written, for which stores return nil.
     pub initial: fn() -> Value,
-    /// A source of its operations.
+    /// Creates a generator of the workload's operations.
     pub generator: fn() -> Box<dyn Generator>,
 }
 
-/// How the keys of a workload are read back, in the end and by clients that only read.
+/// The way a workload's keys are read, in the final reads and by read-only clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
-    /// One key at a time, by this function.
+    /// One key at a time, with this function.
     Each(&'static str),
-    /// Many in one transaction.
+    /// Many keys in one transaction.
     Transaction,
-    /// All of them at once, by this function.
+    /// All keys at once, with this function.
     Whole(&'static str),
 }
 
-/// So many keys are read in one transaction.
-const KEYS_AT_ONCE: usize = 16;
+/// Number of keys read in one transaction.
+const KEYS_PER_TRANSACTION: usize = 16;
 
 impl Reads {
-    /// Operations that read these keys.
+    /// Returns operations that read `keys`.
     pub fn of(self, keys: &[Value]) -> Vec<Operation> {
         match self {
             Reads::Each(f) => keys.iter().map(|key| Operation::read(f, key.clone())).collect(),
             Reads::Transaction => {
                 let read =
                     |keys: &[Value]| Operation::transaction(keys.iter().cloned().map(Step::read));
-                keys.chunks(KEYS_AT_ONCE).map(read).collect()
+                keys.chunks(KEYS_PER_TRANSACTION).map(read).collect()
             }
             Reads::Whole(f) => vec![Operation::keyless(f, Value::Nil)],
         }
     }
 }
 
-/// A source of operations that sees how they ended.
+/// A source of operations, which can adapt to their outcomes.
 pub trait Generator: fmt::Debug + Send {
-    /// The next operation for a free client.
+    /// Returns the next operation for an idle client.
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation;
 
-    /// Learns how an operation ended.
+    /// Informs the generator of an operation's outcome.
     fn observe(&mut self, _operation: &Operation, _outcome: &Outcome) {}
 
-    /// Returns an operation that the same client performs at once after `operation`, whatever the rate.
+    /// Returns an operation that the same client performs immediately after `operation`, regardless
+    /// of the rate limit.
     fn follow_up(&mut self, _operation: &Operation, _outcome: &Outcome) -> Option<Operation> {
         None
     }
 
-    /// Like [`next`](Self::next), for a generator that tells clients apart or can fail. `None` leaves the client
-    /// idle until its next turn.
+    /// Like [`next`](Self::next), for a generator that distinguishes clients or can fail. `None`
+    /// leaves the client idle until its next turn.
     ///
     /// # Errors
-    /// When the generator has failed, which ends the run as a failure of the test.
+    /// Fails if the generator has failed, which ends the run as an infrastructure failure.
     fn next_for(
         &mut self,
         _client: usize,
@@ -164,14 +166,14 @@ pub trait Generator: fmt::Debug + Send {
         false
     }
 
-    /// Sets the most steps of a transaction. Returns `false` if that is fixed.
+    /// Sets the maximum number of steps in a transaction. Returns `false` if that is fixed.
     fn set_max_txn_length(&mut self, _length: u32) -> bool {
         false
     }
 }
 
-/// Nothing is there before the first write.
-fn nothing() -> Value {
+/// Returns nil, the initial value of most workloads.
+fn nil() -> Value {
     Value::Nil
 }
 
@@ -195,8 +197,8 @@ mod tests {
             }
             let reads = workload.reads.of(&["x0".into()]);
             assert!(matches!(&*reads, [read] if workload.functions.contains(&&*read.f)));
-            workload.model.parse::<Subject>().expect("histories can be judged");
-            let name: WorkloadName = workload.name.parse().expect("it is in the list");
+            workload.model.parse::<Subject>().expect("the model is known");
+            let name: WorkloadName = workload.name.parse().expect("the workload is listed");
             assert_eq!(name.to_string(), workload.name);
         }
         let error = "regster".parse::<WorkloadName>().unwrap_err().to_string();

@@ -1,4 +1,4 @@
-//! A workload as a user chooses it: by name, with options, as in `list-append:keys=8,txn-length=6`.
+//! Parses a workload's name and options, as in `list-append:keys=8,txn-length=6`.
 
 use std::fmt;
 use std::ops::Deref;
@@ -11,14 +11,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{ALL, Custom, Generator, OF_MAELSTROM, Reads, Workload};
 use crate::operation::Operation;
 
-/// Separates the name of a system's own workload from its model, in a plan.
-const MODEL: &str = ":model=";
-/// Each option, with its largest value.
+/// Separates a custom workload's name from its model in a plan.
+const MODEL_SEPARATOR: &str = ":model=";
+/// The name and maximum value of each option.
 const OPTIONS: [(&str, u32); 3] = [("keys", 1_000), ("txn-length", 100), ("value-size", 1 << 20)];
-/// The workloads whose values are never computed with, and so can be padded.
+/// Workloads that treat values as opaque, so the values can be padded.
 const PADDED: [&str; 6] = ["register", "delete", "rw-register", "log", "watch", "long-watch"];
 
-/// A workload, chosen by its name.
+/// A reference to a workload, with its options.
 #[derive(Clone, Copy)]
 pub struct WorkloadName {
     workload: &'static Workload,
@@ -27,7 +27,7 @@ pub struct WorkloadName {
     options: [Option<u32>; 3],
 }
 
-/// A name that no workload has, or an option that its workload does not have.
+/// An error for an unknown workload or an invalid option.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct UnknownWorkload(String);
@@ -37,20 +37,21 @@ impl WorkloadName {
         WorkloadName { workload, custom: None, options: [None; 3] }
     }
 
-    /// The workloads that many systems can have.
+    /// Returns the general-purpose built-in workloads.
     pub fn all() -> impl Iterator<Item = WorkloadName> {
         ALL.iter().map(WorkloadName::of)
     }
 
-    /// The names of the workloads that many systems can have.
+    /// Returns the names of the general-purpose built-in workloads.
     pub fn names() -> Vec<&'static str> {
         ALL.iter().map(|workload| workload.name).collect()
     }
 
-    /// Returns the workload that `text` names. Those in `own` take precedence over the built-in ones.
+    /// Parses `text` as a workload with options. Workloads in `own` take precedence over built-in
+    /// ones.
     ///
     /// # Errors
-    /// When there is none, or it lacks an option.
+    /// Fails if the workload is unknown or an option is invalid.
     pub fn among(own: &[WorkloadName], text: &str) -> Result<Self, UnknownWorkload> {
         let (name, options) = text.split_once(':').unwrap_or((text, ""));
         let built_in = ALL.iter().chain(OF_MAELSTROM).map(WorkloadName::of);
@@ -58,7 +59,7 @@ impl WorkloadName {
         let found = found.ok_or_else(|| {
             let known: Vec<&str> = own.iter().map(|it| it.name).chain(Self::names()).collect();
             UnknownWorkload(format!(
-                "there is no workload {name:?}; there are {}",
+                "unknown workload {name:?}; available workloads: {}",
                 known.join(", ")
             ))
         })?;
@@ -66,7 +67,7 @@ impl WorkloadName {
         options.try_fold(found, WorkloadName::with).map_err(UnknownWorkload)
     }
 
-    /// Returns the names of the options that it has.
+    /// Returns the names of the options that this workload supports.
     pub fn option_names(self) -> Vec<&'static str> {
         let mut generator = (self.generator)();
         let has = [
@@ -81,19 +82,19 @@ impl WorkloadName {
     fn with(mut self, option: &str) -> Result<Self, String> {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         let known = self.option_names();
-        let place = OPTIONS.iter().position(|it| it.0 == name && known.contains(&name));
-        let place = place.ok_or_else(|| {
+        let index = OPTIONS.iter().position(|it| it.0 == name && known.contains(&name));
+        let index = index.ok_or_else(|| {
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
             format!("the workload {} has no option {name:?}; it has {known}", self.name)
         })?;
-        let most = OPTIONS[place].1;
-        let value = value.parse().ok().filter(|it| (1..=most).contains(it));
-        let value = value.ok_or_else(|| format!("{option}: give a number from 1 to {most}"))?;
-        self.options[place] = Some(value);
+        let max = OPTIONS[index].1;
+        let value = value.parse().ok().filter(|it| (1..=max).contains(it));
+        let value = value.ok_or_else(|| format!("{option}: give a number from 1 to {max}"))?;
+        self.options[index] = Some(value);
         Ok(self)
     }
 
-    /// Returns its definition, if it is a system's own.
+    /// Returns the definition, if this is a custom workload.
     pub fn custom(self) -> Option<&'static Custom> {
         self.custom
     }
@@ -103,7 +104,7 @@ impl WorkloadName {
         self.options[2].map(|size| size as usize)
     }
 
-    /// Returns a source of its operations, with its options applied.
+    /// Creates a generator for this workload, with its options applied.
     pub fn new_generator(self) -> Box<dyn Generator> {
         let (mut generator, [keys, length, _]) = ((self.generator)(), self.options);
         keys.into_iter().for_each(|count| _ = generator.set_key_count(count));
@@ -111,7 +112,8 @@ impl WorkloadName {
         generator
     }
 
-    /// Whether `operation` leaves the store unchanged. In a system's own workload, its name says nothing about that.
+    /// Returns whether `operation` is read-only. For a custom workload this comes from its
+    /// definition, not from the function's name.
     pub fn is_read(self, operation: &Operation) -> bool {
         match self.custom {
             Some(custom) => custom.reads.iter().any(|f| **f == *operation.f),
@@ -119,7 +121,7 @@ impl WorkloadName {
         }
     }
 
-    /// Returns the operations that read `keys` after the work.
+    /// Returns the final reads for `keys`.
     pub fn final_reads(self, keys: &[Value]) -> Vec<Operation> {
         match (self.custom, self.reads) {
             (Some(Custom { final_read: None, .. }), _) => Vec::new(),
@@ -184,11 +186,14 @@ impl fmt::Display for WorkloadName {
     }
 }
 
-/// A system's own workload is written with its model, so that its history can be checked without the system.
+/// Serialises a custom workload together with its model, so that its history can be checked without
+/// the system.
 impl Serialize for WorkloadName {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.custom {
-            Some(custom) => serializer.collect_str(&format_args!("{self}{MODEL}{}", custom.model)),
+            Some(custom) => {
+                serializer.collect_str(&format_args!("{self}{MODEL_SEPARATOR}{}", custom.model))
+            }
             None => serializer.collect_str(self),
         }
     }
@@ -197,7 +202,7 @@ impl Serialize for WorkloadName {
 impl<'de> Deserialize<'de> for WorkloadName {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        match text.split_once(MODEL) {
+        match text.split_once(MODEL_SEPARATOR) {
             Some((name, model)) => Ok(Custom::new(name, model).into()),
             None => text.parse().map_err(D::Error::custom),
         }
@@ -232,8 +237,8 @@ mod tests {
             assert!(keys(1_000).len() > 4, "{workload}");
         }
         for workload in ["list-append", "rw-register"] {
-            let longest = |most: u32| {
-                let operations = sample(&format!("{workload}:txn-length={most}"));
+            let longest = |max: u32| {
+                let operations = sample(&format!("{workload}:txn-length={max}"));
                 operations.iter().map(|it| it.steps().len()).max().unwrap()
             };
             assert_eq!(longest(1), 1, "{workload}");
@@ -253,14 +258,14 @@ mod tests {
     }
 
     #[test]
-    fn errors_say_what_there_is() {
+    fn errors_list_the_valid_choices() {
         for (text, words) in [
             ("bank:keys=3", "it has none"),
             ("set:txn-length=3", "it has keys"),
             ("register:keys=0", "from 1 to 1000"),
             ("register:keys", "from 1 to 1000"),
             ("lock:model=mutex", "no option \"model\""),
-            ("frob", "there are register, "),
+            ("frob", "available workloads: register, "),
         ] {
             let error = text.parse::<WorkloadName>().unwrap_err().to_string();
             assert!(error.contains(words), "{error}");

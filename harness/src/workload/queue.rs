@@ -1,14 +1,15 @@
-//! Queue: clients put unique messages into one queue and take them out; in the end it is drained.
+//! Queue workload: clients enqueue unique messages and dequeue them. The queue is drained at the
+//! end.
 //!
-//! A message that was confirmed must come out at some time: Jepsen's test of queues (Kingsbury, "Jepsen:
-//! RabbitMQ", 2014). The queue is kept short, because draining it takes a while for each message, but seldom
-//! empty, because only what is inside can be lost.
+//! Every acknowledged message must eventually be dequeued, as in Jepsen's queue test (Kingsbury,
+//! "Jepsen: RabbitMQ", 2014). The queue is kept short because draining takes time per message, but
+//! rarely empty because only queued messages can be lost.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::{Operation, Outcome};
 
 /// The `queue` workload.
@@ -18,24 +19,24 @@ pub(super) const WORKLOAD: Workload = Workload {
     model: "total-queue",
     functions: &["enqueue", "dequeue", "drain"],
     reads: Reads::Whole("drain"),
-    initial: nothing,
-    generator: || Box::new(Queue { inside: 0, next_message: 1 }),
+    initial: nil,
+    generator: || Box::new(Queue { length: 0, next_message: 1 }),
 };
 
-/// About so many messages are in the queue.
-const LENGTH: i64 = 30;
+/// Target number of messages in the queue.
+const TARGET_LENGTH: i64 = 30;
 
-/// Messages `1`, `2`, …
+/// Generates dequeues, and enqueues of the messages `1`, `2`, …
 #[derive(Debug)]
 struct Queue {
-    /// How many messages are inside, as far as answers tell.
-    inside: i64,
+    /// Queue length, estimated from the outcomes so far.
+    length: i64,
     next_message: i64,
 }
 
 impl Generator for Queue {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
-        let dequeues = if self.inside > LENGTH { 0.7 } else { 0.3 };
+        let dequeues = if self.length > TARGET_LENGTH { 0.7 } else { 0.3 };
         if rng.random_bool(dequeues) {
             return Operation::keyless("dequeue", Value::Nil);
         }
@@ -45,10 +46,10 @@ impl Generator for Queue {
 
     fn observe(&mut self, operation: &Operation, outcome: &Outcome) {
         match (&*operation.f, outcome) {
-            // One of unknown outcome may well be inside.
-            ("enqueue", Outcome::Ok(_) | Outcome::Info(_)) => self.inside += 1,
-            ("dequeue", Outcome::Ok(Value::Nil)) => self.inside = 0,
-            ("dequeue", Outcome::Ok(_)) => self.inside -= 1,
+            // An indeterminate enqueue may have succeeded.
+            ("enqueue", Outcome::Ok(_) | Outcome::Info(_)) => self.length += 1,
+            ("dequeue", Outcome::Ok(Value::Nil)) => self.length = 0,
+            ("dequeue", Outcome::Ok(_)) => self.length -= 1,
             _ => {}
         }
     }

@@ -1,8 +1,8 @@
-//! Registers: unique writes, reads, and compare-and-sets from a value seen lately.
+//! Register workload: reads, unique writes, and compare-and-sets that expect a recently seen value.
 //!
-//! Every write and every compare-and-set has a value of its own, so that a read tells which operation it
-//! saw: the structure that makes a history cheap to judge (Gibbons and Korach, "Testing Shared
-//! Memories", SIAM J. Comput. 1997).
+//! Every write and compare-and-set uses a unique value, so each read identifies the operation it
+//! observed. This makes a history cheap to check (Gibbons and Korach, "Testing Shared Memories",
+//! SIAM J. Comput. 1997).
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -10,7 +10,7 @@ use rashomon_checker::history::Value;
 use rustc_hash::FxHashMap;
 
 use super::keys::Keys;
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::{Operation, Outcome};
 
 /// The `register` workload.
@@ -20,20 +20,20 @@ pub(super) const WORKLOAD: Workload = Workload {
     model: "cas-register",
     functions: &["read", "write", "cas"],
     reads: Reads::Each("read"),
-    initial: nothing,
+    initial: nil,
     generator: || Box::new(Register::new(Keys::new(4, 150).cycling(KEYS))),
 };
 
-/// A long run comes back to its keys. So neither the store nor the checker grows, the final reads stay few, and values
-/// are read again long after they were written.
+/// Total number of keys. A long run reuses them, which bounds the size of the store, the checker's
+/// state and the final reads, and rereads values long after they were written.
 const KEYS: u32 = 1_000;
 
-/// Keys `x0`, `x1`, … and values `1`, `2`, …
+/// Generates operations on keys `x0`, `x1`, … with values `1`, `2`, …
 #[derive(Debug)]
 pub(super) struct Register {
     keys: Keys,
     next_value: i64,
-    /// What was last known to be in a key: the best guess for a compare-and-set.
+    /// The last known value of each key, used as the expected value of a compare-and-set.
     seen: FxHashMap<Value, i64>,
 }
 
@@ -65,13 +65,13 @@ impl Generator for Register {
 
     fn observe(&mut self, operation: &Operation, outcome: &Outcome) {
         let (Outcome::Ok(result), Some(key)) = (outcome, &operation.key) else { return };
-        let now = match operation.expected_and_new() {
+        let current = match operation.expected_and_new() {
             Some((_, new)) => new,
             None if operation.is_read() => result,
             None => &operation.value,
         };
-        if let Some(now) = now.as_int() {
-            self.seen.insert(key.clone(), now);
+        if let Some(current) = current.as_int() {
+            self.seen.insert(key.clone(), current);
         }
     }
 
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_left_after_its_share_of_operations() {
+    fn a_key_is_retired_after_its_operation_limit() {
         let mut uses: BTreeMap<String, u32> = BTreeMap::new();
         for operation in operations(3_000) {
             *uses.entry(operation.key_name()).or_default() += 1;
@@ -129,13 +129,13 @@ mod tests {
     }
 
     #[test]
-    fn a_long_run_comes_back_to_its_keys() {
+    fn a_long_run_reuses_its_keys() {
         let keys: BTreeSet<_> = operations(160_000).into_iter().map(|it| it.key).collect();
         assert_eq!(keys.len(), KEYS as usize);
     }
 
     #[test]
-    fn the_same_seed_asks_for_the_same_operations() {
+    fn the_same_seed_generates_the_same_operations() {
         assert_eq!(operations(500), operations(500));
     }
 }

@@ -1,13 +1,13 @@
-//! Rw-register: transactions that read and write registers, each value written once.
+//! Rw-register workload: transactions read and write registers, with unique values.
 //!
-//! Most writes follow a read of the same register in their transaction. So the history shows which value
-//! replaced which, as far as registers can (Kingsbury and Alvaro, "Elle", VLDB 2020).
+//! Most writes follow a read of the same register in their transaction, so the history reveals as
+//! much of the version order as registers allow (Kingsbury and Alvaro, "Elle", VLDB 2020).
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::keys::Keys;
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::{Operation, Step};
 
 /// The `rw-register` workload.
@@ -17,16 +17,17 @@ pub(super) const WORKLOAD: Workload = Workload {
     model: "rw-register",
     functions: &["txn"],
     reads: Reads::Transaction,
-    initial: nothing,
+    initial: nil,
     generator: || Box::new(RwRegister { keys: Keys::new(4, 100), next_value: 1, length: None }),
 };
 
-/// Registers `x0`, `x1`, … and values `1`, `2`, …
+/// Generates transactions on registers `x0`, `x1`, … with values `1`, `2`, …
 #[derive(Debug)]
 struct RwRegister {
     keys: Keys,
     next_value: i64,
-    /// The most steps of a transaction. By default it touches up to three keys, with one or two steps each.
+    /// Maximum number of steps in a transaction. By default, a transaction touches up to three keys
+    /// with one or two steps each.
     length: Option<u32>,
 }
 

@@ -1,7 +1,7 @@
-//! Set: clients add unique elements to sets that only grow, and read them all.
+//! Set workload: clients add unique elements to grow-only sets and read the whole sets.
 //!
-//! An element that was acknowledged and is missing in a later read was lost, and which one it is says
-//! when: Jepsen's set test (Kingsbury, "Jepsen: Riak", 2013, and since).
+//! An acknowledged element that is missing from a later read was lost, and its value shows when.
+//! This is Jepsen's set test (Kingsbury, "Jepsen: Riak", 2013, and later analyses).
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -22,7 +22,7 @@ pub(super) const WORKLOAD: Workload = Workload {
     generator: || Box::new(Set { keys: Keys::new(3, 120), next_element: 1 }),
 };
 
-/// Sets `x0`, `x1`, … and elements `1`, `2`, …
+/// Generates operations on sets `x0`, `x1`, … with elements `1`, `2`, …
 #[derive(Debug)]
 struct Set {
     keys: Keys,

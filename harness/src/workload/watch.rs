@@ -1,10 +1,11 @@
-//! Watches: clients write, and watch all keys for a moment, from a revision shortly before the latest.
+//! Watch workloads: clients write, and briefly watch all keys starting from a recent revision.
 //!
-//! So every watch first catches up and then follows, and several watches see each change. A watch without a revision
-//! asks for the latest changes.
+//! Each watch therefore first catches up and then follows live changes, and several watches see
+//! each change. A watch without a revision requests the latest changes.
 //!
-//! In `long-watch`, clients also delete keys, and each keeps one watch open. `watch 0` returns the messages since
-//! the client's previous one, after a message with the revision up to which the watch had come.
+//! In `long-watch`, clients also delete keys, and each client keeps one watch open. `watch 0`
+//! returns the events since the client's previous call, preceded by the revision that the watch had
+//! reached.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -59,7 +60,7 @@ impl Generator for LongWatches {
 struct Watches {
     keys: Keys,
     written: i64,
-    /// The latest that a write was told.
+    /// The highest revision returned by a write.
     revision: i64,
 }
 
@@ -78,7 +79,8 @@ impl Generator for Watches {
         match answer.as_list() {
             Some([Value::Int(revision), _]) => self.revision = self.revision.max(*revision),
             Some(_) => {}
-            // Operations that are drawn before the run are told no revision.
+            // Scripted operations are generated before the run and have no revision, so estimate
+            // it.
             None => self.revision = self.written,
         }
     }

@@ -1,15 +1,15 @@
-//! Write skew: transactions that read two registers and write one of them.
+//! Write-skew workload: transactions read two registers and write one of them.
 //!
-//! Two that run at the same time write different registers, so snapshot isolation lets both commit, although
-//! neither saw the other's write (Berenson et al., "A Critique of ANSI SQL Isolation Levels", SIGMOD 1995).
-//! Only a serializable store refuses one. Each pair is used a few times, then the next: the first writes to
-//! fresh registers meet most often.
+//! If two concurrent transactions write different registers, snapshot isolation lets both commit
+//! although neither saw the other's write (Berenson et al., "A Critique of ANSI SQL Isolation
+//! Levels", SIGMOD 1995). A serializable store aborts one of them. Each pair of registers is used
+//! only a few times, because the first writes to new registers conflict most often.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use super::{Generator, Reads, Workload, nothing};
+use super::{Generator, Reads, Workload, nil};
 use crate::operation::{Operation, Step};
 
 /// The `write-skew` workload.
@@ -19,14 +19,14 @@ pub(super) const WORKLOAD: Workload = Workload {
     model: "rw-register",
     functions: &["txn"],
     reads: Reads::Transaction,
-    initial: nothing,
+    initial: nil,
     generator: || Box::new(WriteSkew::default()),
 };
 
-/// So many transactions use a pair.
-const USES: i64 = 8;
+/// Number of transactions per pair of registers.
+const TRANSACTIONS_PER_PAIR: i64 = 8;
 
-/// Pairs `x0` and `y0`, `x1` and `y1`, … and values `1`, `2`, …
+/// Generates transactions on the pairs `x0` and `y0`, `x1` and `y1`, … with values `1`, `2`, …
 #[derive(Debug, Default)]
 struct WriteSkew {
     count: i64,
@@ -34,7 +34,7 @@ struct WriteSkew {
 
 impl Generator for WriteSkew {
     fn next(&mut self, rng: &mut ChaCha8Rng) -> Operation {
-        let pair = self.count / USES;
+        let pair = self.count / TRANSACTIONS_PER_PAIR;
         self.count += 1;
         let [read, written] = match rng.random_bool(0.5) {
             true => ["x", "y"],
