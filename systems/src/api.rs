@@ -30,7 +30,7 @@ pub(crate) fn unknown_action(action: &str) -> String {
 }
 
 /// Removes convergence from `guarantees` if there is a single node, because it could never be decided.
-pub(crate) fn for_size(nodes: u16, mut guarantees: Guarantees) -> Guarantees {
+pub(crate) fn guarantees_for_size(nodes: u16, mut guarantees: Guarantees) -> Guarantees {
     guarantees.others.retain(|guarantee| nodes > 1 || *guarantee != Guarantee::Convergence);
     guarantees
 }
@@ -42,7 +42,7 @@ pub(crate) fn mismatch() -> Attempt {
 
 /// Returns the outcome of an attempt that got no response. It is indeterminate if it may have taken
 /// effect, and can otherwise be retried at another node.
-pub(crate) fn unanswered(may_have_taken_effect: bool, why: String) -> Attempt {
+pub(crate) fn no_response(may_have_taken_effect: bool, why: String) -> Attempt {
     match may_have_taken_effect {
         true => Attempt::Unsure(why),
         false => Attempt::Elsewhere { leader: None, why },
@@ -51,19 +51,19 @@ pub(crate) fn unanswered(may_have_taken_effect: bool, why: String) -> Attempt {
 
 /// A node and the address at which it serves clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Endpoint {
     pub(crate) node: Node,
     pub(crate) address: SocketAddr,
 }
 
 /// The endpoints of all nodes of a cluster, ordered by node number.
-pub(crate) type Places = Arc<[Place]>;
+pub(crate) type Endpoints = Arc<[Endpoint]>;
 
 /// The node into which a custom fault is injected.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
-    pub(crate) place: Place,
-    pub(crate) places: Places,
+    pub(crate) endpoint: Endpoint,
+    pub(crate) endpoints: Endpoints,
     /// The node's process id, if the run started the node.
     pub(crate) pid: Option<u32>,
 }
@@ -75,36 +75,37 @@ pub(crate) struct Members(Arc<RwLock<MemberList>>);
 
 #[derive(Debug)]
 struct MemberList {
-    places: Places,
+    endpoints: Endpoints,
     /// Nodes that clients must not contact: nodes whose role serves no clients, and joining nodes,
     /// which might serve data that no other node has.
     hidden: BTreeSet<Node>,
 }
 
 impl Members {
-    fn new(places: Places, hidden: BTreeSet<Node>) -> Self {
-        Members(Arc::new(RwLock::new(MemberList { places, hidden })))
+    fn new(endpoints: Endpoints, hidden: BTreeSet<Node>) -> Self {
+        Members(Arc::new(RwLock::new(MemberList { endpoints, hidden })))
     }
 
     /// Returns all nodes that were started and have not left the cluster.
-    pub(crate) fn now(&self) -> Places {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).places.clone()
+    pub(crate) fn current(&self) -> Endpoints {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).endpoints.clone()
     }
 
     /// Returns the nodes that clients may contact.
-    fn serving(&self) -> Places {
-        let MemberList { places, hidden } = &*self.0.read().unwrap_or_else(PoisonError::into_inner);
+    fn serving(&self) -> Endpoints {
+        let MemberList { endpoints, hidden } =
+            &*self.0.read().unwrap_or_else(PoisonError::into_inner);
         if hidden.is_empty() {
-            return places.clone();
+            return endpoints.clone();
         }
-        places.iter().filter(|place| !hidden.contains(&place.node)).copied().collect()
+        endpoints.iter().filter(|endpoint| !hidden.contains(&endpoint.node)).copied().collect()
     }
 
     /// Adds a node that is joining. Clients do not contact it until [`Self::join`] is called.
-    pub(crate) fn add_joining(&self, place: Place) {
+    pub(crate) fn add_joining(&self, endpoint: Endpoint) {
         self.change(|list| {
-            list.places = with_place(&list.places, place);
-            list.hidden.insert(place.node);
+            list.endpoints = with_endpoint(&list.endpoints, endpoint);
+            list.hidden.insert(endpoint.node);
         });
     }
 
@@ -114,7 +115,7 @@ impl Members {
     }
 
     pub(crate) fn leave(&self, node: Node) {
-        self.change(|list| list.places = without_node(&list.places, node).collect());
+        self.change(|list| list.endpoints = without_node(&list.endpoints, node).collect());
     }
 
     fn change(&self, change: impl FnOnce(&mut MemberList)) {
@@ -122,30 +123,30 @@ impl Members {
     }
 }
 
-/// Returns `places` with `place` added, ordered by node number.
-fn with_place(places: &Places, place: Place) -> Places {
-    let mut all: Vec<Place> = without_node(places, place.node).chain([place]).collect();
-    all.sort_by_key(|place| place.node);
+/// Returns `endpoints` with `endpoint` added, ordered by node number.
+fn with_endpoint(endpoints: &Endpoints, endpoint: Endpoint) -> Endpoints {
+    let mut all: Vec<Endpoint> = without_node(endpoints, endpoint.node).chain([endpoint]).collect();
+    all.sort_by_key(|endpoint| endpoint.node);
     all.into()
 }
 
-fn without_node(places: &Places, node: Node) -> impl Iterator<Item = Place> {
-    places.iter().filter(move |place| place.node != node).copied()
+fn without_node(endpoints: &Endpoints, node: Node) -> impl Iterator<Item = Endpoint> {
+    endpoints.iter().filter(move |endpoint| endpoint.node != node).copied()
 }
 
 /// Returns the endpoint of `node`, or of the next node if `node` has left the cluster.
-fn place_or_next(places: &Places, node: Node) -> Place {
-    places.iter().find(|place| place.node >= node).copied().unwrap_or(places[0])
+fn endpoint_or_next(endpoints: &Endpoints, node: Node) -> Endpoint {
+    endpoints.iter().find(|endpoint| endpoint.node >= node).copied().unwrap_or(endpoints[0])
 }
 
 /// Returns the highest node number.
-fn highest_number(places: &Places) -> u16 {
-    places.last().map_or(1, |place| place.node.0)
+fn highest_number(endpoints: &Endpoints) -> u16 {
+    endpoints.last().map_or(1, |endpoint| endpoint.node.0)
 }
 
 /// The status that a node reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Said {
+pub(crate) struct NodeStatus {
     /// Whether the node considers itself the leader.
     pub(crate) leads: bool,
     /// The node's current term.
@@ -157,27 +158,31 @@ pub(crate) struct Said {
 /// The database-specific part of querying nodes and connecting clients.
 pub(crate) trait Api: Clone + Send + Sync + 'static {
     /// Queries a node's status. Returns `None` if the node does not respond promptly.
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>>;
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>>;
 
-    /// Like [`Self::ask`], but for use after the workload has ended. May use slower requests to get
+    /// Like [`Self::status`], but for use after the workload has ended. May use slower requests to get
     /// an exact status.
-    fn ask_at_rest(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
-        self.ask(place)
+    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+        self.status(endpoint)
     }
 
     /// Creates the connection of a client whose first request goes to `home`.
     ///
     /// # Errors
     /// When the connection cannot be created.
-    fn connect(&self, home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError>;
+    fn connect(
+        &self,
+        home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError>;
 
-    /// Performs an administrative action at one of `places`. Returns a description of the result,
+    /// Performs an administrative action at one of `endpoints`. Returns a description of the result,
     /// or the reason for the failure. The caller applies the timeout.
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        _at: Place,
-        _places: &'a Places,
+        _at: Endpoint,
+        _endpoints: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(async { Err(unknown_action(action)) })
     }
@@ -228,7 +233,7 @@ pub(crate) trait Api: Clone + Send + Sync + 'static {
         false
     }
 
-    /// Whether a final read must not move on to another node after an error. Needed where [`Self::ask`] shows only
+    /// Whether a final read must not move on to another node after an error. Needed where [`Self::status`] shows only
     /// that a node accepts connections, so that nothing else would notice a node that does not serve.
     fn pins_final_reads(&self) -> bool {
         false
@@ -243,24 +248,24 @@ pub(crate) trait Connection: Send {
     /// Sends `operation` to a node once, without retrying.
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt>;
 
     /// Returns the node that sent the last response, if it can differ from the node that was
     /// addressed.
-    fn answered(&self) -> Option<Node> {
+    fn responding_node(&self) -> Option<Node> {
         None
     }
 }
 
 /// The status of each node of a cluster; `None` for a node that did not respond.
-pub(crate) type Statuses = BTreeMap<Node, Option<Said>>;
+pub(crate) type Statuses = BTreeMap<Node, Option<NodeStatus>>;
 
 /// A handle for querying the nodes of a running cluster and creating its clients.
 #[derive(Clone, Debug)]
-pub(crate) struct Contact<A> {
+pub(crate) struct ClusterHandle<A> {
     pub(crate) api: A,
     pub(crate) members: Members,
     timeout: Duration,
@@ -272,13 +277,13 @@ pub(crate) struct Contact<A> {
     rotates_home: bool,
 }
 
-impl<A: Api> Contact<A> {
-    pub(crate) fn new(api: A, places: Places, plan: &Plan) -> Self {
+impl<A: Api> ClusterHandle<A> {
+    pub(crate) fn new(api: A, endpoints: Endpoints, plan: &Plan) -> Self {
         let timeout = Duration::from_millis(plan.operation_timeout_ms);
         let internal =
-            places.iter().map(|it| it.node).filter(|it| !api.serves_clients(*it)).collect();
-        let (members, workload) = (Members::new(places, internal), plan.workload);
-        Contact {
+            endpoints.iter().map(|it| it.node).filter(|it| !api.serves_clients(*it)).collect();
+        let (members, workload) = (Members::new(endpoints, internal), plan.workload);
+        ClusterHandle {
             api,
             members,
             timeout,
@@ -291,7 +296,7 @@ impl<A: Api> Contact<A> {
     /// Returns the nodes whose role serves no clients.
     pub(crate) fn internal_nodes(&self) -> BTreeSet<Node> {
         self.members
-            .now()
+            .current()
             .iter()
             .map(|it| it.node)
             .filter(|it| !self.api.serves_clients(*it))
@@ -305,11 +310,11 @@ impl<A: Api> Contact<A> {
         (node, pid): (Node, Option<u32>),
         is_active: bool,
     ) -> BoxFuture<'static, Result<(), String>> {
-        let (api, places, name) = (self.api.clone(), self.members.now(), name.to_owned());
+        let (api, endpoints, name) = (self.api.clone(), self.members.current(), name.to_owned());
         Box::pin(async move {
-            match places.iter().find(|place| place.node == node).copied() {
-                Some(place) => {
-                    api.custom_fault(&name, Target { place, places, pid }, is_active).await
+            match endpoints.iter().find(|endpoint| endpoint.node == node).copied() {
+                Some(endpoint) => {
+                    api.custom_fault(&name, Target { endpoint, endpoints, pid }, is_active).await
                 }
                 None if is_active => Err(format!("{node} is not a member")),
                 // The node has left the cluster. Its fault is healed when the run ends.
@@ -320,20 +325,21 @@ impl<A: Api> Contact<A> {
 
     /// Queries the status of all nodes concurrently. Nodes in `unresponsive` are not queried, and
     /// map to `None`.
-    pub(crate) async fn ask(&self, unresponsive: &BTreeSet<Node>) -> Statuses {
-        self.ask_with(A::ask, unresponsive).await
+    pub(crate) async fn statuses(&self, unresponsive: &BTreeSet<Node>) -> Statuses {
+        self.statuses_with(A::status, unresponsive).await
     }
 
-    async fn ask_with(
+    async fn statuses_with(
         &self,
-        ask: fn(&A, Place) -> BoxFuture<'_, Option<Said>>,
+        query: fn(&A, Endpoint) -> BoxFuture<'_, Option<NodeStatus>>,
         unresponsive: &BTreeSet<Node>,
     ) -> Statuses {
-        let places = self.members.now();
-        let queries = places.iter().copied().map(|place| {
-            let (api, is_unresponsive) = (self.api.clone(), unresponsive.contains(&place.node));
-            let ask = async move { if is_unresponsive { None } else { ask(&api, place).await } };
-            (place.node, tokio::spawn(ask))
+        let endpoints = self.members.current();
+        let queries = endpoints.iter().copied().map(|endpoint| {
+            let (api, is_unresponsive) = (self.api.clone(), unresponsive.contains(&endpoint.node));
+            let task =
+                async move { if is_unresponsive { None } else { query(&api, endpoint).await } };
+            (endpoint.node, tokio::spawn(task))
         });
         let mut statuses = Statuses::new();
         for (node, answer) in queries.collect::<Vec<_>>() {
@@ -348,24 +354,25 @@ impl<A: Api> Contact<A> {
         action: &str,
         node: Node,
     ) -> BoxFuture<'static, Result<String, String>> {
-        let (api, places, action) = (self.api.clone(), self.members.now(), action.to_owned());
+        let (api, endpoints, action) =
+            (self.api.clone(), self.members.current(), action.to_owned());
         Box::pin(async move {
-            let at = places.iter().find(|place| place.node == node);
+            let at = endpoints.iter().find(|endpoint| endpoint.node == node);
             let at = at.ok_or_else(|| format!("{node} is not a member"))?;
             let result =
-                tokio::time::timeout(ADMIN_TIMEOUT, api.admin(&action, *at, &places)).await;
-            result.map_err(|_| format!("no answer within {ADMIN_TIMEOUT:?}"))?
+                tokio::time::timeout(ADMIN_TIMEOUT, api.admin(&action, *at, &endpoints)).await;
+            result.map_err(|_| format!("no response within {ADMIN_TIMEOUT:?}"))?
         })
     }
 
     /// Returns the current leader, if there is one.
     pub(crate) async fn leader(&self, unresponsive: &BTreeSet<Node>) -> Option<Leader> {
-        if self.api.has_leader() { leader(&self.ask(unresponsive).await) } else { None }
+        if self.api.has_leader() { leader(&self.statuses(unresponsive).await) } else { None }
     }
 
     /// Whether all nodes respond and, if the database needs a leader, one is elected.
     pub(crate) async fn serves(&self) -> bool {
-        let statuses = self.ask(&BTreeSet::new()).await;
+        let statuses = self.statuses(&BTreeSet::new()).await;
         statuses.values().all(Option::is_some) && !self.lacks_leader(&statuses)
     }
 
@@ -375,7 +382,7 @@ impl<A: Api> Contact<A> {
         nodes: &BTreeSet<Node>,
         unresponsive: &BTreeSet<Node>,
     ) -> Result<(), Unsettled> {
-        let mut statuses = self.ask_with(A::ask_at_rest, unresponsive).await;
+        let mut statuses = self.statuses_with(A::final_status, unresponsive).await;
         statuses.retain(|node, _| nodes.contains(node));
         let state = progress(&statuses);
         let unsettled = |why: String| Err(Unsettled { why, state });
@@ -398,7 +405,7 @@ impl<A: Api> Contact<A> {
                     "{first} and {node} have not applied the same entries ({values})"
                 ))
             }
-            None if self.lacks_leader(&statuses) => unsettled("no node leads".into()),
+            None if self.lacks_leader(&statuses) => unsettled("no node is the leader".into()),
             None => Ok(()),
         }
     }
@@ -409,16 +416,16 @@ impl<A: Api> Contact<A> {
 
     /// Creates a client. `number` selects its home node, which spreads clients over the cluster.
     pub(crate) fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
-        let places = self.members.serving();
+        let endpoints = self.members.serving();
         // For a final reader, `number` is its node's number minus one.
         let home = match process < FINAL_READERS && !self.internal_nodes().is_empty() {
-            true => places[usize::from(number) % places.len()],
-            false => place_or_next(&places, Node(number % highest_number(&places) + 1)),
+            true => endpoints[usize::from(number) % endpoints.len()],
+            false => endpoint_or_next(&endpoints, Node(number % highest_number(&endpoints) + 1)),
         };
-        let connection = self.api.connect(home, &places)?;
+        let connection = self.api.connect(home, &endpoints)?;
         let is_pinned = process >= FINAL_READERS && self.api.pins_final_reads();
         Ok(Box::new(RetryingClient {
-            contact: self.clone(),
+            handle: self.clone(),
             connection,
             home: home.node,
             is_pinned,
@@ -446,7 +453,7 @@ fn progress(statuses: &Statuses) -> u64 {
 
 /// Returns the leader. If several nodes claim to lead, the one with the highest term wins.
 fn leader(statuses: &Statuses) -> Option<Leader> {
-    let leads = |(node, status): (&Node, &Option<Said>)| {
+    let leads = |(node, status): (&Node, &Option<NodeStatus>)| {
         let status = status.filter(|status| status.leads)?;
         Some(Leader { node: *node, term: status.term })
     };
@@ -455,7 +462,7 @@ fn leader(statuses: &Statuses) -> Option<Leader> {
 
 /// A client that retries an operation at other nodes until it has an outcome or times out.
 struct RetryingClient<A> {
-    contact: Contact<A>,
+    handle: ClusterHandle<A>,
     connection: Box<dyn Connection>,
     home: Node,
     /// Whether the client stays at its node after an indeterminate attempt, and moves on only if it
@@ -465,12 +472,12 @@ struct RetryingClient<A> {
 
 impl<A: Api> RetryingClient<A> {
     async fn perform_with_retries(&mut self, operation: &Operation) -> Answer {
-        let Contact { api, members, timeout, workload, sticky, rotates_home } = &self.contact;
-        let places = members.serving();
+        let ClusterHandle { api, members, timeout, workload, sticky, rotates_home } = &self.handle;
+        let endpoints = members.serving();
         let deadline = Instant::now() + *timeout;
         let remaining = || deadline.saturating_duration_since(Instant::now());
-        let nodes = highest_number(&places);
-        self.home = place_or_next(&places, self.home).node;
+        let nodes = highest_number(&endpoints);
+        self.home = endpoint_or_next(&endpoints, self.home).node;
         let mut retry = Pursuit::new(self.home, nodes, workload.is_read(operation))
             .repeating(api.retries_safe())
             .rejections_per_attempt();
@@ -479,20 +486,20 @@ impl<A: Api> RetryingClient<A> {
         }
         self.connection.begin();
         loop {
-            let place = place_or_next(&places, retry.node);
-            retry.node = place.node;
-            let attempt = self.connection.send(place, operation, remaining()).await;
+            let endpoint = endpoint_or_next(&endpoints, retry.node);
+            retry.node = endpoint.node;
+            let attempt = self.connection.send(endpoint, operation, remaining()).await;
             let sticky = *sticky || self.is_pinned && matches!(attempt, Attempt::Unsure(_));
             match retry.after(attempt, remaining()) {
                 Next::Ask => {}
                 Next::AskLater => tokio::time::sleep(PAUSE).await,
                 Next::End(answer) => {
-                    let node = self.connection.answered().unwrap_or(answer.node);
+                    let node = self.connection.responding_node().unwrap_or(answer.node);
                     return Answer { node, ..answer };
                 }
             }
             if sticky {
-                retry.node = place.node;
+                retry.node = endpoint.node;
             }
         }
     }
@@ -504,7 +511,7 @@ impl<A: Api> Client for RetryingClient<A> {
     }
 
     fn knows_node(&self) -> bool {
-        self.contact.api.chooses_nodes() || self.connection.answered().is_some()
+        self.handle.api.chooses_nodes() || self.connection.responding_node().is_some()
     }
 
     fn renew(&mut self, _process: u64) {}
@@ -520,22 +527,25 @@ mod tests {
 
     #[test]
     fn requests_for_a_departed_node_go_to_the_next_node() {
-        let place = |node| Place { node: Node(node), address: ([10, 0, 0, 1], node).into() };
-        let members = Members::new([1, 2, 3].map(place).into(), BTreeSet::new());
+        let endpoint = |node| Endpoint { node: Node(node), address: ([10, 0, 0, 1], node).into() };
+        let members = Members::new([1, 2, 3].map(endpoint).into(), BTreeSet::new());
         members.leave(Node(2));
-        members.add_joining(place(5));
+        members.add_joining(endpoint(5));
         assert_eq!(
-            (members.now().len(), highest_number(&members.serving())),
+            (members.current().len(), highest_number(&members.serving())),
             (3, 3),
             "not a member yet"
         );
         members.join(Node(5));
-        let places = members.serving();
+        let endpoints = members.serving();
         let nodes = |numbers: &[u16]| -> Vec<u16> {
-            numbers.iter().map(|number| place_or_next(&places, Node(*number)).node.0).collect()
+            numbers
+                .iter()
+                .map(|number| endpoint_or_next(&endpoints, Node(*number)).node.0)
+                .collect()
         };
         assert_eq!(
-            (nodes(&[1, 2, 3, 4, 5, 6]), highest_number(&places)),
+            (nodes(&[1, 2, 3, 4, 5, 6]), highest_number(&endpoints)),
             (vec![1, 3, 3, 5, 5, 1], 5)
         );
     }
@@ -543,7 +553,7 @@ mod tests {
     #[test]
     fn background_writes_of_the_leader_are_not_progress() {
         let progress_of = |indices: &[Option<u64>]| -> u64 {
-            let status = |index: u64| Said { leads: index > 90, term: 1, index };
+            let status = |index: u64| NodeStatus { leads: index > 90, term: 1, index };
             progress(&(1..).map(Node).zip(indices.iter().map(|it| it.map(status))).collect())
         };
         let stuck = progress_of(&[Some(100), Some(99), Some(50)]);

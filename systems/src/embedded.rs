@@ -38,7 +38,7 @@ use rashomon_nemesis::{
 };
 use tokio::runtime::{Builder, Runtime};
 
-use crate::api::{Api, Connection, Contact, Place, Places, Said, TIMEOUT};
+use crate::api::{Api, ClusterHandle, Connection, Endpoint, Endpoints, NodeStatus, TIMEOUT};
 use crate::faults::affected_traffic;
 
 /// An error from starting a node.
@@ -121,17 +121,17 @@ impl<E: Embedded> System for InProcess<E> {
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
             // Clients call nodes directly, so the address is a placeholder.
-            let place = |node| Place { node, address: (Ipv4Addr::LOCALHOST, 0).into() };
-            let places = Node::first(plan.nodes).map(place).collect();
+            let endpoint = |node| Endpoint { node, address: (Ipv4Addr::LOCALHOST, 0).into() };
+            let endpoints = Node::first(plan.nodes).map(endpoint).collect();
             let cluster = Running {
-                contact: Contact::new(Nodes::<E>(Arc::default()), places, plan),
+                handle: ClusterHandle::new(Nodes::<E>(Arc::default()), endpoints, plan),
                 links: Links::open(Node::first(plan.nodes)).await?,
                 directory: directory.clone(),
                 active: BTreeMap::new(),
             };
             cluster.start(&Node::first(plan.nodes).collect()).await?;
             // The runner applies a timeout to this loop.
-            while !cluster.contact.serves().await {
+            while !cluster.handle.serves().await {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             Ok(Box::new(cluster) as Box<dyn Cluster>)
@@ -210,15 +210,22 @@ impl<E> Nodes<E> {
 }
 
 impl<E: Embedded> Api for Nodes<E> {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         let term =
-            self.up().get(&place.node).filter(|it| it.pause.is_none()).map(|it| it.node.leads());
-        let status =
-            term.map(|term| Said { leads: term.is_some(), term: term.unwrap_or(0), index: 0 });
+            self.up().get(&endpoint.node).filter(|it| it.pause.is_none()).map(|it| it.node.leads());
+        let status = term.map(|term| NodeStatus {
+            leads: term.is_some(),
+            term: term.unwrap_or(0),
+            index: 0,
+        });
         Box::pin(async move { status })
     }
 
-    fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
+    fn connect(
+        &self,
+        _home: Endpoint,
+        _endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
         Ok(Box::new(self.clone()))
     }
 
@@ -230,11 +237,11 @@ impl<E: Embedded> Api for Nodes<E> {
 impl<E: Embedded> Connection for Nodes<E> {
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
         timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        let task = self.up().get(&place.node).map(|process| {
+        let task = self.up().get(&endpoint.node).map(|process| {
             let (node, operation) = (process.node.clone(), operation.clone());
             let panic = process.panic.clone();
             process
@@ -272,7 +279,7 @@ async fn record_panic<T>(future: impl Future<Output = T>, message: &OnceLock<Str
 }
 
 struct Running<E> {
-    contact: Contact<Nodes<E>>,
+    handle: ClusterHandle<Nodes<E>>,
     links: Links,
     directory: RunDir,
     /// The active faults by id, each with whether it took effect immediately.
@@ -283,11 +290,11 @@ impl<E: Embedded> Running<E> {
     /// Starts each of `nodes` that is down.
     async fn start(&self, nodes: &BTreeSet<Node>) -> Result<(), SystemError> {
         for &node in nodes {
-            if !self.contact.api.up().contains_key(&node) {
+            if !self.handle.api.up().contains_key(&node) {
                 let failed =
                     |source| SystemError::Other { what: format!("cannot start {node}"), source };
                 let process = self.launch(node).await.map_err(failed)?;
-                self.contact.api.up().insert(node, process);
+                self.handle.api.up().insert(node, process);
             }
         }
         Ok(())
@@ -302,7 +309,7 @@ impl<E: Embedded> Running<E> {
     }
 
     async fn kill(&self, nodes: impl Iterator<Item = Node>) {
-        let killed: Vec<_> = nodes.filter_map(|node| self.contact.api.up().remove(&node)).collect();
+        let killed: Vec<_> = nodes.filter_map(|node| self.handle.api.up().remove(&node)).collect();
         for process in killed {
             process.kill().await;
         }
@@ -335,7 +342,7 @@ impl<E: Embedded> Running<E> {
         action: &Action,
         kept: &KeptFaults,
     ) -> Result<Applied, SystemError> {
-        let (all, mut applied) = (&self.contact.api, Applied::default());
+        let (all, mut applied) = (&self.handle.api, Applied::default());
         let is_any_up = |nodes: &BTreeSet<Node>| all.up().keys().any(|node| nodes.contains(node));
         match action {
             Action::Link(fault, grudge) => self.links.strike(*fault, grudge)?,
@@ -358,7 +365,7 @@ impl<E: Embedded> Running<E> {
                 .filter(|(node, _)| !kept.contains(**node, NodeFault::Pause))
                 .for_each(|(_, it)| it.pause = None),
             Action::Cure(_) => {}
-            _ => applied.observed = "skipped: it cannot be done inside one process".into(),
+            _ => applied.observed = "skipped: unsupported for embedded stores".into(),
         }
         Ok(applied)
     }
@@ -366,11 +373,11 @@ impl<E: Embedded> Running<E> {
 
 impl<E: Embedded> Cluster for Running<E> {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
-        self.contact.client(number, process)
+        self.handle.client(number, process)
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
-        Box::pin(async { self.contact.leader(&BTreeSet::new()).await })
+        Box::pin(async { self.handle.leader(&BTreeSet::new()).await })
     }
 
     fn apply<'a>(
@@ -401,7 +408,7 @@ impl<E: Embedded> Cluster for Running<E> {
 
     fn take_findings(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
-        for (node, process) in self.contact.api.up().iter_mut() {
+        for (node, process) in self.handle.api.up().iter_mut() {
             if let Some(panic) = process.panic.get().filter(|_| !process.is_panic_reported) {
                 process.is_panic_reported = true;
                 let message = format!("{node} panicked in an operation\n{panic}");
@@ -414,13 +421,13 @@ impl<E: Embedded> Cluster for Running<E> {
     /// Checks only that the cluster is serving. The final reads detect whether the nodes have
     /// diverged.
     fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
-        let leaderless = Unsettled { why: "no node leads".into(), state: 0 };
-        Box::pin(async { self.contact.serves().await.then_some(()).ok_or(leaderless) })
+        let leaderless = Unsettled { why: "no node is the leader".into(), state: 0 };
+        Box::pin(async { self.handle.serves().await.then_some(()).ok_or(leaderless) })
     }
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let nodes: Vec<Node> = self.contact.api.up().keys().copied().collect();
+            let nodes: Vec<Node> = self.handle.api.up().keys().copied().collect();
             self.kill(nodes.into_iter()).await;
         })
     }

@@ -30,7 +30,7 @@ use rashomon_nemesis::{
     Injector, KeptFaults, Launch, Node, NodeProcess, Shutdown, Supervisor, Volume,
 };
 
-use crate::api::{Api, Contact, Place, Places};
+use crate::api::{Api, ClusterHandle, Endpoint, Endpoints};
 use crate::configuration::Configuration;
 use crate::faults::Faults;
 use crate::monitor::{DataLoss, Monitor, Replica, Rules, failure_lines};
@@ -103,7 +103,7 @@ pub(crate) trait Database: Api {
     fn finish_stage(
         &self,
         _nodes: &[Node],
-        _places: &Places,
+        _endpoints: &Endpoints,
     ) -> BoxFuture<'static, Result<(), SystemError>> {
         Box::pin(async { Ok(()) })
     }
@@ -112,8 +112,8 @@ pub(crate) trait Database: Api {
     /// they have succeeded.
     fn after_restart(
         &self,
-        _place: Place,
-        _places: &Places,
+        _endpoint: Endpoint,
+        _endpoints: &Endpoints,
         _progress: Progress,
     ) -> Option<BoxFuture<'static, ()>> {
         None
@@ -124,14 +124,14 @@ pub(crate) trait Database: Api {
     ///
     /// # Errors
     /// When a file that the node needs cannot be written.
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch>;
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch>;
 
     /// Returns the command that starts a node which joins an existing cluster.
     ///
     /// # Errors
     /// As [`Self::launch`].
-    fn join(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
-        self.launch(node, places, directory)
+    fn join(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
+        self.launch(node, endpoints, directory)
     }
 
     /// Returns the user's configuration. The paths that it writes to are private to each node.
@@ -140,7 +140,7 @@ pub(crate) trait Database: Api {
     }
 
     /// Returns where the node that `launch` starts may write, or `None` if it is not confined.
-    fn confinement(&self, _place: Place, launch: &Launch) -> Option<Confinement> {
+    fn confinement(&self, _endpoint: Endpoint, launch: &Launch) -> Option<Confinement> {
         let mut confinement = confinement(launch, Path::new("."));
         if let Some(configuration) = self.configuration() {
             configuration.map_paths(&mut confinement);
@@ -149,18 +149,22 @@ pub(crate) trait Database: Api {
     }
 
     /// Sends a node a request to change the membership or to transfer leadership.
-    fn order(&self, _order: Order, _directory: &RunDir) -> BoxFuture<'static, Ordered> {
-        Box::pin(async { Ordered::Reply(Reply::Impossible) })
+    fn change_members(
+        &self,
+        _request: MembershipRequest,
+        _directory: &RunDir,
+    ) -> BoxFuture<'static, MembershipResult> {
+        Box::pin(async { MembershipResult::Reply(Reply::Impossible) })
     }
 
     /// Returns the voting members according to one node, or `None` if the membership never changes.
-    fn voters(&self, _at: Place) -> BoxFuture<'_, Option<Vec<Node>>> {
+    fn voters(&self, _at: Endpoint) -> BoxFuture<'_, Option<Vec<Node>>> {
         Box::pin(async { None })
     }
 
     /// Initialises the cluster after its nodes have started and before they serve. The future must
     /// enforce its own timeout.
-    fn set_up(&self, _places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
+    fn set_up(&self, _endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
         Box::pin(async { Ok(()) })
     }
 
@@ -172,7 +176,7 @@ pub(crate) trait Database: Api {
     /// Returns the state of a node's replica, for comparison with nodes that have applied the same log. Properties
     /// that the node does not report are left out. `is_damaged` means that files of some node were damaged, which
     /// justifies slower checks.
-    fn replica(&self, _at: Place, _is_damaged: bool) -> BoxFuture<'_, Replica> {
+    fn replica(&self, _at: Endpoint, _is_damaged: bool) -> BoxFuture<'_, Replica> {
         Box::pin(async { Replica::new() })
     }
 
@@ -188,7 +192,7 @@ pub(crate) trait Database: Api {
 
     /// Takes the next step in cleaning up after an interrupted admin action. Called repeatedly
     /// after the workload.
-    fn restore<'a>(&'a self, _places: &'a Places) -> BoxFuture<'a, ()> {
+    fn restore<'a>(&'a self, _endpoints: &'a Endpoints) -> BoxFuture<'a, ()> {
         Box::pin(async {})
     }
 
@@ -204,26 +208,26 @@ pub(crate) trait Database: Api {
 
     /// Returns the recovery timeout: how long the cluster may make no progress after all faults are
     /// healed.
-    fn patience(&self) -> Duration {
+    fn recovery_timeout(&self) -> Duration {
         PATIENCE
     }
 }
 
 /// A request to change the membership or the leader.
 #[derive(Clone, Debug)]
-pub(crate) struct Order {
+pub(crate) struct MembershipRequest {
     /// The node that receives the request.
-    pub(crate) at: Place,
+    pub(crate) at: Endpoint,
     pub(crate) task: Task,
     /// The node to add, remove or make leader.
-    pub(crate) whom: Place,
+    pub(crate) target: Endpoint,
     /// The current members, including joining and leaving nodes.
-    pub(crate) members: Places,
+    pub(crate) members: Endpoints,
 }
 
 /// The result of a membership or leadership request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ordered {
+pub(crate) enum MembershipResult {
     Reply(Reply),
     /// The node has left the cluster permanently: it was removed although the reply was lost, or it
     /// has exited.
@@ -289,8 +293,8 @@ fn attach_disk(hosts: &mut Hosts, directory: &RunDir, node: Node) -> Result<(), 
 }
 
 /// Returns the endpoint at which clients reach `node`.
-fn place(hosts: &Hosts, database: &impl Database, node: Node) -> Place {
-    Place { node, address: (hosts.address(node), database.port_of(node)).into() }
+fn endpoint(hosts: &Hosts, database: &impl Database, node: Node) -> Endpoint {
+    Endpoint { node, address: (hosts.address(node), database.port_of(node)).into() }
 }
 
 /// Creates the directory of `node`, then calls `launch` to write its files and build its command.
@@ -314,7 +318,7 @@ fn start_process(
     mut launch: Launch,
 ) -> Result<NodeProcess, SystemError> {
     supervision.add(hosts, node, &launch)?;
-    let mut confinement = database.confinement(place(hosts, database, node), &launch);
+    let mut confinement = database.confinement(endpoint(hosts, database, node), &launch);
     if let Some(upgrade) = database.upgrade() {
         let what = format!("cannot prepare the upgrade of {node}");
         let prepared = upgrade.prepare(node, &mut launch, confinement.as_mut());
@@ -326,7 +330,7 @@ fn start_process(
 /// A running cluster of a database.
 #[derive(Debug)]
 pub(crate) struct Hosted<D> {
-    contact: Contact<D>,
+    handle: ClusterHandle<D>,
     faults: Faults<Hosts>,
     directory: RunDir,
     /// Whether each node has its own virtual disk.
@@ -356,11 +360,11 @@ impl<D: Database> Hosted<D> {
                 .try_for_each(|node| attach_disk(&mut hosts, directory, node))?;
         }
         let supervision = Supervision::new(plan, has_disks);
-        let place = |node| place(&hosts, &database, node);
-        let places: Places = Node::first(plan.nodes).map(place).collect();
+        let endpoint = |node| endpoint(&hosts, &database, node);
+        let endpoints: Endpoints = Node::first(plan.nodes).map(endpoint).collect();
         let (stages, monitor) = (database.stages(plan.nodes), Monitor::new(database.rules()));
         let mut cluster = Hosted {
-            contact: Contact::new(database, places, plan),
+            handle: ClusterHandle::new(database, endpoints, plan),
             faults: Faults::new(
                 Injector::new(hosts, Vec::new()).seeded(plan.seed).damaging_any_file(),
                 monitor,
@@ -384,27 +388,27 @@ impl<D: Database> Hosted<D> {
     }
 
     async fn start_in_stages(&mut self, stages: &[Vec<Node>]) -> Result<(), SystemError> {
-        let (database, places) = (self.contact.api.clone(), self.contact.members.now());
+        let (database, endpoints) = (self.handle.api.clone(), self.handle.members.current());
         for nodes in stages {
-            for place in places.iter().filter(|place| nodes.contains(&place.node)) {
-                let launch = || database.launch(place.node, &places, &self.directory);
-                self.launch(*place, prepare(&self.directory, place.node, launch)?)?;
+            for endpoint in endpoints.iter().filter(|endpoint| nodes.contains(&endpoint.node)) {
+                let launch = || database.launch(endpoint.node, &endpoints, &self.directory);
+                self.launch(*endpoint, prepare(&self.directory, endpoint.node, launch)?)?;
             }
-            self.watch_start(database.finish_stage(nodes, &places), false).await?;
+            self.watch_start(database.finish_stage(nodes, &endpoints), false).await?;
         }
-        self.watch_start(database.set_up(&places), true).await
+        self.watch_start(database.set_up(&endpoints), true).await
     }
 
     /// Starts the process of a node, and begins to monitor it.
     fn launch(
         &mut self,
-        Place { node, address }: Place,
+        Endpoint { node, address }: Endpoint,
         launch: Launch,
     ) -> Result<(), SystemError> {
         self.data.push((node, launch.data.clone()));
         self.faults.monitor.watch(node, launch.log.clone(), Some(address));
         let hosts = self.faults.injector.hosts_mut();
-        let process = start_process(hosts, &self.contact.api, &self.supervision, node, launch)?;
+        let process = start_process(hosts, &self.handle.api, &self.supervision, node, launch)?;
         self.faults.injector.join(process);
         Ok(())
     }
@@ -418,7 +422,7 @@ impl<D: Database> Hosted<D> {
     ) -> Result<(), SystemError> {
         let (mut started, mut is_set_up) = (Instant::now(), false);
         loop {
-            if is_set_up && (!must_serve || self.contact.serves().await) {
+            if is_set_up && (!must_serve || self.handle.serves().await) {
                 return Ok(());
             }
             if let Some((node, status)) = self.faults.injector.crashed()?.into_iter().next() {
@@ -465,13 +469,13 @@ impl<D: Database> Hosted<D> {
         if self.has_disks {
             attach_disk(hosts, &self.directory, node)?;
         }
-        let (hosts, database) = (self.faults.injector.hosts(), &self.contact.api);
-        let place = place(hosts, database, node);
-        self.contact.members.add_joining(place);
-        let places = self.contact.members.now();
+        let (hosts, database) = (self.faults.injector.hosts(), &self.handle.api);
+        let endpoint = endpoint(hosts, database, node);
+        self.handle.members.add_joining(endpoint);
+        let endpoints = self.handle.members.current();
         let launch =
-            prepare(&self.directory, node, || database.join(node, &places, &self.directory))?;
-        self.launch(place, launch)?;
+            prepare(&self.directory, node, || database.join(node, &endpoints, &self.directory))?;
+        self.launch(endpoint, launch)?;
         self.faults.monitor.set_member(node, false);
         let supervisors = self.faults.injector.hosts().supervisors();
         supervisors.get(&node).into_iter().for_each(Supervisor::begin_work);
@@ -481,9 +485,13 @@ impl<D: Database> Hosted<D> {
     /// Starts the after-restart steps of each node whose process id differs from the one in
     /// `before`.
     fn note_restarts(&mut self, before: &[(Node, u32)]) {
-        let (database, places) = (&self.contact.api, self.contact.members.now());
+        let (database, endpoints) = (&self.handle.api, self.handle.members.current());
         self.restarts.note(before, &self.faults.injector.pids(), |node, progress| {
-            database.after_restart(*places.iter().find(|it| it.node == node)?, &places, progress)
+            database.after_restart(
+                *endpoints.iter().find(|it| it.node == node)?,
+                &endpoints,
+                progress,
+            )
         });
     }
 
@@ -496,13 +504,13 @@ impl<D: Database> Hosted<D> {
 
 impl<D: Database> Cluster for Hosted<D> {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
-        self.contact.client(number, process)
+        self.handle.client(number, process)
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
         Box::pin(async {
             let sent_at = Instant::now();
-            let leader = self.contact.leader(&self.unresponsive()).await?;
+            let leader = self.handle.leader(&self.unresponsive()).await?;
             self.faults.monitor.observe_leader(leader, sent_at);
             Some(leader)
         })
@@ -569,9 +577,9 @@ impl<D: Database> Cluster for Hosted<D> {
     }
 
     fn admin(&self, action: &str, node: Node) -> BoxFuture<'static, Result<String, String>> {
-        match self.contact.api.upgrade().filter(|_| action == upgrade::ACTION) {
+        match self.handle.api.upgrade().filter(|_| action == upgrade::ACTION) {
             Some(upgrade) => Box::pin(std::future::ready(upgrade.switch(node))),
-            None => self.contact.admin(action, node),
+            None => self.handle.admin(action, node),
         }
     }
 
@@ -582,20 +590,20 @@ impl<D: Database> Cluster for Hosted<D> {
         is_active: bool,
     ) -> BoxFuture<'static, Result<(), String>> {
         let pid = self.processes().into_iter().find(|it| it.0 == node).map(|it| it.1);
-        self.contact.custom_fault(name, (node, pid), is_active)
+        self.handle.custom_fault(name, (node, pid), is_active)
     }
 
     fn internal_nodes(&self) -> BTreeSet<Node> {
-        self.contact.internal_nodes()
+        self.handle.internal_nodes()
     }
 
     fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
-        self.contact.api.generator(plan)
+        self.handle.api.generator(plan)
     }
 
     fn patience(&self) -> Duration {
         // A restart shows no progress, and on a busy machine it can take as long as the first start.
-        self.contact.api.patience().max(2 * self.startup_duration)
+        self.handle.api.recovery_timeout().max(2 * self.startup_duration)
     }
 
     fn processes(&self) -> Vec<(Node, u32)> {
@@ -603,7 +611,7 @@ impl<D: Database> Cluster for Hosted<D> {
     }
 
     fn take_findings(&self) -> Vec<Finding> {
-        let database = &self.contact.api;
+        let database = &self.handle.api;
         for finding in database.take_findings() {
             self.faults.monitor.report(finding, database.excused_losses());
         }
@@ -614,16 +622,16 @@ impl<D: Database> Cluster for Hosted<D> {
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         Box::pin(async {
-            let (database, places) = (&self.contact.api, self.contact.members.now());
-            database.restore(&places).await;
+            let (database, endpoints) = (&self.handle.api, self.handle.members.current());
+            database.restore(&endpoints).await;
             if let Some(why) = self.restarts.unfinished() {
                 return Err(Unsettled { why, state: 0 });
             }
-            let settled = self.contact.settled(nodes, &self.unresponsive()).await;
+            let settled = self.handle.settled(nodes, &self.unresponsive()).await;
             let is_damaged = self.faults.monitor.has_had(DataLoss::DamagedFiles);
             // If the nodes have not settled, compare no replicas. That resets any pending
             // difference.
-            let queried = places.iter().filter(|it| settled.is_ok() && nodes.contains(&it.node));
+            let queried = endpoints.iter().filter(|it| settled.is_ok() && nodes.contains(&it.node));
             let queried =
                 queried.map(|at| async move { (at.node, database.replica(*at, is_damaged).await) });
             let replicas: BTreeMap<Node, Replica> = join_all(queried).await.into_iter().collect();
@@ -639,17 +647,17 @@ impl<D: Database> Cluster for Hosted<D> {
 
     fn members(&self) -> BoxFuture<'_, Vec<Member>> {
         Box::pin(async {
-            let (statuses, places) =
-                (self.contact.ask(&self.unresponsive()).await, self.contact.members.now());
+            let (statuses, endpoints) =
+                (self.handle.statuses(&self.unresponsive()).await, self.handle.members.current());
             let mut members = Vec::new();
-            for place in places.iter() {
-                let Some(Some(status)) = statuses.get(&place.node) else { continue };
-                let all = || places.iter().map(|place| place.node).collect();
+            for endpoint in endpoints.iter() {
+                let Some(Some(status)) = statuses.get(&endpoint.node) else { continue };
+                let all = || endpoints.iter().map(|endpoint| endpoint.node).collect();
                 members.push(Member {
-                    node: place.node,
-                    leads: self.contact.api.has_leader().then_some(status.leads),
+                    node: endpoint.node,
+                    leads: self.handle.api.has_leader().then_some(status.leads),
                     term: status.term,
-                    voters: self.contact.api.voters(*place).await.unwrap_or_else(all),
+                    voters: self.handle.api.voters(*endpoint).await.unwrap_or_else(all),
                     learners: Vec::new(),
                     damaged: false,
                 });
@@ -659,32 +667,35 @@ impl<D: Database> Cluster for Hosted<D> {
     }
 
     fn order(&self, node: Node, task: Task) -> BoxFuture<'static, Reply> {
-        let (Task::Add(whom) | Task::Remove(whom) | Task::Retire(whom) | Task::Transfer(whom)) =
-            task;
-        let place = |node| place(self.faults.injector.hosts(), &self.contact.api, node);
-        let (at, whom) = (place(node), place(whom));
-        let order = Order { at, task, whom, members: self.contact.members.now() };
-        let request = self.contact.api.order(order, &self.directory);
-        let (members, monitor) = (self.contact.members.clone(), self.faults.monitor.clone());
+        let (Task::Add(target)
+        | Task::Remove(target)
+        | Task::Retire(target)
+        | Task::Transfer(target)) = task;
+        let endpoint = |node| endpoint(self.faults.injector.hosts(), &self.handle.api, node);
+        let (at, target) = (endpoint(node), endpoint(target));
+        let request =
+            MembershipRequest { at, task, target, members: self.handle.members.current() };
+        let response = self.handle.api.change_members(request, &self.directory);
+        let (members, monitor) = (self.handle.members.clone(), self.faults.monitor.clone());
         if matches!(task, Task::Remove(_) | Task::Retire(_)) {
             // The node may exit before the reply arrives, and even if no reply ever does.
             self.faults.poll();
-            monitor.set_member(whom.node, false);
+            monitor.set_member(target.node, false);
         }
         Box::pin(async move {
-            let result = request.await;
+            let result = response.await;
             match (task, result) {
-                (Task::Add(_), Ordered::Reply(Reply::Done)) => {
-                    members.join(whom.node);
-                    monitor.set_member(whom.node, true);
+                (Task::Add(_), MembershipResult::Reply(Reply::Done)) => {
+                    members.join(target.node);
+                    monitor.set_member(target.node, true);
                 }
-                (_, Ordered::Gone) => members.leave(whom.node),
+                (_, MembershipResult::Gone) => members.leave(target.node),
                 _ => {}
             }
             match result {
-                Ordered::Reply(reply) => reply,
+                MembershipResult::Reply(reply) => reply,
                 // The cluster continues without the node, so the request counts as complete.
-                Ordered::Gone => Reply::Done,
+                MembershipResult::Gone => Reply::Done,
             }
         })
     }
@@ -695,7 +706,7 @@ impl<D: Database> Cluster for Hosted<D> {
         let injector = &mut self.faults.injector;
         injector.is_to_leave(node, !stays);
         if !stays {
-            self.contact.members.leave(node);
+            self.handle.members.leave(node);
         }
         if matches!(change, Membership::Retired(_)) {
             injector.retire(node);
@@ -710,7 +721,7 @@ impl<D: Database> Cluster for Hosted<D> {
 
     fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async {
-            self.contact.api.heal_custom_faults().await;
+            self.handle.api.heal_custom_faults().await;
             self.supervision.save_points(self.faults.injector.hosts(), &self.directory);
             if self.preserves_data && self.has_disks {
                 // The virtual disks are destroyed with the injector, so copy the data first. Data

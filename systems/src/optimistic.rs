@@ -16,12 +16,12 @@ pub(crate) type State = BTreeMap<String, Value>;
 
 /// The steps of one optimistic transaction.
 #[derive(Debug)]
-pub(crate) struct Work<'a> {
+pub(crate) struct OptimisticTransaction<'a> {
     operation: &'a Operation,
     steps: Vec<Step>,
 }
 
-impl<'a> Work<'a> {
+impl<'a> OptimisticTransaction<'a> {
     /// Splits `operation` into steps. Returns `None` for a plain register operation.
     pub(crate) fn of(operation: &'a Operation) -> Option<Self> {
         let step = |f: &str, value: Value| {
@@ -38,7 +38,7 @@ impl<'a> Work<'a> {
             "transfer" => transfer(&operation.value),
             _ => None,
         };
-        Some(Work { operation, steps: steps? })
+        Some(OptimisticTransaction { operation, steps: steps? })
     }
 
     /// Returns the distinct keys that the transaction accesses, sorted.
@@ -113,7 +113,7 @@ mod tests {
         let (mut state, mut result) = (State::new(), Value::Nil);
         for text in operations {
             let operation: Operation = text.parse().expect(text);
-            result = Work::of(&operation).expect(text).perform(&mut state).1;
+            result = OptimisticTransaction::of(&operation).expect(text).perform(&mut state).1;
         }
         serde_json::to_string(&result).expect("a value has a JSON form")
     }
@@ -138,9 +138,9 @@ mod tests {
     #[test]
     fn only_keys_that_were_changed_are_written() {
         let operation: Operation = "txn r x, w y 1, w y 2".parse().expect("a transaction");
-        let work = Work::of(&operation).expect("a multi-step operation");
-        assert_eq!(work.keys(), ["x", "y"]);
-        assert_eq!(work.perform(&mut State::new()).0, ["y"]);
-        assert!(Work::of(&"read x".parse().expect("a read")).is_none());
+        let txn = OptimisticTransaction::of(&operation).expect("a multi-step operation");
+        assert_eq!(txn.keys(), ["x", "y"]);
+        assert_eq!(txn.perform(&mut State::new()).0, ["y"]);
+        assert!(OptimisticTransaction::of(&"read x".parse().expect("a read")).is_none());
     }
 }

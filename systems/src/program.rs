@@ -14,7 +14,7 @@ use crate::stress::{self, Stress};
 
 /// A description of a database's server binary.
 #[derive(Debug)]
-pub(crate) struct Program {
+pub(crate) struct Binary {
     /// The database's display name.
     pub(crate) title: &'static str,
     /// The binary's file name.
@@ -25,8 +25,8 @@ pub(crate) struct Program {
     pub(crate) stresses: &'static [Stress],
 }
 
-impl Program {
-    /// Returns the settings that [`Choice::take`] accepts, for error messages.
+impl Binary {
+    /// Returns the settings that [`CommonSettings::parse_setting`] accepts, for error messages.
     pub(crate) fn settings(&self) -> String {
         let stresses: String = self.stresses.iter().flat_map(|it| [it.setting(), ", "]).collect();
         stresses + "program=PATH, config=FILE"
@@ -51,16 +51,16 @@ impl Program {
     /// When the binary is not found. The message explains how to install it.
     pub(crate) fn find(
         &self,
-        choice: &Choice,
+        common: &CommonSettings,
         directories: Vec<PathBuf>,
     ) -> Result<PathBuf, SystemError> {
-        if let Some(program) = &choice.program {
+        if let Some(program) = &common.program {
             return Ok(program.clone());
         }
         let path = std::env::var_os("PATH").unwrap_or_default();
         let files = std::env::split_paths(&path).chain(directories).map(|it| it.join(self.file));
         files.into_iter().find(|file| file.is_file()).ok_or_else(|| {
-            let Program { title, package, .. } = self;
+            let Binary { title, package, .. } = self;
             let hint = format!("on Debian and Ubuntu: apt-get install {package}");
             SystemError::Missing(format!(
                 "{title} is not installed; {hint}. Or give its path with `program=PATH`"
@@ -71,7 +71,7 @@ impl Program {
 
 /// The user's values for the settings that all databases share.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Choice {
+pub(crate) struct CommonSettings {
     /// The binary to run instead of the installed one.
     pub(crate) program: Option<PathBuf>,
     /// The user's configuration file for the nodes. Its addresses and directories are overridden.
@@ -82,17 +82,17 @@ pub(crate) struct Choice {
     pub(crate) stresses: BTreeSet<Stress>,
 }
 
-impl Choice {
+impl CommonSettings {
     /// Parses `setting` if it is one of the shared settings. Returns whether it was.
     ///
     /// # Errors
     /// When the setting names a file that does not exist.
-    pub(crate) fn take(&mut self, setting: &str, program: &Program) -> Result<bool, String> {
-        if let Some(stress) = program.stresses.iter().find(|it| it.setting() == setting) {
+    pub(crate) fn parse_setting(&mut self, setting: &str, binary: &Binary) -> Result<bool, String> {
+        if let Some(stress) = binary.stresses.iter().find(|it| it.setting() == setting) {
             self.stresses.insert(*stress);
             return Ok(true);
         }
-        let file = |path| program.file_at(setting, path);
+        let file = |path| binary.file_at(setting, path);
         match setting.split_once('=') {
             Some(("program", path)) => self.program = Some(file(path)?),
             Some(("config", path)) => self.config = Some(file(path)?),
@@ -101,16 +101,16 @@ impl Choice {
         Ok(true)
     }
 
-    /// Like [`Self::take`], for a database that also accepts `upgrade=PATH`.
-    pub(crate) fn take_with_upgrade(
+    /// Like [`Self::parse_setting`], for a database that also accepts `upgrade=PATH`.
+    pub(crate) fn parse_setting_or_upgrade(
         &mut self,
         setting: &str,
-        program: &Program,
+        binary: &Binary,
     ) -> Result<bool, String> {
         let Some(path) = setting.strip_prefix("upgrade=") else {
-            return self.take(setting, program);
+            return self.parse_setting(setting, binary);
         };
-        self.upgrade = Some(program.file_at(setting, path)?);
+        self.upgrade = Some(binary.file_at(setting, path)?);
         Ok(true)
     }
 
@@ -174,7 +174,7 @@ fn require_file(path: PathBuf) -> Result<PathBuf, String> {
 }
 
 /// Joins a store's name and settings, as in `etcd:reads=serializable`.
-pub(crate) fn named(name: &str, settings: impl IntoIterator<Item = String>) -> String {
+pub(crate) fn name_with_settings(name: &str, settings: impl IntoIterator<Item = String>) -> String {
     let settings: Vec<String> = settings.into_iter().collect();
     if settings.is_empty() { name.to_owned() } else { format!("{name}:{}", settings.join(",")) }
 }

@@ -18,7 +18,7 @@ use rashomon_harness::workload::bank::ACCOUNTS;
 
 use crate::api::TIMEOUT;
 use crate::connecting::Connecting;
-use crate::program::Choice;
+use crate::program::CommonSettings;
 use crate::stress::{self, Stress};
 
 /// The mean number of transactions on one connection with `connections=short`.
@@ -72,15 +72,15 @@ pub(crate) struct Dialect {
 
 /// The classification of a server error that ended a transaction.
 #[derive(Debug)]
-pub(crate) struct Said {
+pub(crate) struct ServerError {
     /// The server's error message.
     pub(crate) why: String,
     /// Whether this error, in response to a commit, means that the transaction was definitely
     /// aborted.
-    pub(crate) is_refusal: bool,
+    pub(crate) is_definite_abort: bool,
     /// Whether the server is not accepting transactions, so that the client should try another
     /// node.
-    pub(crate) is_elsewhere: bool,
+    pub(crate) is_unavailable: bool,
 }
 
 /// A connection to a server.
@@ -125,9 +125,9 @@ pub(crate) trait Session: Sized + Send + 'static {
     ) -> impl Future<Output = Result<u64, Self::Error>> + Send;
 
     /// Classifies a driver error.
-    fn said(error: &Self::Error) -> Said;
+    fn classify_error(error: &Self::Error) -> ServerError;
 
-    /// Returns whether the rejection of the last commit is final. Called only if [`Said::is_refusal`] is set.
+    /// Returns whether the rejection of the last commit is final. Called only if [`ServerError::is_definite_abort`] is set.
     fn confirm_rejection(&mut self) -> impl Future<Output = bool> + Send {
         async { true }
     }
@@ -156,7 +156,7 @@ enum Stage {
 
 /// A client's connection to a SQL server, which is reopened on demand.
 #[derive(Debug)]
-pub(crate) struct Link<S> {
+pub(crate) struct SqlClient<S> {
     settings: String,
     /// The open session and its server's address.
     session: Option<(SocketAddr, S)>,
@@ -167,16 +167,16 @@ pub(crate) struct Link<S> {
     rng: ChaCha8Rng,
 }
 
-impl<S: Session> Link<S> {
+impl<S: Session> SqlClient<S> {
     /// Creates a client that will connect with `settings`.
-    pub(crate) fn new(settings: impl Into<String>, choice: &Choice) -> Self {
-        Link {
+    pub(crate) fn new(settings: impl Into<String>, common: &CommonSettings) -> Self {
+        SqlClient {
             settings: settings.into(),
             session: None,
             connecting: Connecting::default(),
             stage: Stage::Idle,
-            varies_statements: choice.has(Stress::Statements),
-            reconnects: choice.has(Stress::Connections),
+            varies_statements: common.has(Stress::Statements),
+            reconnects: common.has(Stress::Connections),
             rng: stress::rng(),
         }
     }
@@ -246,12 +246,14 @@ async fn transact<S: Session>(
             *stage = Stage::Idle;
             return attempt;
         }
-        Err(error) => S::said(&error),
+        Err(error) => S::classify_error(&error),
     };
-    if *stage == Stage::Committing && !(error.is_refusal && session.confirm_rejection().await) {
+    if *stage == Stage::Committing
+        && !(error.is_definite_abort && session.confirm_rejection().await)
+    {
         return Attempt::Unsure(error.why);
     }
-    if error.is_elsewhere {
+    if error.is_unavailable {
         return Attempt::Elsewhere { leader: None, why: error.why };
     }
     if !session.is_closed() && session.command("ROLLBACK").await.is_ok() {
@@ -288,7 +290,7 @@ async fn execute<S: Session>(session: &mut S, operation: &Operation) -> Result<A
             return Ok(Attempt::Done(Value::list(steps.into_iter().map(Value::from))));
         }
         ("transfer", _) => transfer(session, &operation.value).await?,
-        (f, _) => return Ok(Attempt::Refused(format!("there is no statement for `{f}`"))),
+        (f, _) => return Ok(Attempt::Refused(format!("the SQL client does not support `{f}`"))),
     };
     Ok(Attempt::Done(operation.value.clone()))
 }
@@ -422,9 +424,10 @@ mod tests {
             self.command(statement).await.map(|()| u64::from(self.0 != "no rows"))
         }
 
-        fn said(error: &String) -> Said {
-            let (is_refusal, is_elsewhere) = (error.starts_with("listed"), error == "not-ready");
-            Said { why: error.clone(), is_refusal, is_elsewhere }
+        fn classify_error(error: &String) -> ServerError {
+            let (is_definite_abort, is_unavailable) =
+                (error.starts_with("listed"), error == "not-ready");
+            ServerError { why: error.clone(), is_definite_abort, is_unavailable }
         }
 
         async fn confirm_rejection(&mut self) -> bool {
@@ -452,9 +455,11 @@ mod tests {
             ("COMMIT not-ready", "Unsure"),
             ("COMMIT other", "Unsure"),
         ] {
-            let (mut link, write) =
-                (Link::<Mock>::new(failure, &Choice::default()), "write x 5".parse().unwrap());
-            let attempt = link.perform(([127, 0, 0, 1], 0).into(), &write, Duration::MAX).await;
+            let (mut client, write) = (
+                SqlClient::<Mock>::new(failure, &CommonSettings::default()),
+                "write x 5".parse().unwrap(),
+            );
+            let attempt = client.perform(([127, 0, 0, 1], 0).into(), &write, Duration::MAX).await;
             assert!(format!("{attempt:?}").starts_with(expected), "{failure}: {attempt:?}");
         }
     }

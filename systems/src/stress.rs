@@ -7,7 +7,7 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::plan::Plan;
 
-use crate::program::Choice;
+use crate::program::CommonSettings;
 
 /// The size of a value with [`Stress::Values`], in bytes.
 const LARGE_VALUE: usize = 8 * 1024;
@@ -52,8 +52,8 @@ pub(crate) fn variants(name: &str, settings: &[&str]) -> Vec<String> {
 }
 
 /// Returns the size to which values are padded: that of the workload's option, or else that of [`Stress::Values`].
-pub(crate) fn value_size(choice: &Choice, plan: &Plan) -> usize {
-    plan.workload.value_size().unwrap_or(if choice.has(Stress::Values) { LARGE_VALUE } else { 0 })
+pub(crate) fn value_size(common: &CommonSettings, plan: &Plan) -> usize {
+    plan.workload.value_size().unwrap_or(if common.has(Stress::Values) { LARGE_VALUE } else { 0 })
 }
 
 /// Pads JSON to `size` bytes with spaces, which parsers skip. An empty text stands for no value, and stays empty.

@@ -12,14 +12,14 @@ use std::{fs, io};
 use rashomon_nemesis::hosts::Confinement;
 use rashomon_nemesis::{Launch, Node};
 
-use crate::program::Choice;
+use crate::program::CommonSettings;
 
 /// The name of the admin action.
 pub(crate) const ACTION: &str = "upgrade";
 
-/// Returns `actions`, and [`ACTION`] if `choice` has a second binary.
-pub(crate) fn admin_actions(actions: &[&str], choice: &Choice) -> Vec<String> {
-    let upgrade = choice.upgrade.as_ref().map(|_| ACTION);
+/// Returns `actions`, and [`ACTION`] if `common` has a second binary.
+pub(crate) fn admin_actions(actions: &[&str], common: &CommonSettings) -> Vec<String> {
+    let upgrade = common.upgrade.as_ref().map(|_| ACTION);
     actions.iter().copied().chain(upgrade).map(String::from).collect()
 }
 
@@ -32,9 +32,9 @@ pub(crate) struct Upgrade {
 }
 
 impl Upgrade {
-    /// Returns the upgrade from `program` that `choice` asks for.
-    pub(crate) fn of(program: &Path, choice: &Choice) -> Option<Self> {
-        let new = choice.upgrade.clone()?;
+    /// Returns the upgrade from `program` that `common` asks for.
+    pub(crate) fn of(program: &Path, common: &CommonSettings) -> Option<Self> {
+        let new = common.upgrade.clone()?;
         Some(Upgrade { old: program.to_owned(), new, links: Arc::default() })
     }
 
@@ -95,10 +95,10 @@ mod tests {
     fn only_upgraded_nodes_and_later_members_start_the_new_binary() {
         let directory = tempfile::tempdir().unwrap();
         let (old, new) = (Path::new("/old/db"), Path::new("/new/db"));
-        let choice = Choice { upgrade: Some(new.into()), ..Choice::default() };
-        assert_eq!(admin_actions(&["compact"], &choice), ["compact", "upgrade"]);
-        assert_eq!(admin_actions(&["compact"], &Choice::default()), ["compact"]);
-        let upgrade = Upgrade::of(old, &choice).unwrap();
+        let common = CommonSettings { upgrade: Some(new.into()), ..CommonSettings::default() };
+        assert_eq!(admin_actions(&["compact"], &common), ["compact", "upgrade"]);
+        assert_eq!(admin_actions(&["compact"], &CommonSettings::default()), ["compact"]);
+        let upgrade = Upgrade::of(old, &common).unwrap();
         let start = |node: u16| {
             let data = directory.path().join(node.to_string());
             fs::create_dir(&data).unwrap();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::process::Command;
 
 use super::template::{ListFormat, NodePlaceholders, NodeScope, Template};
-use crate::api::{Place, Places};
+use crate::api::{Endpoint, Endpoints};
 use crate::process_group::ProcessGroup;
 
 /// The shell that interprets commands.
@@ -26,8 +26,8 @@ pub(super) struct Shell {
 impl Shell {
     /// Builds the command for a node. The shell uses `exec`, so that signals reach the process
     /// itself.
-    pub(super) fn command(&self, place: Place, places: &Places) -> Command {
-        let names = NodePlaceholders { place, places, lists: &self.lists };
+    pub(super) fn command(&self, endpoint: Endpoint, endpoints: &Endpoints) -> Command {
+        let names = NodePlaceholders { endpoint, endpoints, lists: &self.lists };
         let value = |name: &str| if name == "data" { String::new() } else { names.get(name) };
         let mut command = Command::new(SHELL);
         command.arg("-c").arg(format!("cd \"$0\" && exec {}", self.command.fill(value)));

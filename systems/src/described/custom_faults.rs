@@ -40,13 +40,17 @@ impl Store {
         is_active: bool,
     ) -> Result<(), String> {
         let fault = self.file.custom_faults.get(name).ok_or("unknown custom fault")?;
-        let key = (name.to_owned(), target.place.node);
+        let key = (name.to_owned(), target.endpoint.node);
         if is_active {
             self.active.lock().insert(key.clone(), target.clone());
         }
         let command = if is_active { &fault.inject } else { &fault.heal };
-        self.run(&self.fill(command, target.place, &target.places), target.pid, COMMAND_TIMEOUT)
-            .await?;
+        self.run(
+            &self.fill(command, target.endpoint, &target.endpoints),
+            target.pid,
+            COMMAND_TIMEOUT,
+        )
+        .await?;
         if !is_active {
             self.active.lock().remove(&key);
         }

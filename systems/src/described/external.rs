@@ -24,12 +24,12 @@ use super::faults::Faults;
 use super::leftovers::map_events;
 use super::ports::{Port, PortWatch, probe};
 use super::traffic::Traffic;
-use crate::api::{Api, Connection, Contact, Place};
+use crate::api::{Api, ClusterHandle, Connection, Endpoint};
 use crate::monitor::Rules;
 
 /// A cluster that the run did not start.
 pub(super) struct ExternalCluster<A> {
-    contact: Contact<A>,
+    handle: ClusterHandle<A>,
     faults: Faults,
     traffic: Traffic,
     ports: PortWatch,
@@ -44,23 +44,21 @@ struct ActiveFault {
     /// A description of the commands that were run.
     description: String,
     /// The target nodes of a shutdown whose ports were open before it.
-    open_before: Vec<Place>,
+    open_before: Vec<Endpoint>,
     /// The observed effect, once there is one.
     effect: Option<String>,
 }
 
 impl<A: Api> ExternalCluster<A> {
-    pub(super) fn new(contact: Contact<A>, faults: Faults, traffic: Traffic, rules: Rules) -> Self {
+    pub(super) fn new(
+        handle: ClusterHandle<A>,
+        faults: Faults,
+        traffic: Traffic,
+        rules: Rules,
+    ) -> Self {
         let (ports, mut prober) = (PortWatch::new(rules), JoinSet::new());
-        prober.spawn(ports.clone().run(faults.places.clone(), traffic.clone()));
-        ExternalCluster {
-            contact,
-            faults,
-            traffic,
-            ports,
-            _prober: prober,
-            active: BTreeMap::new(),
-        }
+        prober.spawn(ports.clone().run(faults.endpoints.clone(), traffic.clone()));
+        ExternalCluster { handle, faults, traffic, ports, _prober: prober, active: BTreeMap::new() }
     }
 
     async fn apply_action(
@@ -76,8 +74,11 @@ impl<A: Api> ExternalCluster<A> {
         }
         let mut open_before = Vec::new();
         if let Action::Shutdown(_, nodes) = action {
-            for place in self.faults.places.iter().filter(|place| nodes.contains(&place.node)) {
-                open_before.extend(self.ports.is_open_before_fault(*place).await.then_some(*place));
+            for endpoint in
+                self.faults.endpoints.iter().filter(|endpoint| nodes.contains(&endpoint.node))
+            {
+                open_before
+                    .extend(self.ports.is_open_before_fault(*endpoint).await.then_some(*endpoint));
             }
         }
         fault.into_iter().for_each(|id| self.traffic.begin(id));
@@ -139,17 +140,17 @@ impl<A: Api> ExternalCluster<A> {
             nodes.extend(targets);
         }
         if self.faults.is_cut() || matches!(next, Some(Action::Link(..))) {
-            nodes.extend(self.faults.places.iter().map(|place| place.node));
+            nodes.extend(self.faults.endpoints.iter().map(|endpoint| endpoint.node));
         }
         nodes
     }
 }
 
-/// Describes the first of `places` that does not accept connections.
-async fn closed_port(places: &[Place]) -> Option<String> {
-    for place in places {
-        if probe(place.address).await != Port::Open {
-            return Some(format!("{} stopped accepting connections", place.node));
+/// Describes the first of `endpoints` that does not accept connections.
+async fn closed_port(endpoints: &[Endpoint]) -> Option<String> {
+    for endpoint in endpoints {
+        if probe(endpoint.address).await != Port::Open {
+            return Some(format!("{} stopped accepting connections", endpoint.node));
         }
     }
     None
@@ -157,11 +158,11 @@ async fn closed_port(places: &[Place]) -> Option<String> {
 
 impl<A: Api> Cluster for ExternalCluster<A> {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
-        self.contact.client(number, process)
+        self.handle.client(number, process)
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
-        Box::pin(async { self.contact.leader(&self.faults.unresponsive()).await })
+        Box::pin(async { self.handle.leader(&self.faults.unresponsive()).await })
     }
 
     fn apply<'a>(
@@ -190,7 +191,7 @@ impl<A: Api> Cluster for ExternalCluster<A> {
     }
 
     fn admin(&self, action: &str, node: Node) -> BoxFuture<'static, Result<String, String>> {
-        self.contact.admin(action, node)
+        self.handle.admin(action, node)
     }
 
     fn custom_fault(
@@ -199,11 +200,11 @@ impl<A: Api> Cluster for ExternalCluster<A> {
         node: Node,
         is_active: bool,
     ) -> BoxFuture<'static, Result<(), String>> {
-        self.contact.custom_fault(name, (node, None), is_active)
+        self.handle.custom_fault(name, (node, None), is_active)
     }
 
     fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
-        self.contact.api.generator(plan)
+        self.handle.api.generator(plan)
     }
 
     fn take_findings(&self) -> Vec<Finding> {
@@ -211,12 +212,12 @@ impl<A: Api> Cluster for ExternalCluster<A> {
     }
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
-        Box::pin(async { self.contact.settled(nodes, &self.faults.unresponsive()).await })
+        Box::pin(async { self.handle.settled(nodes, &self.faults.unresponsive()).await })
     }
 
     fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            self.contact.api.heal_custom_faults().await;
+            self.handle.api.heal_custom_faults().await;
             self.faults.end().await;
         })
     }
@@ -241,7 +242,12 @@ pub(super) struct Prefixed {
 }
 
 impl Prefixed {
-    async fn perform(&mut self, place: Place, operation: &Operation, within: Duration) -> Attempt {
+    async fn perform(
+        &mut self,
+        endpoint: Endpoint,
+        operation: &Operation,
+        timeout: Duration,
+    ) -> Attempt {
         let renamed = |key: &Value| Value::text(format!("{}{}", self.prefix, key.name()));
         let key = operation.key.as_ref().map(&renamed);
         let is_transaction = &*operation.f == TRANSACTION;
@@ -250,7 +256,7 @@ impl Prefixed {
             false => operation.value.clone(),
         };
         let sent = Operation { f: operation.f.clone(), key, value };
-        match self.connection.send(place, &sent, within).await {
+        match self.connection.send(endpoint, &sent, timeout).await {
             Attempt::Done(value) if is_transaction => {
                 let requested = operation.steps();
                 let original_key = |index: usize, key: &Value| {
@@ -278,8 +284,8 @@ fn with_keys(value: &Value, rename: impl Fn(usize, &Value) -> Value) -> Value {
 }
 
 impl Connection for Prefixed {
-    fn answered(&self) -> Option<Node> {
-        self.connection.answered()
+    fn responding_node(&self) -> Option<Node> {
+        self.connection.responding_node()
     }
 
     fn begin(&mut self) {
@@ -288,17 +294,17 @@ impl Connection for Prefixed {
 
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        Box::pin(self.perform(place, operation, within))
+        Box::pin(self.perform(endpoint, operation, timeout))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::template::tests::places;
+    use super::super::template::tests::endpoints;
     use super::*;
 
     /// A connection that returns the operation that it was sent.
@@ -307,7 +313,7 @@ mod tests {
     impl Connection for Echo {
         fn send<'a>(
             &'a mut self,
-            _: Place,
+            _: Endpoint,
             sent: &'a Operation,
             _: Duration,
         ) -> BoxFuture<'a, Attempt> {
@@ -322,7 +328,7 @@ mod tests {
     async fn keys_are_prefixed_per_run() {
         let mut prefixed = Prefixed { connection: Box::new(Echo), prefix: "7-".into() };
         let mut answer = async |operation: Operation| {
-            prefixed.send(places()[0], &operation, Duration::ZERO).await
+            prefixed.send(endpoints()[0], &operation, Duration::ZERO).await
         };
         let seen = Value::list([Value::text("7-x"), Value::Int(5)]);
         assert_eq!(answer(Operation::new("write", "x".into(), 5)).await, Attempt::Done(seen));

@@ -21,7 +21,7 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use super::template::{LinkScope, ListFormat, NodePlaceholders, NodeScope, Scope, Template};
-use crate::api::{Place, Places};
+use crate::api::{Endpoint, Endpoints};
 use crate::process_group::ProcessGroup;
 
 /// Timeout of one command.
@@ -137,7 +137,7 @@ impl FaultCommands {
 /// The fault injector for external nodes.
 pub(super) struct Faults {
     pub(super) commands: FaultCommands,
-    pub(super) places: Places,
+    pub(super) endpoints: Endpoints,
     pub(super) lists: ListFormat,
     /// The working directory of commands.
     pub(super) directory: Arc<Path>,
@@ -180,14 +180,14 @@ impl Faults {
     /// fault is injected.
     pub(super) async fn try_ssh(&self) -> Result<(), SystemError> {
         let Some(ssh) = &self.commands.ssh else { return Ok(()) };
-        let invocation = |place: &Place| {
-            let description = format!("reach {}", place.node);
+        let invocation = |endpoint: &Endpoint| {
+            let description = format!("reach {}", endpoint.node);
             NodeCommand {
                 ssh: None,
-                ..self.build_command(description, &ssh.wrapped("", " true"), *place, |_| None)
+                ..self.build_command(description, &ssh.wrapped("", " true"), *endpoint, |_| None)
             }
         };
-        self.run_all(self.places.iter().map(invocation).collect(), 1).await
+        self.run_all(self.endpoints.iter().map(invocation).collect(), 1).await
     }
 
     /// Returns the nodes that cannot respond because they are down or paused.
@@ -219,9 +219,9 @@ impl Faults {
     pub(super) async fn dropped(&self, nodes: &BTreeSet<Node>) -> u64 {
         let Some(command) = &self.commands.dropped else { return 0 };
         let mut running = JoinSet::new();
-        for place in self.places.iter().filter(|place| nodes.contains(&place.node)) {
+        for endpoint in self.endpoints.iter().filter(|endpoint| nodes.contains(&endpoint.node)) {
             let script =
-                self.build_command(String::new(), command, *place, |_| None).local_script();
+                self.build_command(String::new(), command, *endpoint, |_| None).local_script();
             let directory = self.directory.clone();
             running.spawn(async move { output(&script, &directory).await.unwrap_or_default() });
         }
@@ -252,14 +252,14 @@ impl Faults {
 
     async fn cut(&mut self, grudge: &Grudge) -> Result<Option<String>, SystemError> {
         let Some(cut) = &self.commands.cut else { return Ok(None) };
-        let place = |node: Node| self.places[usize::from(node.0) - 1];
+        let endpoint = |node: Node| self.endpoints[usize::from(node.0) - 1];
         let invocation = |(from, to): (Node, Node)| {
-            let source = place(from).address.ip().to_string();
+            let source = endpoint(from).address.ip().to_string();
             let extra_placeholder = |name: &str| (name == "from").then(|| source.clone());
             self.build_command(
                 format!("cut {to} off from {from}"),
                 cut,
-                place(to),
+                endpoint(to),
                 extra_placeholder,
             )
         };
@@ -295,7 +295,7 @@ impl Faults {
         let Some(heal) = self.commands.heal.clone().filter(|_| self.state.is_cut) else {
             return Ok(String::new());
         };
-        let all = self.places.iter().map(|place| place.node).collect();
+        let all = self.endpoints.iter().map(|endpoint| endpoint.node).collect();
         self.run_on_each(&heal, &all, "healed", self.heal_attempts()).await?;
         self.state.is_cut = false;
         Ok("all links open".into())
@@ -332,14 +332,14 @@ impl Faults {
         }
         self.state = State::default();
         let Some(logs) = &self.commands.logs else { return };
-        for place in self.places.iter() {
+        for endpoint in self.endpoints.iter() {
             let invocation = self.build_command(
-                format!("fetch the log of {}", place.node),
+                format!("fetch the log of {}", endpoint.node),
                 logs,
-                *place,
+                *endpoint,
                 |_| None,
             );
-            let node_dir = self.run.node(&place.node.to_string());
+            let node_dir = self.run.node(&endpoint.node.to_string());
             let written = match self.output(&invocation).await {
                 Ok(log) => std::fs::create_dir_all(&node_dir)
                     .and_then(|()| std::fs::write(node_dir.join("log"), log))
@@ -360,10 +360,11 @@ impl Faults {
         verb: &str,
         attempts: u32,
     ) -> Result<String, SystemError> {
-        let places = self.places.iter().filter(|place| nodes.contains(&place.node));
-        let description = |place: &Place| format!("get {} {verb}", place.node);
-        let invocations =
-            places.map(|place| self.build_command(description(place), command, *place, |_| None));
+        let endpoints = self.endpoints.iter().filter(|endpoint| nodes.contains(&endpoint.node));
+        let description = |endpoint: &Endpoint| format!("get {} {verb}", endpoint.node);
+        let invocations = endpoints.map(|endpoint| {
+            self.build_command(description(endpoint), command, *endpoint, |_| None)
+        });
         self.run_all(invocations.collect(), attempts).await?;
         let names: Vec<String> = nodes.iter().map(Node::to_string).collect();
         Ok(if names.is_empty() { String::new() } else { format!("{} {verb}", names.join(", ")) })
@@ -373,10 +374,10 @@ impl Faults {
         &self,
         description: String,
         command: &Template<S>,
-        place: Place,
+        endpoint: Endpoint,
         extra_placeholder: impl Fn(&str) -> Option<String>,
     ) -> NodeCommand {
-        let names = NodePlaceholders { place, places: &self.places, lists: &self.lists };
+        let names = NodePlaceholders { endpoint, endpoints: &self.endpoints, lists: &self.lists };
         let ssh = self.commands.ssh.as_ref().map(|ssh| ssh.fill(|name| names.get(name)));
         NodeCommand {
             description,
@@ -426,18 +427,18 @@ impl Drop for Faults {
     fn drop(&mut self) {
         let (FaultCommands { heal, resume, start, .. }, state) = (&self.commands, &self.state);
         let mut children = Vec::new();
-        for place in self.places.iter() {
+        for endpoint in self.endpoints.iter() {
             let steps = [
                 (heal, state.is_cut),
-                (resume, state.paused.contains(&place.node)),
-                (start, state.down.contains(&place.node)),
+                (resume, state.paused.contains(&endpoint.node)),
+                (start, state.down.contains(&endpoint.node)),
             ];
             let needed = steps
                 .into_iter()
                 .filter_map(|(step, is_needed)| step.as_ref().filter(|_| is_needed));
             let scripts: Vec<String> = needed
                 .map(|step| {
-                    self.build_command(String::new(), step, *place, |_| None).local_script()
+                    self.build_command(String::new(), step, *endpoint, |_| None).local_script()
                 })
                 .collect();
             if scripts.is_empty() {
@@ -448,7 +449,7 @@ impl Drop for Faults {
             command.arg("sh").args(scripts).stdout(Stdio::null()).stderr(Stdio::null());
             match command.spawn() {
                 Ok(child) => children.push(child),
-                Err(error) => eprintln!("cannot heal the faults of {}: {error}", place.node),
+                Err(error) => eprintln!("cannot heal the faults of {}: {error}", endpoint.node),
             }
         }
         let started = Instant::now();
@@ -488,7 +489,7 @@ mod tests {
     use std::time::SystemTime;
 
     use super::super::file::tests::file;
-    use super::super::template::tests::places;
+    use super::super::template::tests::endpoints;
     use super::*;
 
     /// Returns an injector for three nodes, whose commands only log their name to a file.
@@ -501,7 +502,7 @@ mod tests {
         text += &format!("cut = {}logs = \"echo all is well at {{host}}\"", note("{from} {host}"));
         Faults {
             commands: file(&text).faults,
-            places: places(),
+            endpoints: endpoints(),
             lists: file(&text).lists(),
             directory: directory.into(),
             run: RunDir::create(directory, "run", SystemTime::UNIX_EPOCH).expect("a directory"),

@@ -13,8 +13,8 @@ use super::command::SHELL;
 use super::store::Store;
 use super::template::host_name;
 use super::{image, steps};
-use crate::api::{Place, Places};
-use crate::hosted::{self, Database, Order, Ordered};
+use crate::api::{Endpoint, Endpoints};
+use crate::hosted::{self, Database, MembershipRequest, MembershipResult};
 use crate::monitor::Rules;
 use crate::restarts::Progress;
 
@@ -49,19 +49,23 @@ impl Database for Store {
     fn finish_stage(
         &self,
         nodes: &[Node],
-        places: &Places,
+        endpoints: &Endpoints,
     ) -> BoxFuture<'static, Result<(), SystemError>> {
-        let (store, nodes, places) = (self.clone(), nodes.to_vec(), places.clone());
-        Box::pin(async move { steps::finish_stage(&store, &nodes, &places).await })
+        let (store, nodes, endpoints) = (self.clone(), nodes.to_vec(), endpoints.clone());
+        Box::pin(async move { steps::finish_stage(&store, &nodes, &endpoints).await })
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
-        let place = places.iter().find(|place| place.node == node).copied().unwrap_or(places[0]);
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
+        let endpoint = endpoints
+            .iter()
+            .find(|endpoint| endpoint.node == node)
+            .copied()
+            .unwrap_or(endpoints[0]);
         let (settings, data) = (self.file.settings_of(node), hosted::data(directory, node));
-        self.places.get_or_init(|| places.clone());
+        self.endpoints.get_or_init(|| endpoints.clone());
         std::fs::create_dir_all(&data)?;
         if self.file.host_names {
-            hosts::publish_names(places.iter().map(|it| (it.address.ip(), host_name(it))))?;
+            hosts::publish_names(endpoints.iter().map(|it| (it.address.ip(), host_name(it))))?;
         }
         let mut script = String::from("cd \"$0\" && ");
         for variable in self.image(node)?.into_iter().flat_map(|image| image.environment) {
@@ -70,11 +74,11 @@ impl Database for Store {
         if let Some(init) = settings.init {
             std::fs::create_dir_all(hosted::scratch(&data))?;
             let marker = hosted::scratch(&data).join("initialized").display().to_string();
-            let init = self.fill(init, place, places);
+            let init = self.fill(init, endpoint, endpoints);
             script += &format!("{{ [ -e {marker} ] || {{ ( {init}\n) && : > {marker}; }}; }} && ");
         }
         let start = settings.start.expect("nodes are only started if the file has `start`");
-        script += &format!("exec {}", self.fill(start, place, places));
+        script += &format!("exec {}", self.fill(start, endpoint, endpoints));
         let shell = [SHELL.into(), "-c".into(), script.into(), self.directory.as_os_str().into()];
         let user = AS_USER.iter().filter(|_| !settings.run_as_root).map(OsString::from);
         let mut words = user.chain(shell);
@@ -82,9 +86,9 @@ impl Database for Store {
         Ok(Launch { program, args, data, log: directory.node(&node.to_string()).join("log") })
     }
 
-    fn confinement(&self, place: Place, launch: &Launch) -> Option<Confinement> {
+    fn confinement(&self, endpoint: Endpoint, launch: &Launch) -> Option<Confinement> {
         // `launch` has already reported a missing image.
-        let image = self.image(place.node).ok().flatten();
+        let image = self.image(endpoint.node).ok().flatten();
         (self.file.confine || image.is_some()).then(|| {
             let mut confinement = hosted::confinement(launch, &self.directory);
             for directory in &self.file.private_directories {
@@ -92,30 +96,38 @@ impl Database for Store {
             }
             image.into_iter().for_each(|image| confinement.root_file_system(&image.root));
             if self.file.host_names {
-                confinement.host_name(&host_name(&place));
+                confinement.host_name(&host_name(&endpoint));
             }
             confinement
         })
     }
 
-    fn order(&self, order: Order, _: &RunDir) -> BoxFuture<'static, Ordered> {
+    fn change_members(
+        &self,
+        request: MembershipRequest,
+        _: &RunDir,
+    ) -> BoxFuture<'static, MembershipResult> {
         let store = self.clone();
-        Box::pin(async move { Ordered::Reply(steps::change_members(&store, order).await) })
+        Box::pin(
+            async move { MembershipResult::Reply(steps::change_members(&store, request).await) },
+        )
     }
 
-    fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
-        let (store, places) = (self.clone(), places.clone());
-        Box::pin(async move { store.set_up_and_warm_up(&places).await })
+    fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
+        let (store, endpoints) = (self.clone(), endpoints.clone());
+        Box::pin(async move { store.set_up_and_warm_up(&endpoints).await })
     }
 
     fn after_restart(
         &self,
-        place: Place,
-        places: &Places,
+        endpoint: Endpoint,
+        endpoints: &Endpoints,
         progress: Progress,
     ) -> Option<BoxFuture<'static, ()>> {
-        let (store, places) = (self.clone(), places.clone());
-        let steps = async move { steps::after_restart(&store, place, &places, &progress).await };
-        (!self.file.settings_of(place.node).after_restart.is_empty()).then(|| Box::pin(steps) as _)
+        let (store, endpoints) = (self.clone(), endpoints.clone());
+        let steps =
+            async move { steps::after_restart(&store, endpoint, &endpoints, &progress).await };
+        (!self.file.settings_of(endpoint.node).after_restart.is_empty())
+            .then(|| Box::pin(steps) as _)
     }
 }

@@ -16,7 +16,7 @@ use super::response::{Condition, Pointer, Response};
 use super::steps::PROBE_TIMEOUT;
 use super::store::Store;
 use super::template::{MemberScope, Template, member_placeholder};
-use crate::api::{Place, Places, Said};
+use crate::api::{Endpoint, Endpoints, NodeStatus};
 
 /// Timeout of a leader query by command or client program.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
@@ -77,54 +77,58 @@ impl LeaderCache {
 }
 
 impl Store {
-    pub(super) async fn query_leader(&self, place: Place, leader: &Leader) -> Option<Said> {
-        let name = |name: &str| member_placeholder(&place, name);
+    pub(super) async fn query_leader(
+        &self,
+        endpoint: Endpoint,
+        leader: &Leader,
+    ) -> Option<NodeStatus> {
+        let name = |name: &str| member_placeholder(&endpoint, name);
         let response = if let Some(request) = &leader.request {
             let line = (&request.method, request.target.fill(name));
             let body = leader.body.as_ref().map(|body| body.fill(name));
-            self.http.exchange(place, line, body, PROBE_TIMEOUT).await.ok()?.0
+            self.http.exchange(endpoint, line, body, PROBE_TIMEOUT).await.ok()?.0
         } else if let Some(command) = &leader.run {
-            self.query_by_command(place, &command.fill(name)).await?
+            self.query_by_command(endpoint, &command.fill(name)).await?
         } else if let Some(query) = &leader.sql {
-            let found = tokio::time::timeout(PROBE_TIMEOUT, self.query(place, query)).await;
+            let found = tokio::time::timeout(PROBE_TIMEOUT, self.query(endpoint, query)).await;
             Response::new(200, &found.ok()?.ok()?)
         } else {
-            self.query_client(place, leader.operation.as_deref()?).await?
+            self.query_client(endpoint, leader.operation.as_deref()?).await?
         };
         let number = |pointer: &Option<Pointer>| {
             pointer.as_ref().and_then(|it| it.text(&response)?.parse().ok()).unwrap_or(0)
         };
-        Some(Said {
+        Some(NodeStatus {
             leads: leader.is.holds(&response, &name),
             term: number(&leader.term),
             index: number(&leader.index),
         })
     }
 
-    async fn query_by_command(&self, place: Place, command: &str) -> Option<Response> {
+    async fn query_by_command(&self, endpoint: Endpoint, command: &str) -> Option<Response> {
         let started = Instant::now();
-        let last = self.leader_cache.with(place.node, |it| it.response.clone());
+        let last = self.leader_cache.with(endpoint.node, |it| it.response.clone());
         if let Some((_, response)) = last.filter(|(until, _)| started < *until) {
             return response;
         }
         let output = self.run(command, None, COMMAND_TIMEOUT).await;
         let response = output.ok().map(|text| Response::new(200, &text));
         let until = Instant::now() + (REUSE_FACTOR * started.elapsed()).min(REUSE_MAX);
-        self.leader_cache.with(place.node, |it| it.response = Some((until, response.clone())));
+        self.leader_cache.with(endpoint.node, |it| it.response = Some((until, response.clone())));
         response
     }
 
-    async fn query_client(&self, place: Place, f: &str) -> Option<Response> {
-        let mut programs = match self.leader_cache.with(place.node, |it| it.programs.take()) {
+    async fn query_client(&self, endpoint: Endpoint, f: &str) -> Option<Response> {
+        let mut programs = match self.leader_cache.with(endpoint.node, |it| it.programs.take()) {
             Some(programs) => programs,
             None => {
-                let places: Places = self.places.get()?.clone();
-                self.start_programs(self.file.client.as_ref()?, place, &places).ok()?
+                let endpoints: Endpoints = self.endpoints.get()?.clone();
+                self.start_programs(self.file.client.as_ref()?, endpoint, &endpoints).ok()?
             }
         };
         let value =
-            programs.query(place, &Operation::keyless(f, Value::Nil), COMMAND_TIMEOUT).await;
-        self.leader_cache.with(place.node, |it| it.programs = Some(programs));
+            programs.query(endpoint, &Operation::keyless(f, Value::Nil), COMMAND_TIMEOUT).await;
+        self.leader_cache.with(endpoint.node, |it| it.programs = Some(programs));
         Some(Response::new(200, &serde_json::to_string(&value?).ok()?))
     }
 }

@@ -10,7 +10,7 @@ use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
 
 use super::smoke_test::{KEY, MESSAGE};
-use crate::api::{Connection, Place};
+use crate::api::{Connection, Endpoint};
 
 /// A connection that filters the smoke test's data out of its results.
 pub(super) struct WithoutLeftovers {
@@ -26,8 +26,8 @@ impl WithoutLeftovers {
 }
 
 impl Connection for WithoutLeftovers {
-    fn answered(&self) -> Option<Node> {
-        self.connection.answered()
+    fn responding_node(&self) -> Option<Node> {
+        self.connection.responding_node()
     }
 
     fn begin(&mut self) {
@@ -36,14 +36,14 @@ impl Connection for WithoutLeftovers {
 
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         self.is_smoke_test |=
             operation.value == MESSAGE || operation.key.as_ref().is_some_and(is_reserved);
         Box::pin(async move {
-            match self.connection.send(place, operation, within).await {
+            match self.connection.send(endpoint, operation, timeout).await {
                 Attempt::Done(value) if !self.is_smoke_test => hide(&operation.f, value),
                 attempt => attempt,
             }

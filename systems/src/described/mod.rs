@@ -57,7 +57,7 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
-use crate::api::{Api, Contact, Place, Places};
+use crate::api::{Api, ClusterHandle, Endpoint, Endpoints};
 use crate::command_line;
 use external::ExternalCluster;
 use faults::Faults;
@@ -122,7 +122,7 @@ impl Described {
             .map(|(name, it)| it.get_ref().definition(name, &file, directory).into())
             .collect();
         settings.extend(file.name.clone().map(|name| (name_setting.to_owned(), name)));
-        let name = path.to_owned() + &settings::written(&settings);
+        let name = path.to_owned() + &settings::format(&settings);
         Ok(Described { name, file: file.into(), directory: directory.into(), functions, workloads })
     }
 }
@@ -317,22 +317,24 @@ impl Described {
         directory: &RunDir,
     ) -> Result<Box<dyn Cluster>, SystemError> {
         let nodes = self.file.nodes.iter().zip(Node::first(plan.nodes));
-        let places: Places = nodes.map(|(at, node)| Place { node, address: at.0 }).collect();
-        for place in places.iter() {
+        let endpoints: Endpoints =
+            nodes.map(|(at, node)| Endpoint { node, address: at.0 }).collect();
+        for endpoint in endpoints.iter() {
             let mut attempts_left = 5;
-            while !store.is_ready(*place).await {
+            while !store.is_ready(*endpoint).await {
                 attempts_left -= 1;
                 if attempts_left == 0 {
-                    let message = format!("{} does not answer at {}", place.node, place.address);
+                    let message =
+                        format!("{} does not answer at {}", endpoint.node, endpoint.address);
                     return Err(SystemError::Missing(message));
                 }
                 tokio::time::sleep(PROBE_TIMEOUT).await;
             }
         }
-        store.set_up_and_warm_up(&places).await?;
+        store.set_up_and_warm_up(&endpoints).await?;
         let faults = Faults {
             commands: self.file.faults.clone(),
-            places: places.clone(),
+            endpoints: endpoints.clone(),
             lists: self.file.lists(),
             directory: self.directory.clone(),
             run: directory.clone(),
@@ -341,7 +343,7 @@ impl Described {
         faults.try_ssh().await?;
         let traffic = store.traffic.clone();
         Ok(Box::new(ExternalCluster::new(
-            Contact::new(store, places, plan),
+            ClusterHandle::new(store, endpoints, plan),
             faults,
             traffic,
             self.file.rules(),

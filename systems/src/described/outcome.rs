@@ -26,7 +26,7 @@ pub(super) fn success(
         let value = value.ok_or("a transaction without a value")?;
         return match matches_steps(&operation.steps(), &value) {
             true => Ok(Attempt::Done(value)),
-            false => Err("which has not the steps of the transaction"),
+            false => Err("a transaction whose steps differ from the request's"),
         };
     }
     if operation.is_read() {

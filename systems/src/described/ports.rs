@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::steps::PROBE_TIMEOUT;
 use super::traffic::Traffic;
-use crate::api::{Place, Places};
+use crate::api::{Endpoint, Endpoints};
 use crate::monitor::{Circumstances, Rules};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
@@ -83,11 +83,11 @@ impl PortWatch {
 
     /// Whether the port of a node that is about to be stopped is open. If it is closed, this waits until the
     /// crash is confirmed, so that the fault does not hide it.
-    pub(super) async fn is_open_before_fault(&self, place: Place) -> bool {
+    pub(super) async fn is_open_before_fault(&self, endpoint: Endpoint) -> bool {
         loop {
-            let port = probe(place.address).await;
-            self.state().record(place.node, place.address, port);
-            if !self.state().refusals.contains_key(&place.node) {
+            let port = probe(endpoint.address).await;
+            self.state().record(endpoint.node, endpoint.address, port);
+            if !self.state().refusals.contains_key(&endpoint.node) {
                 return port == Port::Open;
             }
             sleep(PROBE_INTERVAL).await;
@@ -95,14 +95,14 @@ impl PortWatch {
     }
 
     /// Probes ports until the future is dropped.
-    pub(super) async fn run(self, places: Places, traffic: Traffic) {
+    pub(super) async fn run(self, endpoints: Endpoints, traffic: Traffic) {
         loop {
             sleep(PROBE_INTERVAL).await;
             let failing = traffic.take_failing();
-            for place in places.iter() {
-                if self.state().needs_probe(place.node, &failing) {
-                    let port = probe(place.address).await;
-                    self.state().record(place.node, place.address, port);
+            for endpoint in endpoints.iter() {
+                if self.state().needs_probe(endpoint.node, &failing) {
+                    let port = probe(endpoint.address).await;
+                    self.state().record(endpoint.node, endpoint.address, port);
                 }
             }
         }

@@ -35,7 +35,7 @@ use super::command::Shell;
 use super::outcome::success;
 use super::smoke_test::KEY;
 use super::template::member_placeholder;
-use crate::api::{Connection, Place, Places, TIMEOUT, mismatch};
+use crate::api::{Connection, Endpoint, Endpoints, TIMEOUT, mismatch};
 use crate::limit;
 use crate::process_group::ProcessGroup;
 
@@ -48,7 +48,7 @@ pub(super) const CLIENT_ERROR_PREFIX: &str = "the client program ";
 /// The processes of one client: one for each node that it has contacted.
 pub(super) struct ClientProcesses {
     shell: Shell,
-    places: Places,
+    endpoints: Endpoints,
     workload: WorkloadName,
     running: BTreeMap<Node, Program>,
     /// The node that served the last operation, if the response named it.
@@ -77,7 +77,7 @@ impl Pool {
     }
 
     /// Sends each process a read, waits for any response, and adds the process to the pool.
-    pub(super) async fn fill(&self, started: Vec<(Place, ClientProcesses)>) {
+    pub(super) async fn fill(&self, started: Vec<(Endpoint, ClientProcesses)>) {
         let mut tasks = JoinSet::new();
         for (home, mut programs) in started {
             tasks.spawn(async move {
@@ -116,15 +116,15 @@ impl ClientProcesses {
     /// Starts the process for the client's home node, so that it is ready when the workload begins.
     pub(super) fn new(
         shell: Shell,
-        (home, places): (Place, &Places),
+        (home, endpoints): (Endpoint, &Endpoints),
         workload: WorkloadName,
         stderr_log: PathBuf,
         next_id: Arc<AtomicU64>,
     ) -> Result<Self, SystemError> {
-        let (places, running) = (places.clone(), BTreeMap::new());
+        let (endpoints, running) = (endpoints.clone(), BTreeMap::new());
         let mut programs = ClientProcesses {
             shell,
-            places,
+            endpoints,
             workload,
             running,
             reported_node: None,
@@ -141,9 +141,9 @@ impl ClientProcesses {
         Ok(programs)
     }
 
-    fn start(&self, place: Place) -> io::Result<Program> {
+    fn start(&self, endpoint: Endpoint) -> io::Result<Program> {
         let stderr_log = OpenOptions::new().create(true).append(true).open(&self.stderr_log)?;
-        let mut command = self.shell.command(place, &self.places);
+        let mut command = self.shell.command(endpoint, &self.endpoints);
         // A separate process group shields the client from Ctrl-C, because the final reads still
         // need it.
         #[cfg(unix)]
@@ -165,7 +165,7 @@ impl ClientProcesses {
     /// Performs a read outside the workload, and returns its value.
     pub(super) async fn query(
         &mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &Operation,
         timeout: Duration,
     ) -> Option<Value> {
@@ -173,21 +173,26 @@ impl ClientProcesses {
         custom.reads.push(operation.f.to_string());
         self.workload = custom.into();
         self.begin();
-        let Attempt::Done(value) = self.perform(place, operation, timeout).await else {
+        let Attempt::Done(value) = self.perform(endpoint, operation, timeout).await else {
             return None;
         };
         Some(value)
     }
 
-    async fn perform(&mut self, place: Place, operation: &Operation, timeout: Duration) -> Attempt {
+    async fn perform(
+        &mut self,
+        endpoint: Endpoint,
+        operation: &Operation,
+        timeout: Duration,
+    ) -> Attempt {
         self.reported_node = None;
-        match self.exchange(place, operation, timeout).await {
+        match self.exchange(endpoint, operation, timeout).await {
             Ok(attempt) => attempt,
             Err(why) => {
                 // Restart immediately, so that the process is ready for the next operation. If the
                 // restart fails, that operation reports the error.
-                let restarted = self.start(place);
-                self.running.extend(restarted.ok().map(|program| (place.node, program)));
+                let restarted = self.start(endpoint);
+                self.running.extend(restarted.ok().map(|program| (endpoint.node, program)));
                 // A read has no side effects, so an indeterminate one can be recorded as failed.
                 if self.workload.is_read(operation) {
                     Attempt::Refused(why)
@@ -202,13 +207,15 @@ impl ClientProcesses {
     /// process is killed.
     async fn exchange(
         &mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &Operation,
         timeout: Duration,
     ) -> Result<Attempt, String> {
-        let mut program = match self.running.remove(&place.node) {
+        let mut program = match self.running.remove(&endpoint.node) {
             Some(program) => program,
-            None => self.start(place).map_err(|error| format!("no client program: {error}"))?,
+            None => self
+                .start(endpoint)
+                .map_err(|error| format!("cannot start the client program: {error}"))?,
         };
         // An unsolicited line would be mistaken for the response, and shift all later responses by
         // one.
@@ -217,7 +224,7 @@ impl ClientProcesses {
         if let Poll::Ready(Ok(Some(extra))) = unsolicited {
             let extra: String = extra.chars().take(120).collect();
             return Err(format!(
-                "{CLIENT_ERROR_PREFIX}printed {extra:?} unasked; it must print one line for each operation"
+                "{CLIENT_ERROR_PREFIX}printed {extra:?} without a request; it must print one line for each operation"
             ));
         }
         let timeout = *self.limit.get_or_insert(timeout);
@@ -228,12 +235,12 @@ impl ClientProcesses {
         let response = match tokio::time::timeout(limit, program.exchange(&line)).await {
             Ok(Ok(Some(response))) => response,
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
-                return Err(format!("{CLIENT_ERROR_PREFIX}printed what cannot be read: {error}"));
+                return Err(format!("{CLIENT_ERROR_PREFIX}printed unreadable output: {error}"));
             }
             Ok(Ok(None) | Err(_)) => {
                 let last_line = crate::api::last_line(&self.stderr_log)
                     .map_or(String::new(), |it| format!(": {it}"));
-                return Err(format!("{CLIENT_ERROR_PREFIX}ended{last_line}"));
+                return Err(format!("{CLIENT_ERROR_PREFIX}exited{last_line}"));
             }
             Err(_) => return Err(TIMEOUT.into()),
         };
@@ -241,21 +248,22 @@ impl ClientProcesses {
         let (attempt, node) =
             parse_response(self.workload, (operation, self.request_id), &response, resolve_node)?;
         self.reported_node = node;
-        self.running.insert(place.node, program);
+        self.running.insert(endpoint.node, program);
         Ok(attempt)
     }
 
     /// Returns the node with this name, address or host.
     fn resolve_node(&self, text: &str) -> Option<Node> {
         let names = ["node", "address", "host", "hostname"];
-        let is_match =
-            |place: &&Place| names.iter().any(|name| member_placeholder(place, name) == text);
-        self.places.iter().find(is_match).map(|place| place.node)
+        let is_match = |endpoint: &&Endpoint| {
+            names.iter().any(|name| member_placeholder(endpoint, name) == text)
+        };
+        self.endpoints.iter().find(is_match).map(|endpoint| endpoint.node)
     }
 }
 
 impl Connection for ClientProcesses {
-    fn answered(&self) -> Option<Node> {
+    fn responding_node(&self) -> Option<Node> {
         self.reported_node
     }
 
@@ -266,11 +274,11 @@ impl Connection for ClientProcesses {
 
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
         timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        Box::pin(self.perform(place, operation, timeout))
+        Box::pin(self.perform(endpoint, operation, timeout))
     }
 }
 
@@ -326,23 +334,25 @@ fn parse_response(
 ) -> Result<(Attempt, Option<Node>), String> {
     let excerpt: String = line.chars().take(120).collect();
     let invalid = |why: &str| {
-        format!("{CLIENT_ERROR_PREFIX}answered {excerpt:?}, {why}; it is to be {RESPONSE_FORMATS}")
+        format!(
+            "{CLIENT_ERROR_PREFIX}returned the invalid response {excerpt:?} ({why}); expected {RESPONSE_FORMATS}"
+        )
     };
     let response: Response =
         serde_json::from_str(line).map_err(|error| invalid(&error.to_string()))?;
     if response.in_reply_to.is_some_and(|id| id != request_id) {
-        return Err(invalid(&format!("which is no reply to message {request_id}")));
+        return Err(invalid(&format!("not a reply to message {request_id}")));
     }
     let message =
         response.error.as_ref().map(|it| it.as_str().map_or(it.to_string(), str::to_owned));
     let message = message.or(response.text);
-    let why = || message.clone().unwrap_or_else(|| "the client program says no more".into());
+    let why = || message.clone().unwrap_or_else(|| "the client program gave no reason".into());
     let is_ok = response.kind == "ok" || response.kind.strip_suffix("_ok") == Some(&*operation.f);
     let node = response.node.and_then(|node| resolve_node(node.as_str()?));
     let is_misnamed =
         workload.custom().is_some() && response.value.is_none() && response.result.is_some();
     let attempt = match (&*response.kind, response.code) {
-        _ if is_ok && is_misnamed => Err(invalid(r#"which has "result" in place of "value""#)),
+        _ if is_ok && is_misnamed => Err(invalid(r#"the field "result" should be "value""#)),
         _ if is_ok => success(workload, operation, response.value).map_err(invalid),
         ("fail", _) if operation.expected_and_new().is_some() && message.is_none() => {
             Ok(mismatch())
@@ -362,7 +372,7 @@ fn parse_response(
         ("error", Some(22)) => Ok(mismatch()),
         ("error", Some(10 | 12 | 14 | 20 | 21 | 30)) => Ok(Attempt::Refused(why())),
         ("error", _) => Ok(Attempt::Unsure(why())),
-        _ => Err(invalid("which says nothing of the outcome")),
+        _ => Err(invalid(r#"unknown "type""#)),
     };
     Ok((attempt?, node))
 }
@@ -371,7 +381,7 @@ fn parse_response(
 mod tests {
     use super::*;
 
-    fn answered(operation: &str, line: &str) -> Result<Attempt, String> {
+    fn parse(operation: &str, line: &str) -> Result<Attempt, String> {
         let operation = operation.parse().expect(operation);
         parse_response(WorkloadName::default(), (&operation, 3), line, |_| None).map(|it| it.0)
     }
@@ -423,7 +433,7 @@ mod tests {
                 Attempt::Elsewhere { leader: Some(Node(2)), why: "ask n2".into() },
             ),
         ] {
-            assert_eq!(answered(operation, line), Ok(attempt), "{line}");
+            assert_eq!(parse(operation, line), Ok(attempt), "{line}");
         }
     }
 
@@ -439,8 +449,8 @@ mod tests {
             r#"{"type":"ok"}"#,
             r#"{"type":"ok","value":5,"in_reply_to":2}"#,
         ] {
-            let why = answered("read x", line).expect_err(line);
-            assert!(why.contains(r#"it is to be {"type":"ok","value":5}"#), "{why}");
+            let why = parse("read x", line).expect_err(line);
+            assert!(why.contains(r#"expected {"type":"ok","value":5}"#), "{why}");
         }
     }
 }

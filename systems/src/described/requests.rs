@@ -23,7 +23,7 @@ use super::file::{File, Request};
 use super::outcome::success;
 use super::response::{Condition, Response};
 use super::template::operation_placeholder;
-use crate::api::{Connection, Place, Places, TIMEOUT};
+use crate::api::{Connection, Endpoint, Endpoints, TIMEOUT};
 use crate::limit::MESSAGE_MAX;
 
 /// Timeout for connecting to a node.
@@ -41,7 +41,7 @@ pub(super) struct Http {
 pub(super) enum ExchangeError {
     #[error(transparent)]
     Http(#[from] reqwest::Error),
-    #[error("the answer is longer than {} MiB", MESSAGE_MAX >> 20)]
+    #[error("the response is longer than {} MiB", MESSAGE_MAX >> 20)]
     TooLong,
 }
 
@@ -55,27 +55,27 @@ impl Http {
     /// Sends a request. Returns the response and, for a redirect, its `Location`.
     pub(super) async fn exchange(
         &self,
-        place: Place,
+        endpoint: Endpoint,
         (method, target): (&Method, String),
         body: Option<String>,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<(Response, Option<String>), ExchangeError> {
-        self.exchange_with(place, (method, target), (HeaderMap::new(), body), within).await
+        self.exchange_with(endpoint, (method, target), (HeaderMap::new(), body), timeout).await
     }
 
     /// Like [`Self::exchange`], with `headers` that replace those of the same names.
     async fn exchange_with(
         &self,
-        place: Place,
+        endpoint: Endpoint,
         (method, target): (&Method, String),
         (headers, body): (HeaderMap, Option<String>),
-        within: Duration,
+        timeout: Duration,
     ) -> Result<(Response, Option<String>), ExchangeError> {
         let url = match target.starts_with('/') {
-            true => format!("http://{}{target}", place.address),
+            true => format!("http://{}{target}", endpoint.address),
             false => target,
         };
-        let mut request = self.client.request(method.clone(), url).timeout(within);
+        let mut request = self.client.request(method.clone(), url).timeout(timeout);
         if let Some(body) = body {
             request = request.header(CONTENT_TYPE, "application/json").body(body);
         }
@@ -110,7 +110,7 @@ fn is_redirect(status: StatusCode) -> bool {
 /// The HTTP connection of one client.
 pub(super) struct Requests {
     http: Http,
-    places: Places,
+    endpoints: Endpoints,
     workload: WorkloadName,
     /// The shared counter of request ids, by which the store can deduplicate retries.
     next_id: Arc<AtomicU64>,
@@ -126,13 +126,13 @@ pub(super) struct Requests {
 impl Requests {
     pub(super) fn new(
         http: Http,
-        places: Places,
+        endpoints: Endpoints,
         workload: WorkloadName,
         next_id: Arc<AtomicU64>,
     ) -> Self {
         Requests {
             http,
-            places,
+            endpoints,
             workload,
             next_id,
             request_id: 0,
@@ -141,24 +141,32 @@ impl Requests {
         }
     }
 
-    async fn perform(&mut self, place: Place, operation: &Operation, within: Duration) -> Attempt {
+    async fn perform(
+        &mut self,
+        endpoint: Endpoint,
+        operation: &Operation,
+        timeout: Duration,
+    ) -> Attempt {
         let file = Arc::clone(&self.http.file);
         let Some(request) = file.request(operation) else {
-            return Attempt::Refused(format!("the store's file has no [{}]", operation.f));
+            return Attempt::Refused(format!("the store file has no [{}]", operation.f));
         };
         let started = Instant::now();
         let mut version = String::new();
         if request.has("version") {
-            match self.version_to_send(place, operation, within).await {
+            match self.version_to_send(endpoint, operation, timeout).await {
                 Ok(found) => version = found,
                 Err(attempt) => return attempt,
             }
         }
-        let remaining = within.saturating_sub(started.elapsed());
-        let attempt = match self.send_once(place, (operation, request), &version, remaining).await {
+        let remaining = timeout.saturating_sub(started.elapsed());
+        let attempt = match self
+            .send_once(endpoint, (operation, request), &version, remaining)
+            .await
+        {
             Ok((response, location)) => {
                 let name = |name: &str| {
-                    operation_placeholder(&place, operation, (&version, self.request_id), name)
+                    operation_placeholder(&endpoint, operation, (&version, self.request_id), name)
                 };
                 classify((&self.http.file, self.workload), request, operation, (&response, &name))
                     .unwrap_or_else(|| match location {
@@ -181,9 +189,9 @@ impl Requests {
     /// twice, the old version is sent again, so that the store itself has to reject the write.
     async fn version_to_send(
         &mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<String, Attempt> {
         if let Some(version) = &self.pending_version {
             return Ok(version.clone());
@@ -194,7 +202,7 @@ impl Requests {
         {
             return Ok(version.clone());
         }
-        let version = self.version(place, operation, within).await?;
+        let version = self.version(endpoint, operation, timeout).await?;
         self.smoke_test_version = old.map(|old| (old.clone(), version.clone()));
         Ok(version)
     }
@@ -203,22 +211,23 @@ impl Requests {
     /// the operation definitely did not happen if this fails.
     async fn version(
         &self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<String, Attempt> {
         let not_executed = |why: String| Attempt::Elsewhere { leader: None, why };
         let key = operation.key.clone().unwrap_or_default();
         let read = Operation::read("read", key);
         let Some(request) = self.http.file.reads() else {
-            return Err(Attempt::Refused("the store's file has no [read]".into()));
+            return Err(Attempt::Refused("the store file has no [read]".into()));
         };
-        let (response, _) = match self.send_once(place, (&read, request), "", within).await {
+        let (response, _) = match self.send_once(endpoint, (&read, request), "", timeout).await {
             Ok(received) => received,
             Err(Attempt::Unsure(why)) => return Err(not_executed(why)),
             Err(attempt) => return Err(attempt),
         };
-        let name = |name: &str| operation_placeholder(&place, &read, ("", self.request_id), name);
+        let name =
+            |name: &str| operation_placeholder(&endpoint, &read, ("", self.request_id), name);
         let found = match classify(
             (&self.http.file, WorkloadName::default()),
             request,
@@ -240,13 +249,14 @@ impl Requests {
 
     async fn send_once(
         &self,
-        place: Place,
+        endpoint: Endpoint,
         (operation, request): (&Operation, &Request),
         version: &str,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<(Response, Option<String>), Attempt> {
-        let name =
-            |name: &str| operation_placeholder(&place, operation, (version, self.request_id), name);
+        let name = |name: &str| {
+            operation_placeholder(&endpoint, operation, (version, self.request_id), name)
+        };
         let line = (&request.request.method, request.request.target.fill_url(name));
         let padded = |word: &str| match (word, name(word), self.workload.value_size()) {
             // JSON parsers skip the spaces.
@@ -257,7 +267,7 @@ impl Requests {
         };
         let body = request.body.as_ref().map(|body| body.fill(padded));
         let headers = request.headers.fill(name).map_err(Attempt::Refused)?;
-        self.http.exchange_with(place, line, (headers, body), within).await.map_err(|error| {
+        self.http.exchange_with(endpoint, line, (headers, body), timeout).await.map_err(|error| {
             match error {
                 // Without a connection, the request cannot have reached the node.
                 ExchangeError::Http(error) if error.is_connect() => {
@@ -273,7 +283,7 @@ impl Requests {
     fn node_at(&self, location: &str) -> Option<Node> {
         let url = Url::parse(location).ok()?;
         let address = format!("{}:{}", url.host_str()?, url.port_or_known_default()?);
-        self.places.iter().find(|it| it.address.to_string() == address).map(|it| it.node)
+        self.endpoints.iter().find(|it| it.address.to_string() == address).map(|it| it.node)
     }
 }
 
@@ -308,7 +318,7 @@ fn classify(
         return None;
     }
     let indeterminate =
-        |why| Attempt::Unsure(format!("an answer to {why}: {}", response.summary()));
+        |why| Attempt::Unsure(format!("invalid response ({why}): {}", response.summary()));
     let mut value = request.value.value(response);
     if is_custom && !workload.is_read(operation) {
         if value.is_none() {
@@ -327,18 +337,18 @@ impl Connection for Requests {
 
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        Box::pin(self.perform(place, operation, within))
+        Box::pin(self.perform(endpoint, operation, timeout))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::file::tests::file;
-    use super::super::template::tests::places;
+    use super::super::template::tests::endpoints;
     use super::*;
 
     const STORE: &str = r#"
@@ -374,16 +384,16 @@ value = "/steps"
         });
         let http = Http::new(Arc::new(file(STORE))).unwrap();
         let response =
-            http.exchange(places()[0], (&Method::GET, url), None, Duration::from_secs(120));
-        assert_eq!(response.await.unwrap_err().to_string(), "the answer is longer than 64 MiB");
+            http.exchange(endpoints()[0], (&Method::GET, url), None, Duration::from_secs(120));
+        assert_eq!(response.await.unwrap_err().to_string(), "the response is longer than 64 MiB");
     }
 
     fn classified(operation: &str, status: u16, body: &str) -> Option<Attempt> {
         let file = file(STORE);
         let operation: Operation = operation.parse().expect(operation);
         let request = file.request(&operation).expect("the file defines the request");
-        let (response, place) = (Response::new(status, body), places()[0]);
-        let name = |name: &str| operation_placeholder(&place, &operation, ("", 0), name);
+        let (response, endpoint) = (Response::new(status, body), endpoints()[0]);
+        let name = |name: &str| operation_placeholder(&endpoint, &operation, ("", 0), name);
         classify((&file, WorkloadName::default()), request, &operation, (&response, &name))
     }
 

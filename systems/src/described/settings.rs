@@ -40,7 +40,7 @@ pub(crate) fn read(text: &str) -> Result<Vec<(String, String)>, String> {
 }
 
 /// Formats settings so that [`read`] parses them back, even after a shell has removed the quotes.
-pub(crate) fn written(settings: &[(String, String)]) -> String {
+pub(crate) fn format(settings: &[(String, String)]) -> String {
     let mut text = String::new();
     for (index, (name, value)) in settings.iter().enumerate() {
         let is_plain = value.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:/".contains(c));
@@ -102,7 +102,7 @@ mod tests {
     fn settings_are_written_and_read() {
         for text in ["", ":stale=true", ":stale=true,client='./client.py {address}, {nodes}'"] {
             let settings = read(text.trim_start_matches(':')).expect(text);
-            assert_eq!(written(&settings), text);
+            assert_eq!(format(&settings), text);
             let unquoted = text.replace('\'', "");
             let again = read(unquoted.trim_start_matches(':'));
             assert_eq!(again.as_ref(), Ok(&settings), "{unquoted}");

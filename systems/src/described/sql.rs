@@ -11,9 +11,9 @@ use rashomon_nemesis::Node;
 
 use super::file::File;
 use super::template::{MemberScope, Template, member_placeholder};
-use crate::api::{Connection, Place};
-use crate::program::Choice;
-use crate::sql::{Link, Session, url_settings};
+use crate::api::{Connection, Endpoint};
+use crate::program::CommonSettings;
+use crate::sql::{Session, SqlClient, url_settings};
 
 /// The functions of one wire protocol.
 struct Protocol {
@@ -49,17 +49,17 @@ pub(super) fn check(url: &Template<MemberScope>) -> Result<(), String> {
     protocol(url).map(drop)
 }
 
-fn url_of(url: &Template<MemberScope>, place: Place) -> String {
-    url.fill(|name| member_placeholder(&place, name))
+fn url_of(url: &Template<MemberScope>, endpoint: Endpoint) -> String {
+    url.fill(|name| member_placeholder(&endpoint, name))
 }
 
 /// Runs `statement` at a node, and returns the first value of the result.
 pub(super) async fn query(
     url: &Template<MemberScope>,
-    place: Place,
+    endpoint: Endpoint,
     statement: &str,
 ) -> Result<String, String> {
-    (protocol(url)?.query)(&url_of(url, place), statement).await
+    (protocol(url)?.query)(&url_of(url, endpoint), statement).await
 }
 
 /// Returns the idempotent statements that create the workloads' table.
@@ -78,27 +78,27 @@ pub(super) fn connect(
 struct Client<S> {
     url: Template<MemberScope>,
     level: &'static str,
-    links: BTreeMap<Node, Link<S>>,
+    clients: BTreeMap<Node, SqlClient<S>>,
 }
 
 impl<S: Session> Client<S> {
     fn boxed(url: Template<MemberScope>, level: &'static str) -> Box<dyn Connection> {
-        Box::new(Self { url, level, links: BTreeMap::new() })
+        Box::new(Self { url, level, clients: BTreeMap::new() })
     }
 }
 
 impl<S: Session> Connection for Client<S> {
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        let settings = || url_settings(&url_of(&self.url, place), self.level);
-        let link = self
-            .links
-            .entry(place.node)
-            .or_insert_with(|| Link::new(settings(), &Choice::default()));
-        Box::pin(link.perform(place.address, operation, within))
+        let settings = || url_settings(&url_of(&self.url, endpoint), self.level);
+        let client = self
+            .clients
+            .entry(endpoint.node)
+            .or_insert_with(|| SqlClient::new(settings(), &CommonSettings::default()));
+        Box::pin(client.perform(endpoint.address, operation, timeout))
     }
 }

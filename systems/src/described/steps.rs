@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use super::file::{NodeSelector, Step};
 use super::store::Store;
 use super::template::member_placeholder;
-use crate::api::{Place, Places, unknown_action};
+use crate::api::{Endpoint, Endpoints, unknown_action};
 
 /// Timeout for a node to become ready, or for a step to succeed. It is generous, so that a loaded
 /// machine does not fail the store.
@@ -24,19 +24,19 @@ pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Waits for all nodes, runs the `setup` steps for those that serve clients, and creates the SQL
 /// table.
-pub(super) async fn set_up(store: &Store, places: &Places) -> Result<(), SystemError> {
-    wait_for(store, places).await?;
-    let serving: Vec<Place> =
-        places.iter().filter(|it| store.file.serves_clients(it.node)).copied().collect();
-    run_steps(store, &store.file.setup, &serving, places).await?;
+pub(super) async fn set_up(store: &Store, endpoints: &Endpoints) -> Result<(), SystemError> {
+    wait_for(store, endpoints).await?;
+    let serving: Vec<Endpoint> =
+        endpoints.iter().filter(|it| store.file.serves_clients(it.node)).copied().collect();
+    run_steps(store, &store.file.setup, &serving, endpoints).await?;
     #[cfg(target_os = "linux")]
     if let Some(url) = &store.file.sql {
         let create = || async {
             let mut errors = Vec::new();
-            for place in &serving {
-                match store.query(*place, &super::sql::schema(url)?).await {
+            for endpoint in &serving {
+                match store.query(*endpoint, &super::sql::schema(url)?).await {
                     Ok(_) => return Ok(()),
-                    Err(error) => errors.push(format!("{}: {error}", place.node)),
+                    Err(error) => errors.push(format!("{}: {error}", endpoint.node)),
                 }
             }
             Err(errors.join("; "))
@@ -55,19 +55,19 @@ pub(super) async fn set_up(store: &Store, places: &Places) -> Result<(), SystemE
 pub(super) async fn finish_stage(
     store: &Store,
     nodes: &[Node],
-    places: &Places,
+    endpoints: &Endpoints,
 ) -> Result<(), SystemError> {
-    let select_places = |is_in: &dyn Fn(Node) -> bool| -> Vec<Place> {
-        places.iter().filter(|it| is_in(it.node)).copied().collect()
+    let select_endpoints = |is_in: &dyn Fn(Node) -> bool| -> Vec<Endpoint> {
+        endpoints.iter().filter(|it| is_in(it.node)).copied().collect()
     };
-    let started = select_places(&|node| nodes.contains(&node));
+    let started = select_endpoints(&|node| nodes.contains(&node));
     let mut roles = store.file.numbered_roles();
     let completed = roles.find(|(_, numbers)| nodes.contains(&Node(*numbers.end())));
-    let completed =
-        completed.map(|(role, numbers)| (role, select_places(&|node| numbers.contains(&node.0))));
+    let completed = completed
+        .map(|(role, numbers)| (role, select_endpoints(&|node| numbers.contains(&node.0))));
     wait_for(store, &started).await?;
     match completed {
-        Some((role, members)) => run_steps(store, &role.setup, &members, places).await,
+        Some((role, members)) => run_steps(store, &role.setup, &members, endpoints).await,
         None => Ok(()),
     }
 }
@@ -77,32 +77,32 @@ pub(super) async fn finish_stage(
 #[cfg(target_os = "linux")]
 pub(super) async fn after_restart(
     store: &Store,
-    place: Place,
-    places: &Places,
+    endpoint: Endpoint,
+    endpoints: &Endpoints,
     progress: &crate::restarts::Progress,
 ) {
-    while let Err(reason) = ready(store, place).await {
+    while let Err(reason) = ready(store, endpoint).await {
         progress.set(reason);
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let first = places.iter().find(|it| {
+    let first = endpoints.iter().find(|it| {
         store.file.role_of(it.node).map(|it| &it.name)
-            == store.file.role_of(place.node).map(|it| &it.name)
+            == store.file.role_of(endpoint.node).map(|it| &it.name)
     });
-    for step in store.file.settings_of(place.node).after_restart {
-        let at = first.copied().filter(|_| step.at_first).unwrap_or(place);
+    for step in store.file.settings_of(endpoint.node).after_restart {
+        let at = first.copied().filter(|_| step.at_first).unwrap_or(endpoint);
         progress.set("a step is still running".into());
-        while let Err(reason) = run_step(store, step, (at, place), places).await {
+        while let Err(reason) = run_step(store, step, (at, endpoint), endpoints).await {
             progress.set(reason);
             tokio::time::sleep(PROBE_TIMEOUT).await;
         }
     }
 }
 
-async fn wait_for(store: &Store, group: &[Place]) -> Result<(), SystemError> {
-    for place in group {
-        let context = format!("{} is not ready", place.node);
-        retry_until_ok(&context, || Box::pin(ready(store, *place))).await?;
+async fn wait_for(store: &Store, group: &[Endpoint]) -> Result<(), SystemError> {
+    for endpoint in group {
+        let context = format!("{} is not ready", endpoint.node);
+        retry_until_ok(&context, || Box::pin(ready(store, *endpoint))).await?;
     }
     Ok(())
 }
@@ -111,8 +111,8 @@ async fn wait_for(store: &Store, group: &[Place]) -> Result<(), SystemError> {
 async fn run_steps(
     store: &Store,
     steps: &[Step],
-    group: &[Place],
-    places: &Places,
+    group: &[Endpoint],
+    endpoints: &Endpoints,
 ) -> Result<(), SystemError> {
     for step in steps {
         let chosen = match step.nodes {
@@ -120,21 +120,23 @@ async fn run_steps(
             NodeSelector::Others => &group[1..],
             NodeSelector::All => group,
         };
-        for place in chosen {
-            let context = format!("a step of `setup` fails for {}", place.node);
-            let at = if step.at_first { group[0] } else { *place };
-            retry_until_ok(&context, || Box::pin(run_step(store, step, (at, *place), places)))
-                .await?;
+        for endpoint in chosen {
+            let context = format!("a step of `setup` fails for {}", endpoint.node);
+            let at = if step.at_first { group[0] } else { *endpoint };
+            retry_until_ok(&context, || {
+                Box::pin(run_step(store, step, (at, *endpoint), endpoints))
+            })
+            .await?;
         }
     }
     Ok(())
 }
 
-async fn ready(store: &Store, place: Place) -> Result<(), String> {
-    match store.file.settings_of(place.node).ready {
-        _ if store.is_ready(place).await => Ok(()),
-        Some(_) => Err("it does not answer `ready` with a status 2xx".into()),
-        None => Err(format!("it accepts no connections at {}: see `port`", place.address)),
+async fn ready(store: &Store, endpoint: Endpoint) -> Result<(), String> {
+    match store.file.settings_of(endpoint.node).ready {
+        _ if store.is_ready(endpoint).await => Ok(()),
+        Some(_) => Err("its `ready` request does not return a 2xx status".into()),
+        None => Err(format!("it accepts no connections at {}: see `port`", endpoint.address)),
     }
 }
 
@@ -159,18 +161,22 @@ async fn retry_until_ok<'a>(
 
 /// Runs the `[members]` steps that change the membership or the leader.
 #[cfg(target_os = "linux")]
-pub(super) async fn change_members(store: &Store, order: crate::hosted::Order) -> Reply {
-    let crate::hosted::Order { at, task, whom, mut members } = order;
+pub(super) async fn change_members(
+    store: &Store,
+    request: crate::hosted::MembershipRequest,
+) -> Reply {
+    let crate::hosted::MembershipRequest { at, task, target, mut members } = request;
     let steps = match task {
         Task::Add(_) => &store.file.members.add,
         Task::Remove(_) | Task::Retire(_) => {
-            members = members.iter().filter(|place| place.node != whom.node).copied().collect();
+            members =
+                members.iter().filter(|endpoint| endpoint.node != target.node).copied().collect();
             &store.file.members.remove
         }
         Task::Transfer(_) => &store.file.members.lead,
     };
     for step in steps {
-        if run_step(store, step, (at, whom), &members).await.is_err() {
+        if run_step(store, step, (at, target), &members).await.is_err() {
             return Reply::Unknown;
         }
     }
@@ -181,24 +187,24 @@ pub(super) async fn change_members(store: &Store, order: crate::hosted::Order) -
 pub(super) async fn run_admin_action(
     store: &Store,
     action: &str,
-    place: Place,
-    places: &Places,
+    endpoint: Endpoint,
+    endpoints: &Endpoints,
 ) -> Result<String, String> {
     for step in store.file.admin.get(action).ok_or_else(|| unknown_action(action))? {
-        let at = if step.at_first { places[0] } else { place };
-        run_step(store, step, (at, place), places).await?;
+        let at = if step.at_first { endpoints[0] } else { endpoint };
+        run_step(store, step, (at, endpoint), endpoints).await?;
     }
     Ok("done".into())
 }
 
-/// Runs one step for the node `place`. Its request or SQL statement is sent to the node `at`.
+/// Runs one step for the node `endpoint`. Its request or SQL statement is sent to the node `at`.
 async fn run_step(
     store: &Store,
     step: &Step,
-    (at, place): (Place, Place),
-    places: &Places,
+    (at, endpoint): (Endpoint, Endpoint),
+    endpoints: &Endpoints,
 ) -> Result<(), String> {
-    let fill = |template| store.fill(template, place, places);
+    let fill = |template| store.fill(template, endpoint, endpoints);
     if let Some(command) = &step.run {
         return store.run(&fill(command), None, STEP_TIMEOUT).await.map(drop);
     }
@@ -207,7 +213,7 @@ async fn run_step(
         let result = tokio::time::timeout(STEP_TIMEOUT, store.query(at, &statement)).await;
         return result.map_err(|_| format!("it did not end within {STEP_TIMEOUT:?}"))?.map(drop);
     }
-    let name = |name: &str| member_placeholder(&place, name);
+    let name = |name: &str| member_placeholder(&endpoint, name);
     let Some(request) = &step.request else { return Ok(()) };
     let (line, body) = ((&request.method, fill(&request.target)), step.body.as_ref().map(fill));
     let received = store.http.exchange(at, line, body, STEP_TIMEOUT).await;
@@ -216,20 +222,21 @@ async fn run_step(
         [] => (200..300).contains(&response.status),
         conditions => conditions.iter().any(|it| it.holds(&response, &name)),
     };
-    if is_ok { Ok(()) } else { Err(format!("{} answers {}", at.node, response.summary())) }
+    if is_ok { Ok(()) } else { Err(format!("{} returned {}", at.node, response.summary())) }
 }
 
 impl Store {
     /// Whether a node responds to the `ready` request with a 2xx status or, if there is no such
     /// request, accepts connections.
-    pub(super) async fn is_ready(&self, place: Place) -> bool {
-        let Some(ready) = self.file.settings_of(place.node).ready else {
-            let connected = tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(place.address));
+    pub(super) async fn is_ready(&self, endpoint: Endpoint) -> bool {
+        let Some(ready) = self.file.settings_of(endpoint.node).ready else {
+            let connected =
+                tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(endpoint.address));
             return matches!(connected.await, Ok(Ok(_)));
         };
-        let target = ready.target.fill(|name| member_placeholder(&place, name));
+        let target = ready.target.fill(|name| member_placeholder(&endpoint, name));
         let received =
-            self.http.exchange(place, (&ready.method, target), None, PROBE_TIMEOUT).await;
+            self.http.exchange(endpoint, (&ready.method, target), None, PROBE_TIMEOUT).await;
         received.is_ok_and(|(response, _)| (200..300).contains(&response.status))
     }
 }

@@ -22,7 +22,7 @@ use super::requests::{Http, Requests};
 use super::template::{MemberScope, NodePlaceholders, NodeScope, Scope, Template};
 use super::traffic::Traffic;
 use super::{custom_faults, generator, steps};
-use crate::api::{Api, Connection, Place, Places, Said, Target};
+use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, Target};
 
 /// The [`Api`] implementation for a store file. Clones share their state.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub(super) struct Store {
     run: RunDir,
     workload: WorkloadName,
     /// The initial nodes of the cluster.
-    pub(super) places: Arc<OnceLock<Places>>,
+    pub(super) endpoints: Arc<OnceLock<Endpoints>>,
     /// The shared counter of request ids.
     next_id: Arc<AtomicU64>,
     /// Number of concurrent workload clients.
@@ -67,7 +67,7 @@ impl Store {
             directory: directory.clone(),
             run: run.clone(),
             workload: plan.workload,
-            places: Arc::default(),
+            endpoints: Arc::default(),
             next_id: Arc::new(AtomicU64::new(first_id)),
             clients: plan.concurrency,
             pool: Pool::default(),
@@ -82,13 +82,13 @@ impl Store {
     pub(super) fn fill(
         &self,
         template: &Template<NodeScope>,
-        place: Place,
-        places: &Places,
+        endpoint: Endpoint,
+        endpoints: &Endpoints,
     ) -> String {
         let lists = self.file.lists();
         template.fill(|name| match name {
-            "data" => self.data(place.node).display().to_string(),
-            name => NodePlaceholders { place, places, lists: &lists }.get(name),
+            "data" => self.data(endpoint.node).display().to_string(),
+            name => NodePlaceholders { endpoint, endpoints, lists: &lists }.get(name),
         })
     }
 
@@ -113,10 +113,14 @@ impl Store {
     }
 
     /// Runs an SQL statement at a node, and returns the first value of the result.
-    pub(super) async fn query(&self, place: Place, statement: &str) -> Result<String, String> {
+    pub(super) async fn query(
+        &self,
+        endpoint: Endpoint,
+        statement: &str,
+    ) -> Result<String, String> {
         #[cfg(target_os = "linux")]
         if let Some(url) = &self.file.sql {
-            return super::sql::query(url, place, statement).await;
+            return super::sql::query(url, endpoint, statement).await;
         }
         Err("SQL needs Linux, and a URL in `sql`".into())
     }
@@ -124,34 +128,43 @@ impl Store {
     pub(super) fn start_programs(
         &self,
         command: &Template<NodeScope>,
-        home: Place,
-        places: &Places,
+        home: Endpoint,
+        endpoints: &Endpoints,
     ) -> Result<ClientProcesses, SystemError> {
         let (lists, directory) = (self.file.lists(), self.directory.clone());
         let shell = Shell { command: command.clone(), lists, directory };
         let errors = self.run.path().join("clients.log");
-        ClientProcesses::new(shell, (home, places), self.workload, errors, self.next_id.clone())
+        ClientProcesses::new(shell, (home, endpoints), self.workload, errors, self.next_id.clone())
     }
 
     /// Runs the `setup` steps, and starts all client processes: those of the workload, one per node
     /// for the final reads, and one for the smoke test.
-    pub(super) async fn set_up_and_warm_up(&self, places: &Places) -> Result<(), SystemError> {
-        self.places.get_or_init(|| places.clone());
-        steps::set_up(self, places).await?;
+    pub(super) async fn set_up_and_warm_up(
+        &self,
+        endpoints: &Endpoints,
+    ) -> Result<(), SystemError> {
+        self.endpoints.get_or_init(|| endpoints.clone());
+        steps::set_up(self, endpoints).await?;
         let Some(command) = &self.file.client else { return Ok(()) };
-        let serving = || places.iter().filter(|place| self.file.serves_clients(place.node));
+        let serving =
+            || endpoints.iter().filter(|endpoint| self.file.serves_clients(endpoint.node));
         let workers = serving().cycle().take(usize::from(self.clients));
         let homes = workers.chain(serving()).chain(serving().take(1));
-        let start = |home: &Place| Ok((*home, self.start_programs(command, *home, places)?));
+        let start = |home: &Endpoint| Ok((*home, self.start_programs(command, *home, endpoints)?));
         let started = homes.map(start).collect::<Result<_, SystemError>>()?;
         self.pool.fill(started).await;
         Ok(())
     }
 
-    fn open(&self, home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError> {
+    fn open(
+        &self,
+        home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
         if let Some(command) = &self.file.client {
             // `{role:NAME}` needs the nodes that serve no clients, too.
-            let all = self.places.get().filter(|_| !self.file.roles.is_empty()).unwrap_or(places);
+            let all =
+                self.endpoints.get().filter(|_| !self.file.roles.is_empty()).unwrap_or(endpoints);
             return Ok(Box::new(match self.pool.take(home.node) {
                 Some(programs) => programs,
                 None => self.start_programs(command, home, all)?,
@@ -163,7 +176,7 @@ impl Store {
         }
         Ok(Box::new(Requests::new(
             self.http.clone(),
-            places.clone(),
+            endpoints.clone(),
             self.workload,
             self.next_id.clone(),
         )))
@@ -171,13 +184,13 @@ impl Store {
 }
 
 impl Api for Store {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            match self.file.leader.as_ref().filter(|_| self.is_replica(place.node)) {
-                Some(leader) => self.query_leader(place, leader).await,
+            match self.file.leader.as_ref().filter(|_| self.is_replica(endpoint.node)) {
+                Some(leader) => self.query_leader(endpoint, leader).await,
                 None => {
-                    let status = Said { leads: false, term: 0, index: 0 };
-                    self.is_ready(place).await.then_some(status)
+                    let status = NodeStatus { leads: false, term: 0, index: 0 };
+                    self.is_ready(endpoint).await.then_some(status)
                 }
             }
         })
@@ -186,10 +199,10 @@ impl Api for Store {
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        places: &'a Places,
+        at: Endpoint,
+        endpoints: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
-        Box::pin(steps::run_admin_action(self, action, at, places))
+        Box::pin(steps::run_admin_action(self, action, at, endpoints))
     }
 
     fn custom_fault<'a>(
@@ -205,8 +218,12 @@ impl Api for Store {
         Box::pin(self.heal_faults())
     }
 
-    fn connect(&self, home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        let connection = self.open(home, places)?;
+    fn connect(
+        &self,
+        home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        let connection = self.open(home, endpoints)?;
         let connection = match self.prefix.clone() {
             Some(prefix) => self.traffic.observe(Box::new(Prefixed { connection, prefix })),
             None => connection,
@@ -233,7 +250,7 @@ impl Api for Store {
 
     fn chooses_nodes(&self) -> bool {
         let is_single_node = self
-            .places
+            .endpoints
             .get()
             .is_some_and(|it| it.iter().filter(|it| self.serves_clients(it.node)).count() == 1);
         self.file.client.as_ref().is_none_or(|command| {

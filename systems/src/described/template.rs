@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use rashomon_harness::operation::Operation;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use crate::api::{Place, Places};
+use crate::api::{Endpoint, Endpoints};
 
 /// The context of a template, which determines its valid placeholders.
 pub(super) trait Scope {
@@ -224,8 +224,8 @@ pub(super) struct ListFormat {
 /// The placeholder values of one node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NodePlaceholders<'a> {
-    pub(super) place: Place,
-    pub(super) places: &'a Places,
+    pub(super) endpoint: Endpoint,
+    pub(super) endpoints: &'a Endpoints,
     pub(super) lists: &'a ListFormat,
 }
 
@@ -241,17 +241,17 @@ impl NodePlaceholders<'_> {
                 role => role,
             },
             None if ["count", "nodes", "peers"].contains(&name) => {
-                roles.iter().find(|(_, nodes, _)| nodes.contains(&self.place.node.0))
+                roles.iter().find(|(_, nodes, _)| nodes.contains(&self.endpoint.node.0))
             }
-            None => return member_placeholder(&self.place, name),
+            None => return member_placeholder(&self.endpoint, name),
         };
-        let is_listed = |it: &&Place| {
+        let is_listed = |it: &&Endpoint| {
             role.is_none_or(|(_, nodes, _)| nodes.contains(&it.node.0))
-                && (name != "peers" || it.node != self.place.node)
+                && (name != "peers" || it.node != self.endpoint.node)
         };
         let member = role.map_or(member, |(.., member)| member);
         let part = split_role(name).and_then(|(_, part)| part);
-        let members = self.places.iter().filter(is_listed).map(|it| match part {
+        let members = self.endpoints.iter().filter(is_listed).map(|it| match part {
             Some(part) => member_placeholder(it, part),
             None => member.fill(|name| member_placeholder(it, name)),
         });
@@ -265,7 +265,7 @@ impl NodePlaceholders<'_> {
 
 /// Returns the value of the placeholder `name` in the request for `operation`.
 pub(super) fn operation_placeholder(
-    place: &Place,
+    endpoint: &Endpoint,
     operation: &Operation,
     (version, id): (&str, u64),
     name: &str,
@@ -278,30 +278,30 @@ pub(super) fn operation_placeholder(
         ("value" | "old" | "new", _) => json(&operation.value),
         ("version", _) => version.to_owned(),
         ("id", _) => id.to_string(),
-        _ => member_placeholder(place, name),
+        _ => member_placeholder(endpoint, name),
     }
 }
 
 /// Returns the host name of a node. Runs that share a sandbox have different subnets, and all but
 /// the first add the subnet's number to the name.
-pub(super) fn host_name(place: &Place) -> String {
-    match place.address.ip() {
+pub(super) fn host_name(endpoint: &Endpoint) -> String {
+    match endpoint.address.ip() {
         IpAddr::V4(address) if address.octets()[2] > 0 => {
-            format!("{}-{}", place.node, address.octets()[2])
+            format!("{}-{}", endpoint.node, address.octets()[2])
         }
-        _ => place.node.to_string(),
+        _ => endpoint.node.to_string(),
     }
 }
 
 /// Returns the value of a placeholder that identifies a node, such as `{host}` or `{number}`.
-pub(super) fn member_placeholder(place: &Place, name: &str) -> String {
+pub(super) fn member_placeholder(endpoint: &Endpoint, name: &str) -> String {
     match name {
-        "node" => place.node.to_string(),
-        "number" => place.node.0.to_string(),
-        "host" => place.address.ip().to_string(),
-        "hostname" => host_name(place),
-        "port" => place.address.port().to_string(),
-        _ => place.address.to_string(),
+        "node" => endpoint.node.to_string(),
+        "number" => endpoint.node.0.to_string(),
+        "host" => endpoint.address.ip().to_string(),
+        "hostname" => host_name(endpoint),
+        "port" => endpoint.address.port().to_string(),
+        _ => endpoint.address.to_string(),
     }
 }
 
@@ -312,9 +312,9 @@ pub(super) mod tests {
     use super::*;
 
     /// Returns three nodes on separate hosts.
-    pub(in super::super) fn places() -> Places {
+    pub(in super::super) fn endpoints() -> Endpoints {
         Node::first(3)
-            .map(|node| Place { node, address: ([10, 77, 0, node.0 as u8], 80).into() })
+            .map(|node| Endpoint { node, address: ([10, 77, 0, node.0 as u8], 80).into() })
             .collect()
     }
 
@@ -325,11 +325,12 @@ pub(super) mod tests {
 
     #[test]
     fn with_roles_lists_have_the_nodes_of_one_role() {
-        let (places, mut lists) = (places(), lists("{address}", ","));
+        let (endpoints, mut lists) = (endpoints(), lists("{address}", ","));
         let member = |text| Template::parse(text).unwrap();
         lists.roles =
             vec![("a".into(), 1..=1, member("{host}")), ("b".into(), 2..=3, member("<{node}>"))];
-        let names = NodePlaceholders { place: places[1], places: &places, lists: &lists };
+        let names =
+            NodePlaceholders { endpoint: endpoints[1], endpoints: &endpoints, lists: &lists };
         let text = "{role:a} {role:b} {role:b|number} {nodes} {peers} {count}";
         let filled = Template::<NodeScope>::parse(text).unwrap().fill(|name| names.get(name));
         assert_eq!(filled, "10.77.0.1 <n2>,<n3> 2,3 <n2>,<n3> <n3> 2");
@@ -337,8 +338,9 @@ pub(super) mod tests {
 
     #[test]
     fn placeholders_are_replaced_and_json_is_unchanged() {
-        let (places, lists) = (places(), lists("{node}=http://{host}:2380", ","));
-        let names = NodePlaceholders { place: places[1], places: &places, lists: &lists };
+        let (endpoints, lists) = (endpoints(), lists("{node}=http://{host}:2380", ","));
+        let names =
+            NodePlaceholders { endpoint: endpoints[1], endpoints: &endpoints, lists: &lists };
         for (text, filled) in [
             ("run --id {number} --at {address}", "run --id 2 --at 10.77.0.2:80"),
             ("{peers}", "n1=http://10.77.0.1:2380,n3=http://10.77.0.3:2380"),
@@ -352,11 +354,11 @@ pub(super) mod tests {
 
     #[test]
     fn operation_placeholders_are_filled_in() {
-        let place = places()[0];
+        let endpoint = endpoints()[0];
         let fill = |text: &str, operation: &str| {
             let operation: Operation = operation.parse().expect(operation);
             let template = Template::<OperationScope>::parse(text).expect(text);
-            template.fill(|name| operation_placeholder(&place, &operation, ("17", 4), name))
+            template.fill(|name| operation_placeholder(&endpoint, &operation, ("17", 4), name))
         };
         assert_eq!(fill(r#"{"{key}":{value}}"#, "write x 5"), r#"{"x":5}"#);
         assert_eq!(fill("/{key}?cas={version}&id={id}", "cas x 5 6"), "/x?cas=17&id=4");
@@ -369,7 +371,7 @@ pub(super) mod tests {
         let operation: Operation = "write x 5".parse().unwrap();
         let text = "http://{address}/{key}?if={version}&v={value|base64}";
         let url = Template::<OperationScope>::parse(text).unwrap().fill_url(|name| {
-            operation_placeholder(&places()[0], &operation, ("v+7&a=#é", 4), name)
+            operation_placeholder(&endpoints()[0], &operation, ("v+7&a=#é", 4), name)
         });
         assert_eq!(url, "http://10.77.0.1:80/x?if=v%2B7%26a%3D%23%C3%A9&v=NQ%3D%3D");
     }

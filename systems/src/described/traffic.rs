@@ -13,7 +13,7 @@ use rashomon_harness::system::BoxFuture;
 use rashomon_harness::workload;
 use rashomon_nemesis::Node;
 
-use crate::api::{Connection, Place};
+use crate::api::{Connection, Endpoint};
 
 /// A request that waits this long has stalled. It is half of the default operation timeout.
 const STALL_THRESHOLD: Duration = Duration::from_millis(500);
@@ -144,8 +144,8 @@ struct Observed {
 }
 
 impl Connection for Observed {
-    fn answered(&self) -> Option<Node> {
-        self.connection.answered()
+    fn responding_node(&self) -> Option<Node> {
+        self.connection.responding_node()
     }
 
     fn begin(&mut self) {
@@ -154,13 +154,13 @@ impl Connection for Observed {
 
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
-            let request = self.traffic.sent(place.node);
-            let attempt = self.connection.send(place, operation, within).await;
+            let request = self.traffic.sent(endpoint.node);
+            let attempt = self.connection.send(endpoint, operation, timeout).await;
             let has_failed = match &attempt {
                 Attempt::Done(_) | Attempt::Elsewhere { leader: Some(_), .. } => false,
                 // A healthy store rejects some of the listed operations because of contention, and

@@ -5,43 +5,48 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use serde_json::{Value as Json, json};
 
-use super::watch::ALL;
+use super::watch::ALL_KEYS;
 use super::{Gateway, number};
-use crate::api::{Place, unknown_action};
+use crate::api::{Endpoint, unknown_action};
 
-/// Returns the actions. Members truncate their log soon enough for `compact-log` only with frequent snapshots.
+/// Returns the available actions. `compact-log` needs frequent snapshots, because otherwise members
+/// do not truncate their log soon enough.
 pub(super) fn actions(has_frequent_snapshots: bool) -> Vec<&'static str> {
     let compact_log = has_frequent_snapshots.then_some("compact-log");
     ["compact", "defragment", "snapshot"].into_iter().chain(compact_log).collect()
 }
 
-/// How many requests of `compact-log` are under way at a time.
+/// Number of concurrent requests during `compact-log`.
 const WRITERS: usize = 32;
 
-/// Longer than the limit of a whole action, which ends a request first.
-const REQUEST_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout of a request. It exceeds the timeout of the whole action, which therefore expires first.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Gateway {
     /// Performs one of [`actions`].
-    pub(super) async fn administer(&self, action: &str, at: Place) -> Result<String, String> {
+    pub(super) async fn administer(&self, action: &str, at: Endpoint) -> Result<String, String> {
         match action {
             "compact" => {
-                let latest = self.call(at, "kv/range", json!({ "key": "AA==" })).await?;
-                let revision: i64 = number(&latest["header"]["revision"]).ok_or("no revision")?;
+                let latest = self.admin_request(at, "kv/range", json!({ "key": "AA==" })).await?;
+                let revision: i64 =
+                    number(&latest["header"]["revision"]).ok_or("the response has no revision")?;
                 let request = json!({ "revision": revision, "physical": true });
-                self.call(at, "kv/compaction", request).await?;
+                self.admin_request(at, "kv/compaction", request).await?;
                 Ok(format!("compacted up to revision {revision}"))
             }
             "compact-log" => {
-                let _alone = self.compacting.try_lock().map_err(|_| "it is under way already")?;
-                // More than the entries that members keep for slow followers, plus those between two snapshots.
-                let is_short =
+                let _guard =
+                    self.compacting.try_lock().map_err(|_| "this action is already running")?;
+                // Write more entries than members retain for slow followers, plus the entries
+                // between two snapshots.
+                let retains_few_entries =
                     self.tuning.iter().any(|(name, _)| name.ends_with("catchup-entries"));
-                let rounds = if is_short { 4 } else { 160 };
+                let rounds = if retains_few_entries { 4 } else { 160 };
                 let write = |_| async move {
                     for _ in 0..rounds {
                         // No client uses this key, so the revision stays the same.
-                        self.call(at, "kv/deleterange", json!({ "key": ALL })).await?;
+                        self.admin_request(at, "kv/deleterange", json!({ "key": ALL_KEYS }))
+                            .await?;
                     }
                     Ok::<(), String>(())
                 };
@@ -49,17 +54,17 @@ impl Gateway {
                 Ok(format!("appended {} log entries that change nothing", rounds * WRITERS))
             }
             "defragment" => {
-                self.call(at, "maintenance/defragment", json!({})).await?;
+                self.admin_request(at, "maintenance/defragment", json!({})).await?;
                 Ok("defragmented".into())
             }
             "snapshot" => {
                 let request = json!({});
-                let stream = self.open(at, "maintenance/snapshot", &request, REQUEST_LIMIT).await;
+                let stream = self.open(at, "maintenance/snapshot", &request, REQUEST_TIMEOUT).await;
                 let mut stream =
-                    stream.and_then(reqwest::Response::error_for_status).map_err(describe)?;
+                    stream.and_then(reqwest::Response::error_for_status).map_err(describe_error)?;
                 let mut bytes = 0;
-                while let Some(chunk) = stream.chunk().await.map_err(describe)? {
-                    // A stream sends its errors with the status 200.
+                while let Some(chunk) = stream.chunk().await.map_err(describe_error)? {
+                    // Streams report errors in the body, with HTTP status 200.
                     if chunk.starts_with(br#"{"error""#) {
                         return Err(String::from_utf8_lossy(&chunk).trim().to_owned());
                     }
@@ -71,17 +76,17 @@ impl Gateway {
         }
     }
 
-    async fn call(&self, at: Place, path: &str, body: Json) -> Result<Json, String> {
-        match self.post(at, path, &body, REQUEST_LIMIT).await.map_err(describe)? {
-            (200, answer) => Ok(answer),
-            (status, answer) => {
-                let reason = answer["message"].as_str().or(answer["error"].as_str());
+    async fn admin_request(&self, at: Endpoint, path: &str, body: Json) -> Result<Json, String> {
+        match self.post(at, path, &body, REQUEST_TIMEOUT).await.map_err(describe_error)? {
+            (200, response) => Ok(response),
+            (status, response) => {
+                let reason = response["message"].as_str().or(response["error"].as_str());
                 Err(format!("{status}: {}", reason.unwrap_or("no reason")))
             }
         }
     }
 }
 
-fn describe(error: reqwest::Error) -> String {
+fn describe_error(error: reqwest::Error) -> String {
     if error.is_connect() { "no connection".into() } else { error.without_url().to_string() }
 }

@@ -1,9 +1,9 @@
 //! A watch that a client keeps open between its operations.
 //!
-//! Each operation returns the next messages of the stream, after a progress message with the revision up to which
-//! the watch had come. The checker thus finds events that are skipped or repeated between two operations, after a
-//! reconnection, or before the start revision. Nothing reads the stream between operations, so a slow client pushes
-//! back on the server.
+//! Each operation returns a progress message with the revision that the watch had reached, followed
+//! by the next messages of the stream. This lets the checker find events that are skipped or
+//! repeated between two operations, after a reconnection, or before the start revision. The stream
+//! is not read between operations, so a slow client applies backpressure to the server.
 
 use std::time::Duration;
 
@@ -15,39 +15,40 @@ use rashomon_nemesis::Node;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::watch::{ALL, compacted, events, lines, revision};
-use super::{Call, number, unanswered};
+use super::watch::{ALL_KEYS, compacted, events, lines, revision};
+use super::{Call, number, transport_error};
 use crate::api::TIMEOUT;
 use crate::stress;
 
-/// How long one operation reads.
-const READ: Duration = Duration::from_millis(30);
-/// The longest life of a watch, in seconds, of which each client chooses one. Another watch then starts at a new
-/// revision. Short lives test many starts, and long ones span any fault.
-const LIVES: [u64; 3] = [1, 30, 3_600];
-/// The longest time for which a slow watch is not read, in milliseconds.
-const STALL: u64 = 5_000;
+/// Time for which one operation reads the stream.
+const READ_DURATION: Duration = Duration::from_millis(30);
+/// Maximum lifetimes of a watch, in seconds. Each client picks one. An expired watch is replaced by
+/// one at a new revision. Short lifetimes test many starts, and long ones span any fault.
+const LIFETIMES_S: [u64; 3] = [1, 30, 3_600];
+/// Maximum pause between the reads of a slow watch, in milliseconds.
+const MAX_STALL_MS: u64 = 5_000;
 
 /// A client's current watch.
 pub(super) struct LongWatch {
     rng: ChaCha8Rng,
     stream: Option<(Node, reqwest::Response)>,
     position: Position,
-    /// The longest life of this client's watches.
-    life: Duration,
-    ends: Instant,
+    /// Maximum lifetime of this client's watches.
+    max_lifetime: Duration,
+    expires_at: Instant,
     is_slow: bool,
     next_read: Instant,
 }
 
-/// How far a watch has come.
+/// The position of a watch in the event stream.
 #[derive(Debug, Default)]
 struct Position {
     /// Every event up to this revision was delivered, or was not requested.
     revision: i64,
-    /// Bytes that were received and not returned yet.
+    /// Bytes that have been received but not yet returned.
     buffer: Vec<u8>,
-    /// The oldest revision left, if the watch cannot be resumed because its next revision was compacted.
+    /// The oldest available revision, if the watch cannot resume because its next revision was
+    /// compacted.
     oldest: Option<i64>,
     /// Whether the current stream has ended.
     is_closed: bool,
@@ -56,21 +57,29 @@ struct Position {
 impl LongWatch {
     pub(super) fn new() -> Self {
         let (mut rng, now, position) = (stress::rng(), Instant::now(), Position::default());
-        let life = Duration::from_secs(LIVES[rng.random_range(0..LIVES.len())]);
-        LongWatch { rng, stream: None, position, life, ends: now, is_slow: false, next_read: now }
+        let max_lifetime = Duration::from_secs(LIFETIMES_S[rng.random_range(0..LIFETIMES_S.len())]);
+        LongWatch {
+            rng,
+            stream: None,
+            position,
+            max_lifetime,
+            expires_at: now,
+            is_slow: false,
+            next_read: now,
+        }
     }
 
     /// Returns the node that serves the watch, and the next messages. Starts or resumes the watch if necessary.
     pub(super) async fn read(&mut self, call: &Call<'_>) -> Result<(Node, Value), Attempt> {
-        if self.position.oldest.is_some() || Instant::now() >= self.ends {
+        if self.position.oldest.is_some() || Instant::now() >= self.expires_at {
             self.restart(call).await?;
         }
         let (node, mut stream) = match self.stream.take() {
             Some(stream) => stream,
-            None => (call.place.node, self.open(call).await?),
+            None => (call.endpoint.node, self.open(call).await?),
         };
         if Instant::now() >= self.next_read {
-            let end = Instant::now() + READ.min(call.left());
+            let end = Instant::now() + READ_DURATION.min(call.remaining());
             while !self.position.is_closed && Instant::now() < end {
                 match timeout_at(end, stream.chunk()).await {
                     Ok(Ok(Some(chunk))) => self.position.buffer.extend(chunk),
@@ -79,7 +88,8 @@ impl LongWatch {
                 }
             }
             if self.is_slow && self.rng.random_bool(0.2) {
-                self.next_read = end + Duration::from_millis(self.rng.random_range(0..STALL));
+                self.next_read =
+                    end + Duration::from_millis(self.rng.random_range(0..MAX_STALL_MS));
             }
         }
         let messages = self.position.take_messages();
@@ -87,13 +97,14 @@ impl LongWatch {
         Ok((node, messages))
     }
 
-    /// Chooses a new watch: from a recent revision, or from one up to 16,384 in the future. After a compaction it
-    /// usually starts at the oldest revision left.
+    /// Chooses the start of a new watch: a recent revision, or one up to 16,384 in the future.
+    /// After a compaction, the watch usually starts at the oldest available revision.
     async fn restart(&mut self, call: &Call<'_>) -> Result<(), Attempt> {
         let reached = match self.position.oldest {
             Some(oldest) if self.rng.random_bool(0.7) => oldest - 1,
             _ => {
-                let latest = revision(&call.ask("kv/range", json!({ "key": ALL })).await?)?;
+                let latest =
+                    revision(&call.request("kv/range", json!({ "key": ALL_KEYS })).await?)?;
                 match self.rng.random_bool(0.3) {
                     true => latest + (1_i64 << self.rng.random_range(0..=14_u32)),
                     false => latest - self.rng.random_range(0..30_i64),
@@ -103,7 +114,8 @@ impl LongWatch {
         self.stream = None;
         self.position = Position { revision: reached.max(1), ..Position::default() };
         self.next_read = Instant::now();
-        self.ends = self.next_read + self.life.mul_f64(self.rng.random_range(0.05..1.0));
+        self.expires_at =
+            self.next_read + self.max_lifetime.mul_f64(self.rng.random_range(0.05..1.0));
         self.is_slow = self.rng.random_bool(0.3);
         Ok(())
     }
@@ -111,16 +123,18 @@ impl LongWatch {
     async fn open(&mut self, call: &Call<'_>) -> Result<reqwest::Response, Attempt> {
         self.position = Position { revision: self.position.revision, ..Position::default() };
         let from = self.position.revision + 1;
-        let create = json!({ "key": ALL, "range_end": ALL, "start_revision": from });
+        let create = json!({ "key": ALL_KEYS, "range_end": ALL_KEYS, "start_revision": from });
         let mut body = json!({ "create_request": create }).to_string();
-        // The gateway takes no requests once it has begun to answer.
+        // The gateway accepts no further requests on a stream once it has started to respond.
         if call.gateway.requests_progress {
             body += r#"{"progress_request":{}}"#;
         }
-        let request = call.gateway.request_to(call.place, "watch").body(body).send();
-        let stream = timeout(call.left(), request).await;
+        let request = call.gateway.request_to(call.endpoint, "watch").body(body).send();
+        let stream = timeout(call.remaining(), request).await;
         let stream = stream.map_err(|_| Attempt::Unsure(TIMEOUT.into()))?;
-        stream.and_then(reqwest::Response::error_for_status).map_err(|error| unanswered(&error))
+        stream
+            .and_then(reqwest::Response::error_for_status)
+            .map_err(|error| transport_error(&error))
     }
 }
 
@@ -146,7 +160,8 @@ impl Position {
                 (self.is_closed, self.oldest) = (true, compacted(&line));
                 break;
             } else if result["created"] != true
-                // A report of an earlier revision would seem to move the start of the watch back.
+                // Ignore progress reports for earlier revisions, which would appear to move the
+                // start of the watch back.
                 && let Some(revision) = revision(result).ok().filter(|it| *it > self.revision)
             {
                 self.revision = revision;

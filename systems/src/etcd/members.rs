@@ -1,9 +1,10 @@
-//! Changes of etcd's members and of its leader, by the requests of
-//! [runtime reconfiguration](https://etcd.io/docs/v3.4/op-guide/runtime-configuration/).
+//! Membership changes and leadership transfers, through etcd's [runtime
+//! reconfiguration](https://etcd.io/docs/v3.4/op-guide/runtime-configuration/).
 //!
-//! A new member can start only when the others know it, and ends at once if it was not told exactly who they are. So
-//! its process waits for its configuration, which is written when all members that answer know it, and nothing else is
-//! changed until it serves. etcd itself refuses changes until its members have been connected for five seconds.
+//! A new member can start only after the others know about it, and exits at once unless it is given
+//! the exact member list. Its process therefore waits for a configuration file, which is written
+//! once all responding members know about it. No other change is made until it serves. etcd itself
+//! rejects changes until its members have been connected for five seconds.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -15,51 +16,59 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::{Launch, Node};
 use serde_json::{Value as Json, json};
 
-use super::{Gateway, PEERS, Version, merged, settings, url};
-use crate::api::{Api, Place, Places};
+use super::{Gateway, PEER_PORT, Version, merge_config, settings, url};
+use crate::api::{Api, Endpoint, Endpoints};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Order, Ordered};
+use crate::hosted::{self, MembershipRequest, MembershipResult};
 
-/// How long a request for a change may take.
-const ORDER_LIMIT: Duration = Duration::from_millis(900);
+/// Timeout of a membership request.
+const CHANGE_TIMEOUT: Duration = Duration::from_millis(900);
 
-/// How long a new member may take to serve.
-const START_LIMIT: Duration = Duration::from_secs(5);
-const POLL: Duration = Duration::from_millis(50);
+/// Timeout for a new member to start serving.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Waits for the configuration, unless the node has data already, and then becomes the program, so that signals
-/// reach that.
-const WAIT: &str = r#"
+/// Shell script that waits for the configuration file, unless the node already has data. It then
+/// replaces itself with etcd, so that signals reach etcd.
+const JOIN_SCRIPT: &str = r#"
 [ -d "$2/member" ] || until mv "$1" "$1.taken" 2>/dev/null; do sleep 0.05; done
 exec "$0" --config-file "$1.taken"
 "#;
 
-fn configuration(node: Node, directory: &RunDir) -> PathBuf {
+fn config_path(node: Node, directory: &RunDir) -> PathBuf {
     directory.node(&node.to_string()).join("joins.yml")
 }
 
-/// A process that becomes a member when its configuration is there.
-pub(super) fn waiting(program: &Path, node: Node, directory: &RunDir) -> Launch {
-    let (file, data) = (configuration(node, directory), hosted::data(directory, node));
+/// Returns the command for a joining node, which waits for its configuration file before it starts
+/// etcd.
+pub(super) fn join_command(program: &Path, node: Node, directory: &RunDir) -> Launch {
+    let (file, data) = (config_path(node, directory), hosted::data(directory, node));
     Launch {
         program: "/bin/sh".into(),
-        args: vec!["-c".into(), WAIT.into(), program.into(), file.into(), data.clone().into()],
+        args: vec![
+            "-c".into(),
+            JOIN_SCRIPT.into(),
+            program.into(),
+            file.into(),
+            data.clone().into(),
+        ],
         data,
         log: directory.node(&node.to_string()).join("log"),
     }
 }
 
-/// A member, as etcd knows it.
+/// An entry in etcd's member list.
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) node: Node,
-    /// Where the others reach it.
+    /// The member's peer URL.
     url: String,
     id: Json,
 }
 
 impl Peer {
-    /// One that has yet to start has no name, but every node has an address of its own.
+    /// Parses a member list entry. The node is identified by its address, because a member that has
+    /// not started yet has no name.
     fn of(member: &Json) -> Option<Self> {
         let url = member["peerURLs"][0].as_str()?;
         let address: Ipv4Addr = url.strip_prefix("http://")?.split(':').next()?.parse().ok()?;
@@ -69,81 +78,94 @@ impl Peer {
 }
 
 impl Gateway {
-    /// The members, as a node knows them.
-    pub(super) async fn members(&self, at: Place) -> Option<Vec<Peer>> {
-        let (status, answer) =
-            self.post(at, "cluster/member/list", &json!({}), ORDER_LIMIT).await.ok()?;
-        let members = answer["members"].as_array().filter(|_| status == 200)?;
+    /// Returns the member list according to the node `at`.
+    pub(super) async fn members(&self, at: Endpoint) -> Option<Vec<Peer>> {
+        let (status, response) =
+            self.post(at, "cluster/member/list", &json!({}), CHANGE_TIMEOUT).await.ok()?;
+        let members = response["members"].as_array().filter(|_| status == 200)?;
         members.iter().map(Peer::of).collect()
     }
 
-    /// Asks a node for a change, and says what came of it.
-    pub(super) async fn carry_out(&self, order: Order, directory: &RunDir) -> Ordered {
-        const UNKNOWN: Ordered = Ordered::Reply(Reply::Unknown);
-        let Ok(_alone) = self.changes.try_lock() else { return UNKNOWN };
-        let Some(members) = self.members(order.at).await else { return UNKNOWN };
-        let known = members.iter().find(|peer| peer.node == order.whom.node).map(|peer| &peer.id);
-        let had_data = hosted::data(directory, order.whom.node).join("member").is_dir();
-        let request = match (order.task, known) {
-            (Task::Add(_), None) if had_data => return Ordered::Gone,
-            (Task::Add(_), None) => {
-                Some(("cluster/member/add", json!({ "peerURLs": [url(order.whom, PEERS)] })))
-            }
+    /// Sends a membership or leadership request to a node, and returns the result.
+    pub(super) async fn request_change(
+        &self,
+        request: MembershipRequest,
+        directory: &RunDir,
+    ) -> MembershipResult {
+        const UNKNOWN: MembershipResult = MembershipResult::Reply(Reply::Unknown);
+        let Ok(_guard) = self.membership_lock.try_lock() else { return UNKNOWN };
+        let Some(members) = self.members(request.at).await else { return UNKNOWN };
+        let member_id =
+            members.iter().find(|peer| peer.node == request.target.node).map(|peer| &peer.id);
+        let had_data = hosted::data(directory, request.target.node).join("member").is_dir();
+        let call = match (request.task, member_id) {
+            (Task::Add(_), None) if had_data => return MembershipResult::Gone,
+            (Task::Add(_), None) => Some((
+                "cluster/member/add",
+                json!({ "peerURLs": [url(request.target, PEER_PORT)] }),
+            )),
             (Task::Remove(_) | Task::Retire(_), Some(id)) => {
                 Some(("cluster/member/remove", json!({ "ID": id })))
             }
             (Task::Transfer(_), Some(id)) if self.version >= Version::TRANSFERS => {
                 Some(("maintenance/transfer-leadership", json!({ "targetID": id })))
             }
-            (Task::Transfer(_), _) => return Ordered::Reply(Reply::Impossible),
-            // It was done before, and the answer was lost.
+            (Task::Transfer(_), _) => return MembershipResult::Reply(Reply::Impossible),
+            // An earlier request succeeded, but its response was lost.
             (Task::Add(_), Some(_)) | (Task::Remove(_) | Task::Retire(_), None) => None,
         };
-        if let Some((path, body)) = request
-            && !self.does(order.at, path, &body).await
+        if let Some((path, body)) = call
+            && !self.post_succeeds(request.at, path, &body).await
         {
             return UNKNOWN;
         }
-        match order.task {
-            Task::Add(_) if !had_data => self.admit(&order, directory).await.unwrap_or(UNKNOWN),
-            _ => Ordered::Reply(Reply::Done),
+        match request.task {
+            Task::Add(_) if !had_data => self.admit(&request, directory).await.unwrap_or(UNKNOWN),
+            _ => MembershipResult::Reply(Reply::Done),
         }
     }
 
-    async fn does(&self, at: Place, path: &str, body: &Json) -> bool {
-        matches!(self.post(at, path, body, ORDER_LIMIT).await, Ok((200, _)))
+    async fn post_succeeds(&self, at: Endpoint, path: &str, body: &Json) -> bool {
+        matches!(self.post(at, path, body, CHANGE_TIMEOUT).await, Ok((200, _)))
     }
 
-    /// Lets a new member start, and waits until it serves. One that has ended is no member any more: etcd would
-    /// refuse every other change while one of its members is not there.
-    async fn admit(&self, order: &Order, directory: &RunDir) -> Option<Ordered> {
-        let Order { at, whom, .. } = *order;
-        let began = Instant::now();
-        while !self.all_know(whom.node, &order.members).await {
-            if began.elapsed() > START_LIMIT {
+    /// Lets a new member start, and waits until it serves. If its process has exited, the member is
+    /// removed again, because etcd would reject all other changes while a member is missing.
+    async fn admit(
+        &self,
+        request: &MembershipRequest,
+        directory: &RunDir,
+    ) -> Option<MembershipResult> {
+        let MembershipRequest { at, target, .. } = *request;
+        let started = Instant::now();
+        while !self.is_known_to_all(target.node, &request.members).await {
+            if started.elapsed() > START_TIMEOUT {
                 return None;
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let members = self.members(at).await?;
-        let file = self.configure(whom, &members, directory).ok()?;
-        while self.ask(whom).await.is_none() {
-            if began.elapsed() > START_LIMIT {
-                // Who waits for it takes it at once.
+        let file = self.configure(target, &members, directory).ok()?;
+        while self.status(target).await.is_none() {
+            if started.elapsed() > START_TIMEOUT {
+                // A waiting process renames the file at once. If the file still exists, the process
+                // has exited.
                 fs::remove_file(&file).ok()?;
-                let id = &members.iter().find(|peer| peer.node == whom.node)?.id;
-                let is_gone = self.does(at, "cluster/member/remove", &json!({ "ID": id })).await;
-                return is_gone.then_some(Ordered::Gone);
+                let id = &members.iter().find(|peer| peer.node == target.node)?.id;
+                let is_gone =
+                    self.post_succeeds(at, "cluster/member/remove", &json!({ "ID": id })).await;
+                return is_gone.then_some(MembershipResult::Gone);
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Some(Ordered::Reply(Reply::Done))
+        Some(MembershipResult::Reply(Reply::Done))
     }
 
-    /// Whether all members that answer know of a new one, which may ask any of them.
-    async fn all_know(&self, new: Node, places: &Places) -> bool {
-        for place in places.iter().filter(|place| place.node != new) {
-            let members = self.members(*place).await.unwrap_or_default();
+    /// Whether all responding members know about `new`, which may contact any of them when it
+    /// starts.
+    async fn is_known_to_all(&self, new: Node, endpoints: &Endpoints) -> bool {
+        for endpoint in endpoints.iter().filter(|endpoint| endpoint.node != new) {
+            let members = self.members(*endpoint).await.unwrap_or_default();
             if !members.is_empty() && members.iter().all(|peer| peer.node != new) {
                 return false;
             }
@@ -151,20 +173,25 @@ impl Gateway {
         true
     }
 
-    /// Writes the configuration for which a new member waits.
-    fn configure(&self, whom: Place, members: &[Peer], directory: &RunDir) -> io::Result<PathBuf> {
-        let file = configuration(whom.node, directory);
+    /// Writes the configuration file that a new member is waiting for.
+    fn configure(
+        &self,
+        target: Endpoint,
+        members: &[Peer],
+        directory: &RunDir,
+    ) -> io::Result<PathBuf> {
+        let file = config_path(target.node, directory);
         let members = members.iter().map(|peer| (peer.node, peer.url.clone()));
-        let joins = ("initial-cluster-state", "existing".to_owned());
-        let settings: Vec<_> = settings(whom, members, directory)
+        let join_existing = ("initial-cluster-state", "existing".to_owned());
+        let settings: Vec<_> = settings(target, members, directory)
             .into_iter()
-            .chain([joins])
+            .chain([join_existing])
             .chain(self.tuning.clone())
             .collect();
-        let written = file.with_extension("new");
+        let temporary = file.with_extension("new");
         let config = self.config.as_ref().map_or("", Configuration::text);
-        fs::write(&written, merged(config, &settings))?;
-        fs::rename(written, &file)?;
+        fs::write(&temporary, merge_config(config, &settings))?;
+        fs::rename(temporary, &file)?;
         Ok(file)
     }
 }

@@ -1,9 +1,9 @@
-//! etcd, as it is installed on this machine, on three to five hosts of their own.
+//! Tests the locally installed etcd, with each node on its own virtual host.
 //!
-//! Clients use the JSON gateway of etcd's own API (`/v3/kv/…`), with the HTTP client that is here anyway: the
-//! crate `etcd-client` cannot be built without `protoc`. A compare-and-set is a transaction
-//! that compares the value. Reads are linearizable by default; `reads=serializable` lets a node answer from
-//! what it has, which etcd's documentation says may be stale.
+//! Clients use the JSON gateway of etcd's API (`/v3/kv/…`), because the crate `etcd-client` cannot
+//! be built without `protoc`. A compare-and-set is a transaction that compares the value. Reads are
+//! linearizable by default. With `reads=serializable` a node serves them from its local data, which
+//! may be stale according to etcd's documentation.
 
 mod admin;
 mod lease;
@@ -42,19 +42,19 @@ use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
 use crate::Listed;
-use crate::api::{Api, Connection, Place, Places, Said, TIMEOUT, for_size};
+use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, TIMEOUT, guarantees_for_size};
 use crate::configuration::Configuration;
-use crate::hosted::{self, Database, Hosted, Ordered};
+use crate::hosted::{self, Database, Hosted, MembershipResult};
 use crate::monitor::{DataLoss, GO_PANICS, Replica, Rules};
-use crate::optimistic::Work;
-use crate::program::{self, Choice, Program};
+use crate::optimistic::OptimisticTransaction;
+use crate::program::{self, Binary, CommonSettings};
 use crate::stress::{self, Stress};
 use crate::upgrade::{self, Upgrade};
 use long_watch::LongWatch;
 use replica::Revisions;
 use version::Version;
 
-/// etcd in the list of systems.
+/// The registry entry for etcd.
 pub(crate) const ETCD: Listed = Listed {
     name: "etcd",
     summary: "etcd as installed here (Debian: etcd-server), linearizable",
@@ -63,7 +63,7 @@ pub(crate) const ETCD: Listed = Listed {
     make: |text| Ok(Arc::new(text.parse::<Etcd>()?)),
 };
 
-pub(crate) const PROGRAM: Program = Program {
+pub(crate) const BINARY: Binary = Binary {
     title: "etcd",
     file: "etcd",
     package: "etcd-server",
@@ -71,26 +71,26 @@ pub(crate) const PROGRAM: Program = Program {
 };
 
 /// The setting that enables the gateway. etcd 3.4 needs it in a file, and older releases reject it as a flag.
-const GATEWAY: &str = "enable-grpc-gateway";
+const GATEWAY_SETTING: &str = "enable-grpc-gateway";
 
-const CLIENTS: u16 = 2379;
-const PEERS: u16 = 2380;
-/// How long a node may take to say how it is.
-const STATUS_LIMIT: Duration = Duration::from_millis(300);
-const CONNECT_LIMIT: Duration = Duration::from_millis(300);
+const CLIENT_PORT: u16 = 2379;
+const PEER_PORT: u16 = 2380;
+/// Timeout of a status query.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 
 static FUNCTIONS: LazyLock<Vec<&str>> = LazyLock::new(|| {
     [hosted::FUNCTIONS, &[LOCKS, LONG_WATCHES, "grant", "renew", "revoke", "alive", "put", "watch"]]
         .concat()
 });
 
-/// A cluster with these settings.
+/// The settings of an etcd cluster.
 #[derive(Debug, Default)]
 struct Etcd {
     serializable: bool,
-    /// Whether holders of locks write without demanding that they still hold them.
+    /// Whether lock holders write without checking that they still hold the lock.
     unfenced: bool,
-    choice: Choice,
+    common: CommonSettings,
 }
 
 impl FromStr for Etcd {
@@ -104,12 +104,12 @@ impl FromStr for Etcd {
                 "reads=serializable" => etcd.serializable = true,
                 "fencing=on" => etcd.unfenced = false,
                 "fencing=off" => etcd.unfenced = true,
-                _ if etcd.choice.take_with_upgrade(setting, &PROGRAM)? => {}
+                _ if etcd.common.parse_setting_or_upgrade(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "{setting:?}: etcd has the settings reads=linearizable, reads=serializable, \
                          fencing=on, fencing=off, upgrade=PATH, {}",
-                        PROGRAM.settings()
+                        BINARY.settings()
                     ));
                 }
             }
@@ -122,7 +122,10 @@ impl System for Etcd {
     fn name(&self) -> String {
         let reads = self.serializable.then(|| "reads=serializable".to_owned());
         let fencing = self.unfenced.then(|| "fencing=off".to_owned());
-        program::named("etcd", reads.into_iter().chain(fencing).chain(self.choice.settings()))
+        program::name_with_settings(
+            "etcd",
+            reads.into_iter().chain(fencing).chain(self.common.settings()),
+        )
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -137,8 +140,8 @@ impl System for Etcd {
                 hosted::faults().0.into_iter().chain([FaultKind::Membership]).collect(),
             ),
             guarantees: match self.serializable {
-                // What is written was read at the latest revision, or not written.
-                true => for_size(
+                // A transaction commits only if its reads are still current.
+                true => guarantees_for_size(
                     nodes,
                     Guarantees {
                         isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
@@ -157,16 +160,17 @@ impl System for Etcd {
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        upgrade::admin_actions(&admin::actions(self.choice.has(Stress::Snapshots)), &self.choice)
+        upgrade::admin_actions(&admin::actions(self.common.has(Stress::Snapshots)), &self.common)
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        PROGRAM.variants(&self.name())
+        BINARY.variants(&self.name())
     }
 
-    /// A follower campaigns after one to two election timeouts. The third allows for the vote.
+    /// A follower campaigns after one to two election timeouts. A third timeout allows for the
+    /// vote.
     fn election_time(&self) -> Duration {
-        Duration::from_millis(self.choice.configured("election-timeout").unwrap_or(1_000).into())
+        Duration::from_millis(self.common.configured("election-timeout").unwrap_or(1_000).into())
             * 3
     }
 
@@ -187,11 +191,11 @@ impl System for Etcd {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        PROGRAM.find(&self.choice, Vec::new()).map(Some)
+        BINARY.find(&self.common, Vec::new()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
-        self.choice.inputs(self.program())
+        self.common.inputs(self.program())
     }
 
     fn start<'a>(
@@ -200,41 +204,42 @@ impl System for Etcd {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let program = PROGRAM.find(&self.choice, Vec::new())?;
-            let config = self.choice.configuration()?;
-            let http = reqwest::Client::builder().no_proxy().connect_timeout(CONNECT_LIMIT).build();
+            let program = BINARY.find(&self.common, Vec::new())?;
+            let config = self.common.configuration()?;
+            let http =
+                reqwest::Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT).build();
             let http = http.map_err(|error| SystemError::Other {
                 what: "cannot build an HTTP client".into(),
                 source: Box::new(error),
             })?;
-            let (serializable, changes) = (self.serializable, Arc::default());
+            let (serializable, membership_lock) = (self.serializable, Arc::default());
             let (locks, fences) = (plan.workload.functions.contains(&LOCKS), !self.unfenced);
             let version = Version::of(&program).await;
             if locks && version < Version::LOCKS {
                 let why = "the lock workload needs etcd 3.2 or newer";
                 return Err(SystemError::Missing(format!("{}: {why}", program.display())));
             }
-            let tuning = match self.choice.has(Stress::Snapshots) {
-                true => frequent_snapshots(&program, self.choice.upgrade.as_deref()).await,
+            let tuning = match self.common.has(Stress::Snapshots) {
+                true => frequent_snapshots(&program, self.common.upgrade.as_deref()).await,
                 false => Vec::new(),
             };
-            let value_size = stress::value_size(&self.choice, plan);
+            let value_size = stress::value_size(&self.common, plan);
             let gateway = Gateway {
                 http,
                 serializable,
                 locks,
                 fences,
                 value_size,
-                requests_progress: self.choice.has(Stress::Progress)
+                requests_progress: self.common.has(Stress::Progress)
                     && version >= Version::PROGRESS,
-                upgrade: Upgrade::of(&program, &self.choice),
+                upgrade: Upgrade::of(&program, &self.common),
                 revisions: Arc::default(),
                 compacting: Arc::default(),
                 program,
                 version,
                 config,
                 tuning,
-                changes,
+                membership_lock,
             };
             let cluster = Hosted::start(gateway, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
@@ -258,8 +263,9 @@ async fn frequent_snapshots(program: &Path, upgrade: Option<&Path>) -> Vec<(&'st
     settings
 }
 
-/// What a configuration says of places outside the run, and of the cluster that it was written for.
-const ELSEWHERE: [&str; 10] = [
+/// Settings that are removed from the user's configuration, because they refer to locations outside
+/// the run or to the user's own cluster.
+const REMOVED_SETTINGS: [&str; 10] = [
     "wal-dir",
     "log-outputs",
     "initial-cluster-state",
@@ -272,18 +278,19 @@ const ELSEWHERE: [&str; 10] = [
     "proxy",
 ];
 
-/// The user's configuration with these settings in the place of its own, and without [`ELSEWHERE`].
-fn merged(config: &str, settings: &[(&str, String)]) -> String {
-    let is_left_out =
-        |name: &str| ELSEWHERE.contains(&name) || settings.iter().any(|(ours, _)| *ours == name);
-    let (mut text, mut is_out) = (String::new(), false);
+/// Returns `config` without [`REMOVED_SETTINGS`], and with `settings` replacing its own values.
+fn merge_config(config: &str, settings: &[(&str, String)]) -> String {
+    let is_removed = |name: &str| {
+        REMOVED_SETTINGS.contains(&name) || settings.iter().any(|(ours, _)| *ours == name)
+    };
+    let (mut text, mut skipping) = (String::new(), false);
     for line in config.lines() {
         // Indented lines, list entries, comments and blank lines belong to the key before them.
         if !line.is_empty() && !line.starts_with([' ', '\t', '-', '#']) {
             let name = line.split(':').next().unwrap_or_default();
-            is_out = is_left_out(name.trim().trim_matches(['"', '\'']));
+            skipping = is_removed(name.trim().trim_matches(['"', '\'']));
         }
-        if !is_out {
+        if !skipping {
             text += &format!("{line}\n");
         }
     }
@@ -295,8 +302,9 @@ fn merged(config: &str, settings: &[(&str, String)]) -> String {
 struct Gateway {
     http: reqwest::Client,
     serializable: bool,
-    /// Whether values are changed under locks, and whether such writes demand that the lock is still held.
+    /// Whether values are updated under locks.
     locks: bool,
+    /// Whether writes under a lock check that the lock is still held.
     fences: bool,
     /// The size to which values are padded.
     value_size: usize,
@@ -308,8 +316,8 @@ struct Gateway {
     config: Option<Configuration>,
     /// Settings that every member has in addition to its addresses.
     tuning: Vec<(&'static str, String)>,
-    /// Held while members change.
-    changes: Arc<Mutex<()>>,
+    /// Held during a membership change.
+    membership_lock: Arc<Mutex<()>>,
     /// Held during the action `compact-log`, which makes many requests.
     compacting: Arc<Mutex<()>>,
     revisions: Arc<Revisions>,
@@ -325,10 +333,10 @@ impl Database for Gateway {
     }
 
     fn port(&self) -> u16 {
-        CLIENTS
+        CLIENT_PORT
     }
 
-    fn replica(&self, at: Place, _: bool) -> BoxFuture<'_, Replica> {
+    fn replica(&self, at: Endpoint, _: bool) -> BoxFuture<'_, Replica> {
         Box::pin(self.read_replica(at))
     }
 
@@ -349,7 +357,7 @@ impl Database for Gateway {
         let mut caveats = Vec::new();
         if self.locks && !self.fences {
             caveats.push(Caveat::lost_writes(
-                "a lock alone does not exclude others, because it expires; with fencing=on writes check it \
+                "a lock can expire, so it does not ensure mutual exclusion; fencing=on makes writes check the lock \
                  (https://github.com/etcd-io/etcd/issues/11457)",
             ));
         }
@@ -363,38 +371,42 @@ impl Database for Gateway {
         caveats
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
-        let all = places.iter().map(|it| (it.node, url(*it, PEERS)));
-        let settings = settings(places[usize::from(node.0) - 1], all, directory);
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
+        let all = endpoints.iter().map(|it| (it.node, url(*it, PEER_PORT)));
+        let settings = settings(endpoints[usize::from(node.0) - 1], all, directory);
         let settings = [&settings[..], &self.tuning].concat();
         let data = hosted::data(directory, node);
-        let folder = directory.node(&node.to_string());
+        let node_dir = directory.node(&node.to_string());
         let args = match &self.config {
-            // With a file, etcd heeds no other argument.
+            // With a configuration file, etcd ignores all other arguments.
             Some(config) => {
-                let file = folder.join("etcd.yml");
-                std::fs::write(&file, merged(config.text(), &settings))?;
+                let file = node_dir.join("etcd.yml");
+                std::fs::write(&file, merge_config(config.text(), &settings))?;
                 vec!["--config-file".into(), file.into_os_string()]
             }
             None => settings
                 .iter()
-                .filter(|(name, _)| *name != GATEWAY)
+                .filter(|(name, _)| *name != GATEWAY_SETTING)
                 .map(|(name, value)| format!("--{name}={value}").into())
                 .collect(),
         };
-        Ok(Launch { program: self.program.clone(), args, data, log: folder.join("log") })
+        Ok(Launch { program: self.program.clone(), args, data, log: node_dir.join("log") })
     }
 
-    fn join(&self, node: Node, _: &Places, directory: &RunDir) -> io::Result<Launch> {
-        Ok(members::waiting(&self.program, node, directory))
+    fn join(&self, node: Node, _: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
+        Ok(members::join_command(&self.program, node, directory))
     }
 
-    fn order(&self, order: hosted::Order, directory: &RunDir) -> BoxFuture<'static, Ordered> {
+    fn change_members(
+        &self,
+        request: hosted::MembershipRequest,
+        directory: &RunDir,
+    ) -> BoxFuture<'static, MembershipResult> {
         let (gateway, directory) = (self.clone(), directory.clone());
-        Box::pin(async move { gateway.carry_out(order, &directory).await })
+        Box::pin(async move { gateway.request_change(request, &directory).await })
     }
 
-    fn voters(&self, at: Place) -> BoxFuture<'_, Option<Vec<Node>>> {
+    fn voters(&self, at: Endpoint) -> BoxFuture<'_, Option<Vec<Node>>> {
         Box::pin(async move {
             let members = self.members(at).await?;
             Some(members.into_iter().map(|peer| peer.node).collect())
@@ -402,13 +414,13 @@ impl Database for Gateway {
     }
 }
 
-fn url(place: Place, port: u16) -> String {
-    format!("http://{}:{port}", place.address.ip())
+fn url(endpoint: Endpoint, port: u16) -> String {
+    format!("http://{}:{port}", endpoint.address.ip())
 }
 
-/// How a node is started in a cluster of these members, each with the address for its peers.
+/// Returns the settings of the node `own`. `members` lists all members with their peer URLs.
 fn settings(
-    own: Place,
+    own: Endpoint,
     members: impl Iterator<Item = (Node, String)>,
     directory: &RunDir,
 ) -> [(&'static str, String); 8] {
@@ -416,19 +428,19 @@ fn settings(
     [
         ("name", own.node.to_string()),
         ("data-dir", hosted::data(directory, own.node).display().to_string()),
-        ("listen-peer-urls", url(own, PEERS)),
-        ("initial-advertise-peer-urls", url(own, PEERS)),
-        ("listen-client-urls", url(own, CLIENTS)),
-        ("advertise-client-urls", url(own, CLIENTS)),
+        ("listen-peer-urls", url(own, PEER_PORT)),
+        ("initial-advertise-peer-urls", url(own, PEER_PORT)),
+        ("listen-client-urls", url(own, CLIENT_PORT)),
+        ("advertise-client-urls", url(own, CLIENT_PORT)),
         ("initial-cluster", members.join(",")),
-        (GATEWAY, "true".into()),
+        (GATEWAY_SETTING, "true".into()),
     ]
 }
 
-/// Reads a member's status. Returns `None` if it knows of no leader.
-fn said(status: &Json) -> Option<Said> {
+/// Parses a member's status. Returns `None` if the member knows of no leader.
+fn parse_status(status: &Json) -> Option<NodeStatus> {
     let leader = number::<u64>(&status["leader"]).filter(|leader| *leader != 0)?;
-    Some(Said {
+    Some(NodeStatus {
         leads: Some(leader) == number(&status["header"]["member_id"]),
         term: number(&status["raftTerm"])?,
         index: number(&status["raftAppliedIndex"]).or(number(&status["raftIndex"]))?,
@@ -436,56 +448,67 @@ fn said(status: &Json) -> Option<Said> {
 }
 
 impl Api for Gateway {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            said(&self.query(place, "maintenance/status", &json!({}), STATUS_LIMIT).await?)
+            parse_status(
+                &self.query(endpoint, "maintenance/status", &json!({}), STATUS_TIMEOUT).await?,
+            )
         })
     }
 
-    fn ask_at_rest(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
-        Box::pin(self.exact_status(place))
+    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+        Box::pin(self.exact_status(endpoint))
     }
 
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        _: &'a Places,
+        at: Endpoint,
+        _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(self.administer(action, at))
     }
 
-    fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Link { gateway: self.clone(), watch: LongWatch::new(), watched: None }))
+    fn connect(
+        &self,
+        _home: Endpoint,
+        _endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        Ok(Box::new(EtcdConnection {
+            gateway: self.clone(),
+            watch: LongWatch::new(),
+            watch_node: None,
+        }))
     }
 }
 
-/// A client.
-struct Link {
+/// A client's connection state.
+struct EtcdConnection {
     gateway: Gateway,
     watch: LongWatch,
-    /// The node that served the last operation, if that read the long watch.
-    watched: Option<Node>,
+    /// The node that served the last operation, if it was a read of the long watch.
+    watch_node: Option<Node>,
 }
 
-impl Connection for Link {
-    fn answered(&self) -> Option<Node> {
-        self.watched
+impl Connection for EtcdConnection {
+    fn responding_node(&self) -> Option<Node> {
+        self.watch_node
     }
 
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
-            let call = Call { gateway: &self.gateway, place, deadline: Instant::now() + within };
-            self.watched = None;
+            let call =
+                Call { gateway: &self.gateway, endpoint, deadline: Instant::now() + timeout };
+            self.watch_node = None;
             if &*operation.f == "watch" && operation.value == Value::Int(0) {
                 return match self.watch.read(&call).await {
                     Ok((node, messages)) => {
-                        self.watched = Some(node);
+                        self.watch_node = Some(node);
                         Attempt::Done(messages)
                     }
                     Err(attempt) => attempt,
@@ -499,73 +522,80 @@ impl Connection for Link {
 /// One attempt at an operation, which may take several requests to one node.
 struct Call<'a> {
     gateway: &'a Gateway,
-    place: Place,
+    endpoint: Endpoint,
     deadline: Instant,
 }
 
 impl Call<'_> {
     async fn perform(&self, operation: &Operation) -> Result<Attempt, Attempt> {
-        let done = match (&*operation.f, Work::of(operation)) {
-            (_, Some(work)) if self.gateway.locks => self.locked(operation.key_name(), work).await,
-            (_, Some(work)) => self.transact(work).await,
+        let result = match (&*operation.f, OptimisticTransaction::of(operation)) {
+            (_, Some(txn)) if self.gateway.locks => {
+                self.update_with_lock(operation.key_name(), txn).await
+            }
+            (_, Some(txn)) => self.transact(txn).await,
             ("grant" | "renew" | "revoke" | "alive", _) => self.lease(operation).await,
             ("put", _) => self.put(operation).await,
             ("watch", _) => self.watch(operation.value.as_int()).await,
             (f, _) => {
-                let unknown = || Attempt::Refused(format!("etcd has no operation `{f}`"));
-                let (path, body) = self.gateway.request(operation).ok_or_else(unknown)?;
-                return Ok(answered(operation, &self.ask(path, body).await?));
+                let unsupported = || Attempt::Refused(format!("etcd has no operation `{f}`"));
+                let (path, body) = self.gateway.request_for(operation).ok_or_else(unsupported)?;
+                return Ok(outcome_of(operation, &self.request(path, body).await?));
             }
         };
-        done.map(Attempt::Done)
+        result.map(Attempt::Done)
     }
 
-    fn left(&self) -> Duration {
+    fn remaining(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// The answer to a request, or what is known of its fate without one.
-    async fn ask(&self, path: &str, body: Json) -> Result<Json, Attempt> {
+    /// Sends a request. Returns the response, or the outcome of the attempt if the request did not
+    /// succeed.
+    async fn request(&self, path: &str, body: Json) -> Result<Json, Attempt> {
         let floor = self.gateway.revisions.highest();
-        let answer = self.gateway.post(self.place, path, &body, self.left()).await;
-        let (status, answer) = answer.map_err(|error| unanswered(&error))?;
-        let answer = successful(status, answer)?;
+        let response = self.gateway.post(self.endpoint, path, &body, self.remaining()).await;
+        let (status, response) = response.map_err(|error| transport_error(&error))?;
+        let response = check_response(status, response)?;
         if replica::is_linearizable(path, &body) {
-            self.gateway.revisions.observe(floor, self.place.node, &answer);
+            self.gateway.revisions.observe(floor, self.endpoint.node, &response);
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    /// The same for a request before the write: without an answer the operation has not happened.
+    /// Sends a request that precedes the write. If it fails, the operation has had no effect and
+    /// can be retried.
     async fn prepare(&self, path: &str, body: Json) -> Result<Json, Attempt> {
-        self.ask(path, body).await.map_err(|attempt| match attempt {
+        self.request(path, body).await.map_err(|attempt| match attempt {
             Attempt::Unsure(why) => Attempt::Elsewhere { leader: None, why },
             attempt => attempt,
         })
     }
 
-    /// The same for a request after the first write: without an answer the operation has happened in part.
+    /// Sends a request that follows the first write. If it fails, the operation has partly taken
+    /// effect and is indeterminate.
     async fn follow_up(&self, path: &str, body: Json) -> Result<Json, Attempt> {
-        self.ask(path, body).await.map_err(|attempt| match attempt {
+        self.request(path, body).await.map_err(|attempt| match attempt {
             Attempt::Elsewhere { why, .. } => Attempt::Unsure(why),
             attempt => attempt,
         })
     }
 }
 
-/// Returns the body of a successful response. No error of etcd is taken as proof that a write was not proposed.
-fn successful(status: u16, answer: Json) -> Result<Json, Attempt> {
-    // Every response has a header. Streams wrap theirs in `result`, and send errors with the status 200.
-    if status == 200 && (answer["header"].is_object() || answer["result"].is_object()) {
-        return Ok(answer);
+/// Returns the body of a successful response. Every error is indeterminate, because none is trusted
+/// to prove that a write was not proposed.
+fn check_response(status: u16, response: Json) -> Result<Json, Attempt> {
+    // Every response has a header. Streams wrap theirs in `result`, and report errors with HTTP
+    // status 200.
+    if status == 200 && (response["header"].is_object() || response["result"].is_object()) {
+        return Ok(response);
     }
-    let error = &answer["error"];
-    let reason = answer["message"].as_str().or(error.as_str()).or(error["message"].as_str());
+    let error = &response["error"];
+    let reason = response["message"].as_str().or(error.as_str()).or(error["message"].as_str());
     Err(Attempt::Unsure(format!("{status}: {}", reason.unwrap_or("no reason"))))
 }
 
-fn unanswered(error: &reqwest::Error) -> Attempt {
-    // Without a connection nothing can have arrived.
+fn transport_error(error: &reqwest::Error) -> Attempt {
+    // Without a connection, the request cannot have arrived.
     if error.is_connect() {
         return Attempt::Elsewhere { leader: None, why: "no connection".into() };
     }
@@ -573,33 +603,33 @@ fn unanswered(error: &reqwest::Error) -> Attempt {
 }
 
 impl Gateway {
-    /// Sends a request, and waits until its answer begins.
+    /// Sends a request, and waits for the response headers.
     async fn open(
         &self,
-        place: Place,
+        endpoint: Endpoint,
         path: &str,
         body: &Json,
-        within: Duration,
+        timeout: Duration,
     ) -> reqwest::Result<reqwest::Response> {
-        self.request_to(place, path).timeout(within).json(body).send().await
+        self.request_to(endpoint, path).timeout(timeout).json(body).send().await
     }
 
-    fn request_to(&self, place: Place, path: &str) -> reqwest::RequestBuilder {
-        self.http.post(format!("http://{}{}", place.address, self.version.path(path)))
+    fn request_to(&self, endpoint: Endpoint, path: &str) -> reqwest::RequestBuilder {
+        self.http.post(format!("http://{}{}", endpoint.address, self.version.path(path)))
     }
 
     async fn post(
         &self,
-        place: Place,
+        endpoint: Endpoint,
         path: &str,
         body: &Json,
-        within: Duration,
+        timeout: Duration,
     ) -> reqwest::Result<(u16, Json)> {
-        let answer = self.open(place, path, body, within).await?;
-        Ok((answer.status().as_u16(), answer.json().await?))
+        let response = self.open(endpoint, path, body, timeout).await?;
+        Ok((response.status().as_u16(), response.json().await?))
     }
 
-    fn request(&self, operation: &Operation) -> Option<(&'static str, Json)> {
+    fn request_for(&self, operation: &Operation) -> Option<(&'static str, Json)> {
         let key = STANDARD.encode(operation.key_name());
         let put = |value: &Value| json!({ "key": key, "value": self.encode(value) });
         let delete = json!({ "key": key });
@@ -622,40 +652,41 @@ impl Gateway {
         })
     }
 
-    /// A value as etcd keeps it: its JSON, in base 64 on the way.
+    /// Encodes a value as padded JSON, in the base64 that the gateway expects.
     fn encode(&self, value: &Value) -> String {
         let json = serde_json::to_vec(value).expect("a value has a JSON form");
         STANDARD.encode(stress::padded(&json, self.value_size))
     }
 }
 
-/// The value in an answer; nil if there is none.
-fn decode(answer: &Json) -> Option<Value> {
-    let Some(value) = answer["kvs"][0]["value"].as_str() else { return Some(Value::Nil) };
+/// Decodes the value in a range response. A missing key is nil.
+fn decode(response: &Json) -> Option<Value> {
+    let Some(value) = response["kvs"][0]["value"].as_str() else { return Some(Value::Nil) };
     serde_json::from_slice(&STANDARD.decode(value).ok()?).ok()
 }
 
-/// Decodes what was read before a write. If no client wrote it, the write is refused.
+/// Decodes a value that was read before a write. The operation fails if the value is not valid
+/// JSON, because no client can have written it.
 fn value_of(key: &str, found: &Json) -> Result<Value, Attempt> {
     let why = || format!("{key} has a value that no client wrote: {found}");
     decode(found).ok_or_else(|| Attempt::Refused(why()))
 }
 
-/// The gateway writes numbers as text.
+/// Parses a number, which the gateway encodes as a string.
 fn number<N: FromStr>(value: &Json) -> Option<N> {
     value.as_str()?.parse().ok()
 }
 
-fn answered(operation: &Operation, answer: &Json) -> Attempt {
+fn outcome_of(operation: &Operation, response: &Json) -> Attempt {
     if operation.is_read() {
-        return match decode(answer) {
+        return match decode(response) {
             Some(value) => Attempt::Done(value),
-            None => Attempt::Unsure(format!("an answer that is no value: {answer}")),
+            None => Attempt::Unsure(format!("the response has an invalid value: {response}")),
         };
     }
-    // The gateway leaves out what is false.
-    if operation.expected_and_new().is_some() && answer["succeeded"] != true {
-        let found = decode(&answer["responses"][0]["response_range"]).unwrap_or_default();
+    // The gateway omits fields that are false.
+    if operation.expected_and_new().is_some() && response["succeeded"] != true {
+        let found = decode(&response["responses"][0]["response_range"]).unwrap_or_default();
         return Attempt::Refused(format!("{MISMATCH}{found}"));
     }
     Attempt::Done(operation.value.clone())
@@ -666,15 +697,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_of_a_configuration_leads_out_of_the_run() {
+    fn external_paths_are_removed_from_the_configuration() {
         let config = "name: a\nwal-dir: /var/lib/wal\nlog-outputs:\n- /var/log/etcd\n'data-dir': /x\n\
                       client-transport-security:\n  cert-file: /c\nquota-backend-bytes: 7\n";
-        let merged = merged(config, &[("name", "n1".into()), ("data-dir", "/run/n1".into())]);
+        let merged = merge_config(config, &[("name", "n1".into()), ("data-dir", "/run/n1".into())]);
         assert_eq!(merged, "quota-backend-bytes: 7\nname: n1\ndata-dir: /run/n1\n");
     }
 
     #[test]
-    fn operations_are_requests_of_the_gateway_and_answers_are_understood() {
+    fn operations_are_encoded_and_responses_decoded() {
         let gateway = Gateway {
             http: reqwest::Client::new(),
             serializable: true,
@@ -686,30 +717,36 @@ mod tests {
             program: PathBuf::new(),
             version: Version::STABLE_GATEWAY,
             config: None,
-            changes: Arc::default(),
+            membership_lock: Arc::default(),
             upgrade: None,
             revisions: Arc::default(),
             compacting: Arc::default(),
         };
-        let request = |text: &str| gateway.request(&text.parse().expect(text)).expect(text);
+        let request = |text: &str| gateway.request_for(&text.parse().expect(text)).expect(text);
         let (path, read) = request("read x");
         assert_eq!((path, &read["serializable"]), ("kv/range", &json!(true)));
         assert_eq!(request("write x 5").1, json!({ "key": "eA==", "value": "NQ==" }));
         assert_eq!(request("delete x").0, "kv/deleterange");
         let cas: Operation = "cas x 5 6".parse().expect("an operation");
-        assert_eq!(gateway.request(&cas).expect("a transaction").1["compare"][0]["value"], "NQ==");
-        assert_eq!(answered(&cas, &json!({ "succeeded": true })), Attempt::Done(cas.value.clone()));
+        assert_eq!(
+            gateway.request_for(&cas).expect("a transaction").1["compare"][0]["value"],
+            "NQ=="
+        );
+        assert_eq!(
+            outcome_of(&cas, &json!({ "succeeded": true })),
+            Attempt::Done(cas.value.clone())
+        );
         let found = json!({ "kvs": [{ "value": "Nw==" }] });
         let failed = json!({ "responses": [{ "response_range": found }] });
-        assert!(matches!(answered(&cas, &failed), Attempt::Refused(why) if why.ends_with('7')));
+        assert!(matches!(outcome_of(&cas, &failed), Attempt::Refused(why) if why.ends_with('7')));
         let read: Operation = "read x".parse().expect("an operation");
-        assert_eq!(answered(&read, &found), Attempt::Done(Value::Int(7)));
-        assert_eq!(answered(&read, &json!({ "count": "0" })), Attempt::Done(Value::Nil));
+        assert_eq!(outcome_of(&read, &found), Attempt::Done(Value::Int(7)));
+        assert_eq!(outcome_of(&read, &json!({ "count": "0" })), Attempt::Done(Value::Nil));
     }
 
     #[test]
     fn every_error_is_indeterminate() {
-        for (status, answer, expected) in [
+        for (status, response, expected) in [
             (200, json!({ "header": {} }), None),
             (200, json!({ "result": {} }), None),
             (200, json!({}), Some("200: no reason")),
@@ -722,7 +759,7 @@ mod tests {
             (503, json!({ "message": "leader changed" }), Some("503: leader changed")),
         ] {
             let expected = expected.map(|why| Attempt::Unsure(why.into()));
-            assert_eq!(successful(status, answer).err(), expected);
+            assert_eq!(check_response(status, response).err(), expected);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What etcd reveals of its members' data: revisions and hashes.
+//! Checks on the data of etcd's members, based on revisions and hashes.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,55 +8,57 @@ use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 use serde_json::{Value as Json, json};
 
-use super::watch::ALL;
-use super::{Gateway, STATUS_LIMIT, number, said};
-use crate::api::{Place, Said};
+use super::watch::ALL_KEYS;
+use super::{Gateway, STATUS_TIMEOUT, number, parse_status};
+use crate::api::{Endpoint, NodeStatus};
 use crate::monitor::Replica;
 
-/// How long a member may take to list or hash its keys.
-const LIMIT: Duration = Duration::from_secs(5);
+/// Timeout for a member to list or hash its keys.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Gateway {
     pub(super) async fn query(
         &self,
-        at: Place,
+        at: Endpoint,
         path: &str,
         body: &Json,
-        within: Duration,
+        timeout: Duration,
     ) -> Option<Json> {
-        let (status, answer) = self.post(at, path, body, within).await.ok()?;
-        (status == 200 && answer["header"].is_object()).then_some(answer)
+        let (status, response) = self.post(at, path, body, timeout).await.ok()?;
+        (status == 200 && response["header"].is_object()).then_some(response)
     }
 
     /// Returns a member's status with an exact applied index, and no term.
     ///
     /// After installing a snapshot, a member reports its old index and term until the next entry. A linearizable
     /// read proves that it has applied all committed entries, and the index of a committed entry implies its term.
-    pub(super) async fn exact_status(&self, at: Place) -> Option<Said> {
-        let status = self.query(at, "maintenance/status", &json!({}), STATUS_LIMIT).await?;
-        let (mut said, committed) = (said(&status)?, number(&status["raftIndex"])?);
-        let read = json!({ "key": ALL });
-        if said.index < committed && self.query(at, "kv/range", &read, STATUS_LIMIT).await.is_some()
+    pub(super) async fn exact_status(&self, at: Endpoint) -> Option<NodeStatus> {
+        let status = self.query(at, "maintenance/status", &json!({}), STATUS_TIMEOUT).await?;
+        let (mut exact, committed) = (parse_status(&status)?, number(&status["raftIndex"])?);
+        let read = json!({ "key": ALL_KEYS });
+        if exact.index < committed
+            && self.query(at, "kv/range", &read, STATUS_TIMEOUT).await.is_some()
         {
-            said.index = committed;
+            exact.index = committed;
         }
-        Some(Said { term: 0, ..said })
+        Some(NodeStatus { term: 0, ..exact })
     }
 
-    /// Returns a member's revision and hashes, from its own data.
-    pub(super) async fn read_replica(&self, at: Place) -> Replica {
-        let all = json!({ "key": ALL, "range_end": ALL, "keys_only": true, "serializable": true });
-        let keys = self.query(at, "kv/range", &all, LIMIT).await.unwrap_or_default();
+    /// Returns the revision and hashes of a member's local data.
+    pub(super) async fn read_replica(&self, at: Endpoint) -> Replica {
+        let all = json!({ "key": ALL_KEYS, "range_end": ALL_KEYS, "keys_only": true, "serializable": true });
+        let keys = self.query(at, "kv/range", &all, SCAN_TIMEOUT).await.unwrap_or_default();
         // The gateways of older releases do not have this path. Members of two releases may hash differently.
         let hash = match self.upgrade {
-            None => self.query(at, "maintenance/hashkv", &json!({}), LIMIT).await,
+            None => self.query(at, "maintenance/hashkv", &json!({}), SCAN_TIMEOUT).await,
             Some(_) => None,
         };
         replica(&keys, &hash.unwrap_or_default())
     }
 }
 
-/// Describes a replica by the answers to a range request for all keys and to a HashKV request.
+/// Describes a replica, given the responses to a range request for all keys and to a HashKV
+/// request.
 fn replica(keys: &Json, hash: &Json) -> Replica {
     let mut replica = Replica::new();
     if let Some(revision) = number::<i64>(&keys["header"]["revision"]) {
@@ -79,7 +81,8 @@ fn replica(keys: &Json, hash: &Json) -> Replica {
     replica
 }
 
-/// Checks that a linearizable answer has at least the revision of every one that ended before its request began.
+/// Checks that revisions never go back: a linearizable response must have at least the revision of
+/// every response that completed before its request was sent.
 #[derive(Debug, Default)]
 pub(super) struct Revisions(Mutex<State>);
 
@@ -95,14 +98,15 @@ impl Revisions {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the highest revision so far, and the node that answered with it.
+    /// Returns the highest revision seen, and the node that returned it.
     pub(super) fn highest(&self) -> Option<(i64, Node)> {
         self.state().highest
     }
 
-    /// Examines an answer of `node`. `floor` is the result of [`Self::highest`] before the request was sent.
-    pub(super) fn observe(&self, floor: Option<(i64, Node)>, node: Node, answer: &Json) {
-        let Some(revision) = number::<i64>(&answer["header"]["revision"]) else { return };
+    /// Checks a response from `node`. `floor` is the result of [`Self::highest`] before the request
+    /// was sent.
+    pub(super) fn observe(&self, floor: Option<(i64, Node)>, node: Node, response: &Json) {
+        let Some(revision) = number::<i64>(&response["header"]["revision"]) else { return };
         let mut state = self.state();
         state.highest = state.highest.max(Some((revision, node)));
         if let Some((earlier, other)) = floor.filter(|(earlier, _)| revision < *earlier)
@@ -122,7 +126,8 @@ impl Revisions {
     }
 }
 
-/// Whether etcd orders a request with all others. A transaction is exempt if any of its reads is serializable.
+/// Whether etcd linearizes this request. A transaction is exempt if any of its reads is
+/// serializable.
 pub(super) fn is_linearizable(path: &str, body: &Json) -> bool {
     let requests =
         ["success", "failure"].into_iter().filter_map(|it| body[it].as_array()).flatten();
@@ -140,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_revision_below_an_earlier_answer_is_reported() {
+    fn only_a_revision_below_an_earlier_response_is_reported() {
         let revisions = Revisions::default();
         revisions.observe(None, Node(1), &at(7));
         let floor = revisions.highest();

@@ -4,21 +4,22 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-/// How long the binary may take to print its version.
-const LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for the binary to print its version.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns the version that `program` prints after `flags`. It prints none if it rejects a flag.
-async fn printed(program: &Path, flags: &[&str]) -> Option<Version> {
+/// Runs `program` with `flags` and `--version`, and parses the output. Returns `None` if a flag is
+/// rejected.
+async fn printed_version(program: &Path, flags: &[&str]) -> Option<Version> {
     let mut command = tokio::process::Command::new(program);
     let output =
         command.args(flags).arg("--version").stdin(Stdio::null()).kill_on_drop(true).output();
-    let output = tokio::time::timeout(LIMIT, output).await.ok()?.ok()?;
+    let output = tokio::time::timeout(VERSION_TIMEOUT, output).await.ok()?.ok()?;
     Version::parse(&String::from_utf8_lossy(&output.stdout))
 }
 
-/// Returns whether `program` has a flag. Its help does not list all of them.
+/// Returns whether `program` accepts `flag`. Its help text does not list all flags.
 pub(super) async fn accepts(program: &Path, flag: &str) -> bool {
-    printed(program, &[flag]).await.is_some()
+    printed_version(program, &[flag]).await.is_some()
 }
 
 /// A major and a minor version.
@@ -26,7 +27,7 @@ pub(super) async fn accepts(program: &Path, flag: &str) -> bool {
 pub(super) struct Version(pub(super) u32, pub(super) u32);
 
 impl Version {
-    /// The first release with today's paths. Assumed for a binary that prints no version.
+    /// The first release with the `/v3/` paths. Assumed for a binary that prints no version.
     pub(super) const STABLE_GATEWAY: Version = Version(3, 4);
     /// The first release in which a watch can request a progress report.
     pub(super) const PROGRESS: Version = Version(3, 4);
@@ -36,7 +37,7 @@ impl Version {
     pub(super) const TRANSFERS: Version = Version(3, 3);
 
     pub(super) async fn of(program: &Path) -> Self {
-        printed(program, &[]).await.unwrap_or(Self::STABLE_GATEWAY)
+        printed_version(program, &[]).await.unwrap_or(Self::STABLE_GATEWAY)
     }
 
     fn parse(output: &str) -> Option<Self> {
@@ -45,7 +46,7 @@ impl Version {
         Some(Version(numbers.next()??, numbers.next()??))
     }
 
-    /// Returns the path under which this release serves what is `/v3/{path}` today.
+    /// Returns this release's equivalent of `/v3/{path}`.
     pub(super) fn path(self, path: &str) -> String {
         match path {
             _ if self >= Self::STABLE_GATEWAY => format!("/v3/{path}"),

@@ -1,4 +1,4 @@
-//! Watches of etcd: the gateway sends a line of JSON for each message of the stream.
+//! Watch operations on etcd. The gateway sends one line of JSON for each message of the stream.
 
 use std::time::Duration;
 
@@ -9,78 +9,78 @@ use rashomon_harness::operation::Operation;
 use rashomon_harness::pursuit::Attempt;
 use serde_json::{Value as Json, json};
 
-use super::{Call, number, unanswered};
+use super::{Call, number, transport_error};
 
-/// How long a watch lasts. etcd lets watches catch up every 100 ms.
-const WATCH: Duration = Duration::from_millis(250);
-/// So many revisions are the latest changes.
-const LATEST: i64 = 100;
-/// A zero byte: as both ends of a range it stands for all keys.
-pub(super) const ALL: &str = "AA==";
+/// Duration of a watch. etcd lets lagging watches catch up every 100 ms.
+const WATCH_DURATION: Duration = Duration::from_millis(250);
+/// Number of recent revisions that a watch covers if it has no start revision.
+const RECENT_REVISIONS: i64 = 100;
+/// A zero byte in base64. As both ends of a range, it selects all keys.
+pub(super) const ALL_KEYS: &str = "AA==";
 
 impl Call<'_> {
-    /// Writes a value, or deletes the key for nil, and returns it behind its revision.
+    /// Writes a value, or deletes the key if the value is nil. Returns `[revision, value]`.
     pub(super) async fn put(&self, operation: &Operation) -> Result<Value, Attempt> {
         let (key, value) =
             (STANDARD.encode(operation.key_name()), self.gateway.encode(&operation.value));
-        let answer = match operation.value {
-            Value::Nil => self.ask("kv/deleterange", json!({ "key": key })).await?,
-            _ => self.ask("kv/put", json!({ "key": key, "value": value })).await?,
+        let response = match operation.value {
+            Value::Nil => self.request("kv/deleterange", json!({ "key": key })).await?,
+            _ => self.request("kv/put", json!({ "key": key, "value": value })).await?,
         };
-        if operation.value.is_nil() && number::<u64>(&answer["deleted"]).unwrap_or(0) == 0 {
-            return Err(Attempt::Refused("there is no such key".into()));
+        if operation.value.is_nil() && number::<u64>(&response["deleted"]).unwrap_or(0) == 0 {
+            return Err(Attempt::Refused("key not found".into()));
         }
-        Ok(Value::list([revision(&answer)?.into(), operation.value.clone()]))
+        Ok(Value::list([revision(&response)?.into(), operation.value.clone()]))
     }
 
-    /// Watches all keys from a revision on, and returns the messages that came, however the stream ended.
+    /// Watches all keys starting at the revision `from`. Returns the messages received, regardless
+    /// of how the stream ended.
     pub(super) async fn watch(&self, from: Option<i64>) -> Result<Value, Attempt> {
         let is_latest = from.is_none();
         let from = match from {
             Some(from) => from,
-            None => {
-                (revision(&self.ask("kv/range", json!({ "key": ALL })).await?)? - LATEST).max(1)
-            }
+            None => (revision(&self.request("kv/range", json!({ "key": ALL_KEYS })).await?)?
+                - RECENT_REVISIONS)
+                .max(1),
         };
         match self.watch_from(from).await? {
-            Watched::Messages(messages) => Ok(messages),
-            Watched::Compacted(oldest) if is_latest => match self.watch_from(oldest).await? {
-                Watched::Messages(messages) => Ok(messages),
-                Watched::Compacted(_) => Err(Attempt::Unsure("compacted again".into())),
+            WatchResult::Messages(messages) => Ok(messages),
+            WatchResult::Compacted(oldest) if is_latest => match self.watch_from(oldest).await? {
+                WatchResult::Messages(messages) => Ok(messages),
+                WatchResult::Compacted(_) => Err(Attempt::Unsure("compacted again".into())),
             },
-            Watched::Compacted(oldest) => {
+            WatchResult::Compacted(oldest) => {
                 Err(Attempt::Refused(format!("compacted up to revision {oldest}")))
             }
         }
     }
 
-    async fn watch_from(&self, from: i64) -> Result<Watched, Attempt> {
-        let request =
-            json!({ "create_request": { "key": ALL, "range_end": ALL, "start_revision": from } });
-        let stream = self.gateway.open(self.place, "watch", &request, self.left()).await;
-        let mut stream = stream.map_err(|error| unanswered(&error))?;
-        let (end, mut bytes) = (tokio::time::Instant::now() + WATCH, Vec::new());
+    async fn watch_from(&self, from: i64) -> Result<WatchResult, Attempt> {
+        let request = json!({ "create_request": { "key": ALL_KEYS, "range_end": ALL_KEYS, "start_revision": from } });
+        let stream = self.gateway.open(self.endpoint, "watch", &request, self.remaining()).await;
+        let mut stream = stream.map_err(|error| transport_error(&error))?;
+        let (end, mut bytes) = (tokio::time::Instant::now() + WATCH_DURATION, Vec::new());
         while let Ok(Ok(Some(chunk))) = tokio::time::timeout_at(end, stream.chunk()).await {
             bytes.extend(chunk);
         }
         let messages = messages(&bytes)?;
         Ok(match lines(&bytes).find_map(|line| compacted(&line)) {
             Some(oldest) if messages.as_list().is_some_and(<[Value]>::is_empty) => {
-                Watched::Compacted(oldest)
+                WatchResult::Compacted(oldest)
             }
-            _ => Watched::Messages(messages),
+            _ => WatchResult::Messages(messages),
         })
     }
 }
 
-/// How a watch ended.
-enum Watched {
+/// The result of a watch.
+enum WatchResult {
     Messages(Value),
-    /// It got no event, because the oldest revision left is this one.
+    /// No event was received because of a compaction. Holds the oldest available revision.
     Compacted(i64),
 }
 
-/// Returns the oldest revision left, if `line` cancels a watch because of a compaction.
+/// Returns the oldest available revision, if `line` cancels a watch because of a compaction.
 pub(super) fn compacted(line: &Json) -> Option<i64> {
     number(&line["result"]["compact_revision"]).filter(|revision| *revision > 0)
 }
@@ -90,12 +90,12 @@ pub(super) fn lines(bytes: &[u8]) -> impl Iterator<Item = Json> {
     serde_json::Deserializer::from_slice(bytes).into_iter().map_while(Result::ok)
 }
 
-pub(super) fn revision(answer: &Json) -> Result<i64, Attempt> {
-    let revision = number(&answer["header"]["revision"]);
-    revision.ok_or_else(|| Attempt::Unsure(format!("an answer without a revision: {answer}")))
+pub(super) fn revision(response: &Json) -> Result<i64, Attempt> {
+    let revision = number(&response["header"]["revision"]);
+    revision.ok_or_else(|| Attempt::Unsure(format!("the response has no revision: {response}")))
 }
 
-/// The messages with events in a stream, which may end anywhere.
+/// Returns the messages that contain events. The stream may be truncated at any byte.
 fn messages(bytes: &[u8]) -> Result<Value, Attempt> {
     let mut lines = lines(bytes);
     let first = lines.next().unwrap_or_default();
@@ -105,13 +105,14 @@ fn messages(bytes: &[u8]) -> Result<Value, Attempt> {
     Ok(Value::list(lines.filter_map(|line| events(&line))))
 }
 
-/// Returns a line as a message of the history, if it has events.
+/// Converts a line to a history message, if it contains events.
 pub(super) fn events(line: &Json) -> Option<Value> {
     let events = line["result"]["events"].as_array().filter(|events| !events.is_empty())?;
     Some(Value::map([("events".into(), Value::list(events.iter().map(event)))]))
 }
 
-/// What cannot be read stays in the history, as an event that nobody made.
+/// Converts an event to `[revision, key, value]`. An undecodable event is kept, so that the checker
+/// sees an event that no client caused.
 fn event(event: &Json) -> Value {
     let entry = &event["kv"];
     let text = |name: &str| {
@@ -131,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stream_that_is_cut_off_has_its_whole_messages() {
+    fn a_truncated_stream_yields_its_complete_messages() {
         let created = r#"{"result":{"created":true}}"#;
         let change =
             r#"{"result":{"events":[{"kv":{"key":"eA==","mod_revision":"7","value":"NQ=="}}]}}"#;

@@ -1,9 +1,10 @@
-//! MariaDB Galera Cluster, as it is installed on this machine: every node takes writes, and all apply the same
-//! transactions in the same order.
+//! Tests the locally installed MariaDB Galera Cluster. Every node accepts writes, and all nodes
+//! apply the same transactions in the same order.
 //!
-//! What it promises is in MariaDB's documentation (mariadb.com/docs/galera-cluster): a transaction is on every node
-//! when it is acknowledged ("no data loss"). Its "Known Limitations" name what to expect without any fault: reads are
-//! stale unless `wsrep_sync_wait` is set, and updates are lost when transactions write what they have read.
+//! MariaDB's documentation (mariadb.com/docs/galera-cluster) claims that a transaction is on every
+//! node when it is acknowledged ("no data loss"). Its "Known Limitations" list anomalies that occur
+//! even without faults: reads are stale unless `wsrep_sync_wait` is set, and read-modify-write
+//! transactions can lose updates.
 
 pub(crate) mod session;
 
@@ -27,16 +28,16 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{Launch, Node};
 
 use crate::Listed;
-use crate::api::{Api, Connection, Place, Places, Said};
+use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
 use crate::monitor::{ExpectedExit, Rules};
-use crate::program::{self, Choice, Program};
-use crate::sql::{Link, Session as _};
+use crate::program::{self, Binary, CommonSettings};
+use crate::sql::{Session as _, SqlClient};
 use crate::stress::Stress;
 use session::Session;
 
-/// Galera in the list of systems.
+/// The registry entry for Galera.
 pub(crate) const GALERA: Listed = Listed {
     name: "galera",
     summary: "MariaDB Galera Cluster as installed here (Debian: mariadb-server, galera-4), all nodes take writes",
@@ -46,43 +47,46 @@ pub(crate) const GALERA: Listed = Listed {
     make: |text| Ok(Arc::new(text.parse::<Galera>()?)),
 };
 
-const PROGRAM: Program = Program {
+const BINARY: Binary = Binary {
     title: "MariaDB",
     file: "mariadbd",
     package: "mariadb-server galera-4",
     stresses: &[Stress::Snapshots, Stress::Statements, Stress::Connections],
 };
-const LIBRARY: Program =
-    Program { title: "Galera", file: "libgalera_smm.so", package: "galera-4", stresses: &[] };
+const LIBRARY: Binary =
+    Binary { title: "Galera", file: "libgalera_smm.so", package: "galera-4", stresses: &[] };
 
-/// Where Debian has the server, and where distributions have the library.
-const SERVERS: [&str; 2] = ["/usr/sbin", "/usr/libexec"];
-const LIBRARIES: [&str; 4] =
+/// Directories that are searched for the server binary.
+const SERVER_DIRS: [&str; 2] = ["/usr/sbin", "/usr/libexec"];
+/// Directories that are searched for the Galera library.
+const LIBRARY_DIRS: [&str; 4] =
     ["/usr/lib/galera", "/usr/lib/galera-4", "/usr/lib64/galera-4", "/usr/lib64/galera"];
 
 /// MariaDB's default.
 const REPEATABLE_READ: &str = "repeatable-read";
 
-/// What each level promises wherever its transactions run. A transaction that writes what others have changed since
-/// its snapshot "might see the table in a state that never existed in the database" (dev.mysql.com, "Consistent
-/// Nonlocking Reads"), hence so little for `repeatable-read`. Locks of `serializable` hold at one node only.
+/// The isolation that each level guarantees across nodes. `repeatable-read` guarantees little,
+/// because a transaction that writes rows changed since its snapshot "might see the table in a
+/// state that never existed in the database" (dev.mysql.com, "Consistent Nonlocking Reads"). The
+/// locks of `serializable` are local to one node.
 const LEVELS: [(&str, Isolation); 3] = [
     ("read-committed", Isolation::ReadCommitted),
     (REPEATABLE_READ, Isolation::ReadUncommitted),
     ("serializable", Isolation::ReadCommitted),
 ];
 
-/// A cluster with these settings.
+/// The settings of a Galera cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Galera {
-    /// Which statements wait until the node has all that was committed anywhere; a sum of 1, 2, 4 and 8.
+    /// Bit mask of the statement types that wait until the node has applied all transactions
+    /// committed in the cluster.
     sync_wait: Option<u8>,
     /// The isolation level of the servers.
     level: Option<&'static str>,
-    choice: Choice,
-    /// The library, once it was looked for.
+    common: CommonSettings,
+    /// Path of the Galera library. Set by [`Self::resolved`].
     library: PathBuf,
-    /// The configuration, once it was read.
+    /// The user's configuration. Set by [`Self::resolved`].
     config: Option<Configuration>,
 }
 
@@ -99,11 +103,11 @@ impl FromStr for Galera {
                 galera.sync_wait = wait;
             } else if let Some((level, _)) = level {
                 galera.level = Some(level);
-            } else if !galera.choice.take(setting, &PROGRAM)? {
+            } else if !galera.common.parse_setting(setting, &BINARY)? {
                 return Err(format!(
                     "{setting:?}: galera has the settings wsrep_sync_wait=0 to 15, isolation=read-committed, \
                      repeatable-read or serializable, {}",
-                    PROGRAM.settings()
+                    BINARY.settings()
                 ));
             }
         }
@@ -117,7 +121,10 @@ impl System for Galera {
             self.sync_wait.map(|wait| format!("wsrep_sync_wait={wait}")),
             self.level.map(|level| format!("isolation={level}")),
         ];
-        program::named("galera", own.into_iter().flatten().chain(self.choice.settings()))
+        program::name_with_settings(
+            "galera",
+            own.into_iter().flatten().chain(self.common.settings()),
+        )
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -129,10 +136,10 @@ impl System for Galera {
         let level = LEVELS.iter().find(|(name, _)| *name == chosen);
         let isolation = level.map_or(Isolation::ReadUncommitted, |(_, isolation)| *isolation);
         let isolation = Level::new(isolation, Order::Free);
-        let waits = self.sync_wait.is_some_and(|wait| wait % 2 == 1);
+        let reads_wait = self.sync_wait.is_some_and(|wait| wait % 2 == 1);
         Ok(Profile {
             name: self.name(),
-            guarantees: match waits {
+            guarantees: match reads_wait {
                 true => Guarantees::isolated(isolation),
                 false => Guarantees { isolation: Some(isolation), ..Guarantees::lasting() },
             },
@@ -146,13 +153,14 @@ impl System for Galera {
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        PROGRAM.variants(&self.name())
+        BINARY.variants(&self.name())
     }
 
-    /// There is no leader. The others drop a silent node after `evs.suspect_timeout`, and then agree on a new view.
+    /// Galera has no leader. Nodes evict a silent node after `evs.suspect_timeout`, and then agree
+    /// on a new view.
     fn election_time(&self) -> Duration {
         Duration::from_secs(
-            u64::from(self.choice.configured("evs.suspect_timeout").unwrap_or(5)) + 3,
+            u64::from(self.common.configured("evs.suspect_timeout").unwrap_or(5)) + 3,
         )
     }
 
@@ -161,11 +169,11 @@ impl System for Galera {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        self.found().map(|found| found.choice.program)
+        self.resolved().map(|galera| galera.common.program)
     }
 
     fn inputs(&self) -> Inputs {
-        self.choice.inputs(self.program())
+        self.common.inputs(self.program())
     }
 
     fn start<'a>(
@@ -174,22 +182,25 @@ impl System for Galera {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let cluster = Hosted::start(self.found()?, plan, directory).await?;
+            let cluster = Hosted::start(self.resolved()?, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
 }
 
-/// Makes the first node's data if there are none; the others copy them. A node that comes back first looks how far it
-/// had come, as the service of Debian does, and so gets from the others what it has missed. If all were down, they
-/// find each other again. What the user's own configuration says of places is overruled. Only an ordinary user can
-/// receive a copy (by rsync) in a sandbox.
-const START: &str = r#"
+/// Shell script that starts a node.
+///
+/// On the first start, the first node initialises its data and the others copy it. A restarted node
+/// first recovers its position, as Debian's service does, so that it can fetch what it missed. If
+/// all nodes were down, they form the cluster again. Paths and addresses in the user's
+/// configuration are overridden. The script runs as an unprivileged user, because root cannot
+/// receive a state transfer (by rsync) in a sandbox.
+const START_SCRIPT: &str = r#"
 server=$1 library=$2 own=$3 all=$4 config=$5
 shift 5
 # The server's own tools come before those of an installed release.
 PATH=${server%/*}:${server%/*/*}/bin:${server%/*/*}/scripts:$PATH:/usr/sbin:/sbin
-# Servers of other runs may have the same process ids, by which they name their files for the moment.
+# Temporary files are named after process ids, which servers of other runs may share.
 export TMPDIR="$0/tmp"
 defaults=--no-defaults
 [ -z "$config" ] || defaults=--defaults-file=$config
@@ -203,11 +214,11 @@ set -- "$defaults" $engines --datadir="$0/data" --tmpdir="$0/tmp" --socket="$0/s
   --wsrep-sst-method=rsync --wsrep-sst-receive-address=AUTO --wsrep-sst-donor= --wsrep-node-incoming-address=AUTO \
   --loose-require-secure-transport=OFF "$@"
 if [ -e "$0/data" ]; then
-  # If none knew it, they would agree that they have the same, whatever they have. Half a copy has none.
+  # Without positions, nodes would assume that their data is equal. An interrupted state transfer leaves none.
   position=$("$server" "$@" --wsrep-recover 2>&1 | sed -n 's/.*WSREP: Recovered position: *//p')
   set -- "$@" ${position:+--wsrep-start-position="$position"}
-  # The last node of a cluster that was stopped must found it again ("Restarting the Cluster" in Galera's manual).
-  # A node that has never joined has the same mark, but no sequence number.
+  # The last node of a cluster that was stopped must bootstrap it ("Restarting the Cluster" in Galera's manual).
+  # A node that has never joined has the same flag, but no sequence number.
   state=$0/data/grastate.dat
   if grep -qs '^safe_to_bootstrap: 1' "$state" && grep -q '^seqno: *[0-9]' "$state"; then
     set -- "$@" --wsrep-new-cluster
@@ -215,32 +226,33 @@ if [ -e "$0/data" ]; then
 else
   mkdir -p "$0/data" "$0/tmp"
   if [ "$own" = "${all%%,*}" ]; then
-    # The error stands above a long advice.
-    said=$(mariadb-install-db "$defaults" $engines --basedir="${server%/*/*}" --datadir="$0/data" --tmpdir="$0/tmp" \
-      --user= --skip-log-error --skip-test-db --auth-root-authentication-method=normal 2>&1) || { echo "$said"; echo "$said" | grep ERROR; exit 1; }
+    # Repeat the error, because a long help text follows it.
+    output=$(mariadb-install-db "$defaults" $engines --basedir="${server%/*/*}" --datadir="$0/data" --tmpdir="$0/tmp" \
+      --user= --skip-log-error --skip-test-db --auth-root-authentication-method=normal 2>&1) || { echo "$output"; echo "$output" | grep ERROR; exit 1; }
     set -- "$@" --wsrep-new-cluster
   fi
 fi
 exec "$server" "$@"
 "#;
 
-/// How long a node may take to say how it is.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
-/// How long all nodes may take to start: the first makes its data, and the others copy them one after the other.
-const START_LIMIT: Duration = Duration::from_secs(300);
+/// Timeout of a status query.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for all nodes to start. The first initialises its data, and the others copy it one at a
+/// time.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Galera {
-    /// With the programs that it needs.
-    fn found(&self) -> Result<Self, SystemError> {
-        let folders = |names: &[&str]| names.iter().map(PathBuf::from).collect();
-        let program = PROGRAM.find(&self.choice, folders(&SERVERS))?;
-        let library = LIBRARY.find(&Choice::default(), folders(&LIBRARIES))?;
-        let choice = Choice { program: Some(program), ..self.choice.clone() };
-        Ok(Galera { config: choice.configuration()?, choice, library, ..self.clone() })
+    /// Returns a copy with the server binary and library located, and the configuration loaded.
+    fn resolved(&self) -> Result<Self, SystemError> {
+        let paths = |names: &[&str]| names.iter().map(PathBuf::from).collect();
+        let program = BINARY.find(&self.common, paths(&SERVER_DIRS))?;
+        let library = LIBRARY.find(&CommonSettings::default(), paths(&LIBRARY_DIRS))?;
+        let common = CommonSettings { program: Some(program), ..self.common.clone() };
+        Ok(Galera { config: common.configuration()?, common, library, ..self.clone() })
     }
 
-    /// What the servers are started with: what was asked for, and without the user's own configuration smaller files
-    /// than usual, since they are kept in memory.
+    /// Returns the server options for these settings. Without a user configuration, files are
+    /// smaller than by default, because they are kept in memory.
     fn options(&self) -> Vec<OsString> {
         let mut options = Vec::new();
         let mut provider = match &self.config {
@@ -250,8 +262,9 @@ impl Galera {
                 "gcache.size=32M".to_owned()
             }
         };
-        if self.choice.has(Stress::Snapshots) {
-            // The later setting wins. A node that has missed more than the cache holds gets a snapshot.
+        if self.common.has(Stress::Snapshots) {
+            // The last value of an option wins. A node that has missed more than the cache holds
+            // gets a snapshot.
             options.push("--innodb-log-file-size=4M".into());
             let others =
                 provider.split(';').filter(|it| !it.is_empty() && !it.starts_with("gcache."));
@@ -261,7 +274,8 @@ impl Galera {
                 .join(";");
         }
         if !provider.contains("pc.wait_prim_timeout") {
-            // After the default of 30 s a node without a primary component exits, and would need another start.
+            // By default a node without a primary component exits after 30 s, and would have to be
+            // restarted.
             provider += if provider.is_empty() { "" } else { ";" };
             provider += "pc.wait_prim_timeout=PT3600S";
         }
@@ -311,7 +325,7 @@ impl Database for Galera {
              (https://mariadb.com/docs/galera-cluster/reference/mariadb-galera-cluster-known-limitations)",
         );
         let applies =
-            self.sync_wait.is_none_or(|wait| wait % 2 == 0) && self.choice.config.is_none();
+            self.sync_wait.is_none_or(|wait| wait % 2 == 0) && self.common.config.is_none();
         let outage = Caveat::no_recovery_after_outage(
             "after most nodes were down, an operator may have to bootstrap the primary component \
              (https://galeracluster.com/library/documentation/crash-recovery.html)",
@@ -319,47 +333,48 @@ impl Database for Galera {
         applies.then_some(caveat).into_iter().chain([outage]).collect()
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let data = hosted::data(directory, node);
-        let address = |place: &Place| place.address.ip().to_string();
-        let all: Vec<String> = places.iter().map(address).collect();
+        let address = |endpoint: &Endpoint| endpoint.address.ip().to_string();
+        let all: Vec<String> = endpoints.iter().map(address).collect();
         let own = all[usize::from(node.0) - 1].clone();
-        let user = ["--user", "--map-user=1000", "--map-group=1000", "sh", "-c", START];
-        let program = self.choice.program.clone().unwrap_or_default();
+        let user = ["--user", "--map-user=1000", "--map-group=1000", "sh", "-c", START_SCRIPT];
+        let program = self.common.program.clone().unwrap_or_default();
         let args = user.into_iter().map(OsString::from);
         let args = args.chain([data.clone(), program, self.library.clone()].map(Into::into));
         let args = args.chain([own.into(), all.join(",").into()]);
-        let args = args.chain([self.choice.config_argument().to_owned()]).chain(self.options());
+        let args = args.chain([self.common.config_argument().to_owned()]).chain(self.options());
         let log = directory.node(&node.to_string()).join("log");
         Ok(Launch { program: "unshare".into(), args: args.collect(), data, log })
     }
 
-    /// A server that copies all data from another shows no progress meanwhile.
-    fn patience(&self) -> Duration {
+    /// A server shows no progress during a full state transfer.
+    fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(90)
     }
 
-    /// Waits until all nodes have joined, and makes the table at one: the others get it too.
-    fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
-        let (galera, places, began) = (self.clone(), places.clone(), Instant::now());
+    /// Waits until all nodes have joined, then creates the table on the first node, which
+    /// replicates it.
+    fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
+        let (galera, endpoints, started) = (self.clone(), endpoints.clone(), Instant::now());
         Box::pin(async move {
-            for place in places.iter().copied() {
-                while galera.ask(place).await.is_none() {
-                    if began.elapsed() > START_LIMIT {
+            for endpoint in endpoints.iter().copied() {
+                while galera.status(endpoint).await.is_none() {
+                    if started.elapsed() > START_TIMEOUT {
                         let what =
                             "start all nodes; their logs are in `nodes` of the run's directory";
-                        let seconds = START_LIMIT.as_secs_f64();
+                        let seconds = START_TIMEOUT.as_secs_f64();
                         return Err(SystemError::TooLate { what: what.into(), seconds });
                     }
                     tokio::time::sleep(Duration::from_millis(200)).await;
                 }
             }
-            let is_indexed = galera.choice.has(Stress::Statements);
-            let made = async {
-                Session::open(places[0].address, "").await?.create_table(is_indexed).await
+            let is_indexed = galera.common.has(Stress::Statements);
+            let created = async {
+                Session::open(endpoints[0].address, "").await?.create_table(is_indexed).await
             };
-            made.await.map_err(|error| SystemError::Other {
-                what: "cannot make a table".into(),
+            created.await.map_err(|error| SystemError::Other {
+                what: "cannot create the table".into(),
                 source: Box::new(error),
             })
         })
@@ -367,19 +382,19 @@ impl Database for Galera {
 }
 
 impl Api for Galera {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            let status = async { Session::open(place.address, "").await?.status().await };
-            let status = tokio::time::timeout(ASK_LIMIT, status).await.ok()?.ok()?;
-            let of = |name: &str| status.iter().find(|it| it.0 == name).map(|it| &*it.1);
-            let is_member = of("wsrep_cluster_status") == Some("Primary")
-                && of("wsrep_ready") == Some("ON")
-                && of("wsrep_local_state_comment") == Some("Synced");
+            let query = async { Session::open(endpoint.address, "").await?.status().await };
+            let status = tokio::time::timeout(STATUS_TIMEOUT, query).await.ok()?.ok()?;
+            let variable = |name: &str| status.iter().find(|it| it.0 == name).map(|it| &*it.1);
+            let is_member = variable("wsrep_cluster_status") == Some("Primary")
+                && variable("wsrep_ready") == Some("ON")
+                && variable("wsrep_local_state_comment") == Some("Synced");
             is_member.then_some(())?;
-            Some(Said {
+            Some(NodeStatus {
                 leads: false,
-                term: of("wsrep_cluster_conf_id")?.parse().ok()?,
-                index: of("wsrep_last_committed")?.parse().ok()?,
+                term: variable("wsrep_cluster_conf_id")?.parse().ok()?,
+                index: variable("wsrep_last_committed")?.parse().ok()?,
             })
         })
     }
@@ -391,25 +406,25 @@ impl Api for Galera {
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        _: &'a Places,
+        at: Endpoint,
+        _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(session::administer(action, at.address))
     }
 
-    fn connect(&self, _home: Place, _: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Link::<Session>::new("", &self.choice)))
+    fn connect(&self, _home: Endpoint, _: &Endpoints) -> Result<Box<dyn Connection>, SystemError> {
+        Ok(Box::new(SqlClient::<Session>::new("", &self.common)))
     }
 }
 
-impl Connection for Link<Session> {
+impl Connection for SqlClient<Session> {
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        Box::pin(self.perform(place.address, operation, within))
+        Box::pin(self.perform(endpoint.address, operation, timeout))
     }
 }
 
@@ -418,7 +433,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn provider_options_lose_tls_and_addresses() {
+    fn tls_and_addresses_are_removed_from_provider_options() {
         let config = "wsrep_provider_options=a=1\n#wsrep_provider_options=b=2\n";
         assert_eq!(provider_options(config), "a=1");
         let last = "wsrep-provider-options = \"c=3; socket.ssl_key=/k;ist.recv_addr=x; d=4\" # e";
@@ -433,24 +448,24 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_node_of_a_stopped_cluster_founds_it_again() {
+    fn only_the_last_node_of_a_stopped_cluster_bootstraps_it() {
         let node = tempfile::tempdir().unwrap();
         std::fs::create_dir(node.path().join("data")).unwrap();
-        for (seqno, mark, founds) in [(7, 1, true), (7, 0, false), (-1, 1, false)] {
+        for (seqno, mark, bootstraps) in [(7, 1, true), (7, 0, false), (-1, 1, false)] {
             let state = format!("seqno:   {seqno}\nsafe_to_bootstrap: {mark}\n");
             std::fs::write(node.path().join("data/grastate.dat"), state).unwrap();
             let mut start = std::process::Command::new("sh");
-            start.args(["-c", START]).arg(node.path()).args(["echo", "", "a", "a,b", ""]);
+            start.args(["-c", START_SCRIPT]).arg(node.path()).args(["echo", "", "a", "a,b", ""]);
             let arguments = String::from_utf8(start.output().unwrap().stdout).unwrap();
             assert!(arguments.contains("gcomm://a,b"), "{arguments}");
-            assert_eq!(arguments.contains("--wsrep-new-cluster"), founds, "{seqno} {mark}");
+            assert_eq!(arguments.contains("--wsrep-new-cluster"), bootstraps, "{seqno} {mark}");
         }
     }
 
     #[test]
-    fn settings_are_those_of_galera() {
+    fn settings_round_trip_and_invalid_ones_are_rejected() {
         let text = "galera:wsrep_sync_wait=1,isolation=serializable";
-        let galera: Galera = text.parse().expect("its settings");
+        let galera: Galera = text.parse().unwrap();
         assert_eq!((galera.sync_wait, galera.level), (Some(1), Some("serializable")));
         assert_eq!(galera.name(), text);
         let error = "galera:wsrep_sync_wait=16".parse::<Galera>().unwrap_err();

@@ -7,7 +7,7 @@ use mysql_async::{Conn, Error, Opts, OptsBuilder, Params, Value};
 use rand_chacha::ChaCha8Rng;
 
 use crate::api::unknown_action;
-use crate::sql::{self, Dialect, Preparation, Said, Style};
+use crate::sql::{self, Dialect, Preparation, ServerError, Style};
 
 pub(super) const ACTIONS: [&str; 2] = ["flush-logs", "optimize"];
 
@@ -24,26 +24,28 @@ const INDEXED: Dialect = Dialect {
     ..PLAIN
 };
 
-/// Texts are compared byte by byte, so that `cas` finds what was written and nothing like it.
+/// The table uses a binary collation, so that `cas` matches only the exact value.
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS rashomon.store (k VARCHAR(255) PRIMARY KEY, v LONGTEXT NOT NULL) \
                      ENGINE=InnoDB CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_cluster_status', 'wsrep_ready', \
                       'wsrep_local_state_comment', 'wsrep_cluster_conf_id', 'wsrep_last_committed')";
 
-/// Makes a round trip through the cluster, which fails unless the node is in the primary component.
+/// Statements that force a round trip through the cluster, which fails unless the node is in the
+/// primary component.
 const BARRIER: [&str; 3] = [
     "SET SESSION wsrep_sync_wait = 1",
     "SELECT 1 FROM rashomon.store LIMIT 1",
     "SET SESSION wsrep_sync_wait = DEFAULT",
 ];
 
-/// A certification that failed, or an abort in favour of another node's transaction. It also hides a lost
-/// connection to the cluster, if the transaction was aborted while it was being replicated: see
-/// `error_connection_failed` in `certify_commit` of wsrep-lib's `transaction.cpp`.
+/// Error code for a failed certification, or an abort in favour of another node's transaction. It
+/// can also mask a lost connection to the cluster, if the transaction was aborted while it was
+/// being replicated: see `error_connection_failed` in `certify_commit` of wsrep-lib's
+/// `transaction.cpp`.
 const DEADLOCK: u16 = 1213;
-/// The node has lost the others, or has not joined them yet.
+/// Error code of a node that has lost contact with the cluster, or has not joined it yet.
 const NOT_READY: u16 = 1047;
-/// The server is read-only, as a replica is.
+/// Error code of a read-only server, such as a replica.
 const READ_ONLY: u16 = 1290;
 
 /// Returns the statements that create the table in a user's server.
@@ -51,14 +53,14 @@ pub(crate) fn url_schema() -> String {
     format!("CREATE DATABASE IF NOT EXISTS rashomon; {TABLE}")
 }
 
-/// Runs `statement` at `url`, and returns the first value that it finds.
+/// Runs `statement` at `url`, and returns the first value of the result.
 pub(crate) async fn query(url: &str, statement: &str) -> Result<String, String> {
     let first = async {
         let mut connection =
             Conn::new(OptsBuilder::from_opts(Opts::from_url(url)?).prefer_socket(false)).await?;
         let mut result = connection.query_iter(statement).await?;
         let first = result.next().await?.and_then(|mut row| row.take_opt::<String, _>(0)?.ok());
-        // This finds the error of a later statement.
+        // Draining the result surfaces errors of later statements.
         result.drop_result().await?;
         connection.disconnect().await.map(|()| first.unwrap_or_default())
     };
@@ -84,8 +86,8 @@ pub(super) async fn administer(action: &str, address: SocketAddr) -> Result<Stri
     }
 }
 
-/// Replaces each `?` of a statement by one of `texts`, quoted.
-fn inlined(statement: &str, texts: &[&str]) -> String {
+/// Replaces each `?` in `statement` with the next of `texts`, quoted.
+fn inline_parameters(statement: &str, texts: &[&str]) -> String {
     let mut literals = texts.iter().map(|text| Value::from(*text).as_sql(false));
     statement
         .split('?')
@@ -93,18 +95,18 @@ fn inlined(statement: &str, texts: &[&str]) -> String {
         .collect()
 }
 
-/// A connection.
+/// A connection to one server.
 #[derive(Debug)]
 pub(crate) struct Session {
     connection: Conn,
     is_closed: bool,
     style: Style,
-    /// The number of the primary component when the connection was opened.
+    /// The id of the primary component when the connection was opened.
     component: Option<String>,
 }
 
 impl Session {
-    /// Makes the table that everything is kept in; the other nodes get it too.
+    /// Creates the key-value table. Galera replicates it to the other nodes.
     pub(super) async fn create_table(&mut self, is_indexed: bool) -> Result<(), Error> {
         self.connection.query_drop("CREATE DATABASE IF NOT EXISTS rashomon").await?;
         self.connection.query_drop(TABLE).await?;
@@ -114,15 +116,15 @@ impl Session {
         Ok(())
     }
 
-    /// Runs a statement in the transaction's style. Returns the first text that it finds, and the number of rows that
-    /// it changes.
+    /// Runs a statement in the transaction's style. Returns the first value of the result, and the
+    /// number of affected rows.
     async fn run(
         &mut self,
         statement: &'static str,
         texts: &[&str],
     ) -> Result<(Option<String>, u64), Error> {
         if self.style.preparation == Preparation::Unprepared {
-            let found = self.connection.query_first(inlined(statement, texts)).await?;
+            let found = self.connection.query_first(inline_parameters(statement, texts)).await?;
             return Ok((found, self.connection.affected_rows()));
         }
         let prepared = self.connection.prep(statement).await?;
@@ -136,21 +138,21 @@ impl Session {
         Ok((found, changed))
     }
 
-    /// What the node says of the cluster, by name.
+    /// Returns the node's cluster status variables as name-value pairs.
     pub(super) async fn status(&mut self) -> Result<Vec<(String, String)>, Error> {
         self.connection.query(STATUS).await
     }
 
-    /// Returns the number of the node's primary component, which changes with every change of membership.
+    /// Returns the id of the node's primary component, which changes with every membership change.
     async fn primary_component(&mut self) -> Result<Option<String>, Error> {
         let status = self.status().await?;
-        let of = |name: &str| status.iter().find(|it| it.0 == name).map(|it| &*it.1);
-        let is_primary = of("wsrep_cluster_status") == Some("Primary");
-        Ok(of("wsrep_cluster_conf_id").filter(|_| is_primary).map(str::to_owned))
+        let variable = |name: &str| status.iter().find(|it| it.0 == name).map(|it| &*it.1);
+        let is_primary = variable("wsrep_cluster_status") == Some("Primary");
+        Ok(variable("wsrep_cluster_conf_id").filter(|_| is_primary).map(str::to_owned))
     }
 
-    /// Notes when the connection broke.
-    fn noted<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
+    /// Marks the session as closed if `result` is a connection error.
+    fn track_closed<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
         self.is_closed |= result.as_ref().is_err_and(|error| !matches!(error, Error::Server(_)));
         result
     }
@@ -169,7 +171,8 @@ impl sql::Session for Session {
         swap: "UPDATE rashomon.store SET v = ? WHERE k = ? AND v = ?",
     };
 
-    /// The settings are empty, because the servers have them, or those of [`sql::url_settings`].
+    /// `settings` is either empty, because the run configures its own servers, or comes from
+    /// [`sql::url_settings`].
     async fn open(address: SocketAddr, settings: &str) -> Result<Self, Error> {
         let options = match sql::level_and_url(settings) {
             Some((level, url)) => OptsBuilder::from_opts(Opts::from_url(url)?)
@@ -179,7 +182,7 @@ impl sql::Session for Session {
                 .tcp_port(address.port())
                 .user(Some("root")),
         };
-        // A row that has its new value already is found, too.
+        // Count matched rows, so that a row that already has the new value counts too.
         let connection = Conn::new(options.client_found_rows(true).prefer_socket(false)).await?;
         let style = Style { dialect: &PLAIN, preparation: Preparation::Cached };
         let mut session = Session { connection, is_closed: false, style, component: None };
@@ -201,25 +204,25 @@ impl sql::Session for Session {
 
     async fn command(&mut self, text: &str) -> Result<(), Error> {
         let result = self.connection.query_drop(text).await;
-        self.noted(result)
+        self.track_closed(result)
     }
 
     async fn find(&mut self, statement: &'static str, key: &str) -> Result<Option<String>, Error> {
         let result = self.run(statement, &[key]).await;
-        Ok(self.noted(result)?.0)
+        Ok(self.track_closed(result)?.0)
     }
 
     async fn change(&mut self, statement: &'static str, texts: &[&str]) -> Result<u64, Error> {
         let result = self.run(statement, texts).await;
-        Ok(self.noted(result)?.1)
+        Ok(self.track_closed(result)?.1)
     }
 
-    fn said(error: &Error) -> Said {
+    fn classify_error(error: &Error) -> ServerError {
         let code = if let Error::Server(error) = error { Some(error.code) } else { None };
-        Said {
+        ServerError {
             why: error.to_string(),
-            is_refusal: code == Some(DEADLOCK),
-            is_elsewhere: matches!(code, Some(NOT_READY | READ_ONLY)),
+            is_definite_abort: code == Some(DEADLOCK),
+            is_unavailable: matches!(code, Some(NOT_READY | READ_ONLY)),
         }
     }
 
@@ -238,13 +241,11 @@ impl sql::Session for Session {
 
 #[cfg(test)]
 mod tests {
-    use mysql_async::ServerError;
-
     use super::*;
 
     #[test]
     fn inlined_values_are_quoted() {
-        assert_eq!(inlined("f(?, ?)", &["a?", "it's"]), r"f('a?', 'it\'s')");
+        assert_eq!(inline_parameters("f(?, ?)", &["a?", "it's"]), r"f('a?', 'it\'s')");
     }
 
     #[test]
@@ -252,9 +253,10 @@ mod tests {
         for (code, expected) in
             [(1213, true), (1047, false), (1180, false), (1205, false), (1317, false)]
         {
-            let error = ServerError { code, message: String::new(), state: String::new() };
-            let said = <Session as sql::Session>::said(&Error::Server(error));
-            assert_eq!(said.is_refusal, expected, "{code}");
+            let error =
+                mysql_async::ServerError { code, message: String::new(), state: String::new() };
+            let classified = <Session as sql::Session>::classify_error(&Error::Server(error));
+            assert_eq!(classified.is_definite_abort, expected, "{code}");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Clients: each sends one message at a time to its node, and waits for the answer.
+//! Clients of Maelstrom nodes. Each sends one request at a time to its node, and waits for the
+//! response.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,102 +11,103 @@ use serde_json::Value as Json;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::dialogue::Speaker;
-use super::network::{Message, Post};
-use super::processes::Offences;
+use super::exchange::Session;
+use super::network::{Message, Router};
+use super::observations::Observations;
+use super::processes::Incidents;
 use super::protocol::Protocol;
-use super::seen::Seen;
 
-/// Sends requests, and waits for their answers.
+/// A client's endpoint on the network, which sends requests and waits for their responses.
 pub(super) struct Caller {
     name: String,
-    post: Post,
+    router: Router,
     inbox: mpsc::UnboundedReceiver<Message>,
-    latest: u64,
-    /// The last body that arrived during the latest call and did not answer it.
+    last_msg_id: u64,
+    /// The last body received during the latest call that was not its response.
     pub(super) ignored: Option<Json>,
 }
 
-/// Why there is no answer.
+/// The reason why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Silence {
-    /// The request certainly did not arrive.
+pub(super) enum NoResponse {
+    /// The request was definitely not delivered.
     NotSent,
-    /// None came in time.
+    /// No response arrived in time.
     TimedOut,
 }
 
 impl Caller {
-    pub(super) fn new(post: &Post) -> Self {
-        let (name, inbox) = post.open_client();
-        Caller { name, post: post.clone(), inbox, latest: 0, ignored: None }
+    pub(super) fn new(router: &Router) -> Self {
+        let (name, inbox) = router.open_client();
+        Caller { name, router: router.clone(), inbox, last_msg_id: 0, ignored: None }
     }
 
-    /// Sends a request to a node, and waits for the body of its answer.
+    /// Sends a request to a node, and returns the body of the response.
     pub(super) async fn call(
         &mut self,
         dest: &str,
         mut body: Json,
-        within: Duration,
-    ) -> Result<Json, Silence> {
-        self.latest += 1;
+        timeout: Duration,
+    ) -> Result<Json, NoResponse> {
+        self.last_msg_id += 1;
         self.ignored = None;
-        let id = self.latest;
+        let id = self.last_msg_id;
         body["msg_id"] = id.into();
         let message = Message::new(&self.name, dest, &body);
-        self.post.send(&self.name, message).map_err(|_| Silence::NotSent)?;
-        let answer = async {
+        self.router.send(&self.name, message).map_err(|_| NoResponse::NotSent)?;
+        let response = async {
             loop {
                 match self.inbox.recv().await.map(|message| message.body()) {
                     Some(Ok(body)) if body["in_reply_to"] == id => return body,
-                    // Usually a late answer to an earlier request.
+                    // Usually a late response to an earlier request.
                     Some(other) => self.ignored = other.ok(),
                     None => std::future::pending().await,
                 }
             }
         };
-        tokio::time::timeout(within, answer).await.map_err(|_| Silence::TimedOut)
+        tokio::time::timeout(timeout, response).await.map_err(|_| NoResponse::TimedOut)
     }
 }
 
 impl Drop for Caller {
     fn drop(&mut self) {
-        self.post.close(&self.name);
+        self.router.close(&self.name);
     }
 }
 
 /// A client of a node.
 pub(super) struct NodeClient {
-    pub(super) speaker: Speaker,
+    pub(super) session: Session,
     pub(super) protocol: Protocol,
     pub(super) home: Node,
-    /// What its node calls itself.
+    /// The node's name in messages.
     pub(super) address: String,
     pub(super) timeout: Duration,
-    pub(super) seen: Arc<Mutex<Seen>>,
-    pub(super) offences: Offences,
+    pub(super) observations: Arc<Mutex<Observations>>,
+    pub(super) incidents: Incidents,
 }
 
 impl NodeClient {
-    async fn ask(&mut self, operation: &Operation) -> Outcome {
-        let unsure = |why: String| match operation.is_read() {
-            // A read of which nothing is known tells nothing.
+    async fn execute(&mut self, operation: &Operation) -> Outcome {
+        let indeterminate = |why: String| match operation.is_read() {
+            // A read has no effect, so an indeterminate one counts as failed.
             true => Outcome::Fail(why),
             false => Outcome::Info(why),
         };
-        let performed = self.speaker.perform(&self.address, operation, self.timeout).await;
-        if let Some(warning) = self.speaker.warning.take() {
-            self.offences.warn(&self.address, warning);
+        let result = self.session.perform(&self.address, operation, self.timeout).await;
+        if let Some(warning) = self.session.warning.take() {
+            self.incidents.warn(&self.address, warning);
         }
-        match performed {
-            Ok(understood) => understood.unwrap_or_else(|wrong| {
-                self.offences.note(&self.address, format!("gave a wrong answer: {wrong}"));
-                unsure(wrong)
+        match result {
+            Ok(parsed) => parsed.unwrap_or_else(|error| {
+                self.incidents
+                    .note_violation(&self.address, format!("sent an invalid response: {error}"));
+                indeterminate(error)
             }),
-            Err(silence) => {
-                let why = self.offences.of(&self.address);
-                let why = why.unwrap_or_else(|| format!("no answer within {:?}", self.timeout));
-                if silence == Silence::NotSent { Outcome::Fail(why) } else { unsure(why) }
+            Err(reason) => {
+                let why = self.incidents.describe(&self.address);
+                let why = why.unwrap_or_else(|| format!("no response within {:?}", self.timeout));
+                if reason == NoResponse::NotSent { Outcome::Fail(why) } else { indeterminate(why) }
             }
         }
     }
@@ -117,16 +119,16 @@ impl Client for NodeClient {
     }
 
     fn renew(&mut self, _process: u64) {
-        self.speaker.renew();
+        self.session.renew();
     }
 
     fn perform<'a>(&'a mut self, operation: &'a Operation) -> BoxFuture<'a, Answer> {
         Box::pin(async {
-            let began = Instant::now();
-            let outcome = self.ask(operation).await;
-            let mut seen = self.seen.lock().expect("nobody panics with it");
-            seen.successes.add(self.protocol, operation, &outcome);
-            seen.ended(operation, &outcome, began);
+            let invoked_at = Instant::now();
+            let outcome = self.execute(operation).await;
+            let mut observations = self.observations.lock().expect("the lock is not poisoned");
+            observations.successes.add(self.protocol, operation, &outcome);
+            observations.record(operation, &outcome, invoked_at);
             Answer { outcome, node: self.home }
         })
     }

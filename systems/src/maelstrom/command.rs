@@ -1,9 +1,10 @@
-//! The arguments of the nodes, as a setting.
+//! Encodes the nodes' command-line arguments as the value of the `args` setting.
 
 use super::setup::Setup;
 
 impl Setup {
-    /// Sets [`args`](Self::args). A character that a setting cannot hold is written as its code point: `%{20}`.
+    /// Sets [`args`](Self::args). Characters that a setting cannot contain are escaped as code
+    /// points, such as `%{20}` for a space.
     pub fn set_arguments(&mut self, arguments: &[String]) {
         let escape = |argument: &String| -> String {
             let escape = |it: char| {
@@ -15,13 +16,13 @@ impl Setup {
         self.args = arguments.iter().map(escape).collect::<Vec<_>>().join(" ");
     }
 
-    /// Returns the arguments of the nodes.
+    /// Returns the nodes' command-line arguments.
     pub fn arguments(&self) -> Vec<String> {
         self.args.split_whitespace().map(unescape).collect()
     }
 }
 
-/// An argument without characters.
+/// The encoding of an empty argument.
 const EMPTY: &str = "%{}";
 
 fn unescape(word: &str) -> String {
@@ -46,12 +47,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_argument_survives_the_settings() {
+    fn any_argument_round_trips_through_the_settings() {
         let arguments =
             ["a b", "", "it's \"x\"\\\n", "%{20}", "%{}", "50%", "a,b=c", "%"].map(String::from);
-        let mut setup: Setup = "maelstrom:bin=./node".parse().expect("it is valid");
+        let mut setup: Setup = "maelstrom:bin=./node".parse().unwrap();
         setup.set_arguments(&arguments);
-        let read: Setup = setup.to_string().parse().expect("it is valid");
+        let read: Setup = setup.to_string().parse().unwrap();
         assert_eq!(read.arguments(), arguments);
     }
 }

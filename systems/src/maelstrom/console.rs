@@ -1,6 +1,7 @@
 //! Prints messages and the nodes' standard error during a run, for Maelstrom's `--log-*` options.
 //!
-//! Nodes write their standard error to files, which are followed here. A slow terminal never blocks a node.
+//! Nodes write their standard error to files, which this module tails. A slow terminal therefore
+//! never blocks a node.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -9,17 +10,17 @@ use std::sync::Arc;
 
 use rashomon_harness::system::System;
 
-use super::Nodes;
+use super::Maelstrom;
 use super::journal::{Consumer, Entry, Filter};
 
-/// The most bytes of messages that wait to be printed.
-const QUEUE: usize = 8 << 20;
-/// The most bytes of a log that are read at once. A longer line is printed in parts.
-const CHUNK: usize = 256 << 10;
-/// The most chunks of each log that are printed after the nodes have stopped.
+/// Maximum size of the messages waiting to be printed, in bytes.
+const QUEUE_BYTES: usize = 8 << 20;
+/// Maximum number of bytes read from a log at once. A longer line is printed in parts.
+const CHUNK_BYTES: usize = 256 << 10;
+/// Maximum number of chunks printed from each log after the nodes have stopped.
 const LAST_CHUNKS: usize = 8;
 
-/// What is printed during a run, and how.
+/// Options for printing messages and logs during a run.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Console {
@@ -44,15 +45,16 @@ impl Console {
     /// # Errors
     /// When the settings in `name` are invalid.
     pub fn system(self, name: &str) -> Result<Arc<dyn System>, String> {
-        Ok(Arc::new(Nodes { console: Some(self), ..Nodes::parse(name)? }))
+        Ok(Arc::new(Maelstrom { console: Some(self), ..Maelstrom::parse(name)? }))
     }
 
     /// Starts printing. `logs` has the log file of each node in `names`.
     pub(super) fn start(self, names: &[String], logs: &[PathBuf]) -> io::Result<Consumer> {
         let followed = names.iter().zip(logs).filter(|_| self.stderr);
-        let mut logs: Vec<Log> = followed.map(|(name, path)| Log::new(name, path)).collect();
-        let wants = Filter::Messages { sent: self.sent, received: self.received };
-        Consumer::spawn(wants, QUEUE, move |batch, is_last| {
+        let mut logs: Vec<LogTail> =
+            followed.map(|(name, path)| LogTail::new(name, path)).collect();
+        let filter = Filter::Messages { sent: self.sent, received: self.received };
+        Consumer::spawn(filter, QUEUE_BYTES, move |batch, is_last| {
             let mut text = String::new();
             for (_, entry) in &batch.entries {
                 let (verb, envelope) = match entry {
@@ -79,32 +81,32 @@ impl Console {
     }
 }
 
-/// A node's log file that is being followed.
-struct Log {
+/// A node's log file that is being tailed.
+struct LogTail {
     node: String,
     path: PathBuf,
     /// `None` until the node has been started.
     file: Option<File>,
-    /// The last line, until it is complete.
+    /// The incomplete last line.
     partial: Vec<u8>,
 }
 
-impl Log {
+impl LogTail {
     fn new(node: &str, path: &Path) -> Self {
-        Log { node: node.to_owned(), path: path.to_owned(), file: None, partial: Vec::new() }
+        LogTail { node: node.to_owned(), path: path.to_owned(), file: None, partial: Vec::new() }
     }
 
     /// Appends the new lines to `text`. Returns whether the end of the file was reached.
     fn read(&mut self, text: &mut String) -> bool {
         self.file = self.file.take().or_else(|| File::open(&self.path).ok());
         let Some(file) = &self.file else { return true };
-        let read = file.take(CHUNK as u64).read_to_end(&mut self.partial).unwrap_or(0);
+        let read = file.take(CHUNK_BYTES as u64).read_to_end(&mut self.partial).unwrap_or(0);
         match self.partial.iter().rposition(|byte| *byte == b'\n') {
             Some(last) => self.emit(last + 1, text),
-            None if self.partial.len() >= CHUNK => self.emit(self.partial.len(), text),
+            None if self.partial.len() >= CHUNK_BYTES => self.emit(self.partial.len(), text),
             None => {}
         }
-        read < CHUNK
+        read < CHUNK_BYTES
     }
 
     fn finish(&mut self, text: &mut String) {

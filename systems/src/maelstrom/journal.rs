@@ -1,7 +1,8 @@
 //! Passes network events to the message record and to the console.
 //!
-//! The network only appends to bounded queues. Each queue has a thread that formats and writes, so a slow disk or
-//! terminal does not delay messages. Events that find a queue full are counted and reported.
+//! The network only appends to bounded queues. Each queue has a thread that formats and writes its
+//! entries, so a slow disk or terminal does not delay messages. Events that are dropped because a
+//! queue is full are counted and reported.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,22 +15,22 @@ use rashomon_harness::run::messages::{BODY_BYTES, Event, Writer};
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::network::Envelope;
-use super::processes::Offences;
+use super::processes::Incidents;
 use super::wire;
 
-/// How often a queue is emptied.
-const INTERVAL: Duration = Duration::from_millis(20);
-/// The most bytes that wait for the record.
-const RECORD_QUEUE: usize = 64 << 20;
-/// The approximate memory of an entry without its body.
+/// Interval at which a queue is drained.
+const DRAIN_INTERVAL: Duration = Duration::from_millis(20);
+/// Maximum size of the entries waiting to be recorded, in bytes.
+const RECORD_QUEUE_BYTES: usize = 64 << 20;
+/// Approximate size of an entry without its body, in bytes.
 const ENTRY_BYTES: usize = 128;
-/// Longer message types are cut off at this many bytes.
+/// Length to which message types are truncated, in bytes.
 const TYPE_BYTES: usize = 64;
 
-/// Something that happened in the network.
+/// A network event.
 #[derive(Clone, Debug)]
 pub(super) enum Entry {
-    /// The history begins. Maps its node names to those in messages.
+    /// The start of the history. Maps its node names to the names in messages.
     Begin(BTreeMap<String, String>),
     /// A message was sent, with the actual sender if that is not its `src`.
     Sent(Envelope, Option<String>),
@@ -37,11 +38,11 @@ pub(super) enum Entry {
     Lost(u64, &'static str),
 }
 
-/// The entries that wait for a thread.
+/// The entries that are waiting for a queue's consumer thread.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub(super) entries: Vec<(Instant, Entry)>,
-    /// The number of entries after these that did not fit.
+    /// Number of later entries that were dropped because the queue was full.
     pub(super) dropped: usize,
     bytes: usize,
 }
@@ -51,7 +52,7 @@ pub(super) struct Batch {
 pub(super) struct Queue {
     batch: Mutex<Batch>,
     capacity: usize,
-    wants: Filter,
+    filter: Filter,
     is_closed: AtomicBool,
 }
 
@@ -68,7 +69,7 @@ impl Queue {
     }
 
     pub(super) fn push(&self, at: Instant, entry: &Entry) {
-        let is_wanted = match (self.wants, entry) {
+        let is_wanted = match (self.filter, entry) {
             (Filter::All, _) => true,
             (Filter::Messages { sent, .. }, Entry::Sent(..)) => sent,
             (Filter::Messages { received, .. }, Entry::Received(_)) => received,
@@ -78,7 +79,7 @@ impl Queue {
             return;
         }
         let mut batch = self.batch();
-        // Without `Begin` no time in the record could be related to the history.
+        // `Begin` is never dropped, because it relates the record's timestamps to the history.
         if batch.bytes >= self.capacity && !matches!(entry, Entry::Begin(_)) {
             batch.dropped += 1;
             return;
@@ -91,7 +92,7 @@ impl Queue {
     }
 }
 
-/// The thread of a queue. Dropping it waits until the queue has been written.
+/// The thread that drains a queue. Dropping it blocks until the queue has been written.
 #[derive(Debug)]
 pub(super) struct Consumer {
     pub(super) queue: Arc<Queue>,
@@ -99,20 +100,20 @@ pub(super) struct Consumer {
 }
 
 impl Consumer {
-    /// Calls `consume` regularly with the new entries, and with whether this is the last call. The queue holds
-    /// about `capacity` bytes.
+    /// Starts a thread that periodically calls `consume` with the new entries, and a flag that
+    /// marks the last call. The queue holds about `capacity` bytes.
     pub(super) fn spawn(
-        wants: Filter,
+        filter: Filter,
         capacity: usize,
         mut consume: impl FnMut(Batch, bool) + Send + 'static,
     ) -> io::Result<Self> {
         let queue =
-            Arc::new(Queue { batch: Mutex::default(), capacity, wants, is_closed: false.into() });
+            Arc::new(Queue { batch: Mutex::default(), capacity, filter, is_closed: false.into() });
         let shared = queue.clone();
         let thread = thread::Builder::new().name("messages".into()).spawn(move || {
             let mut is_last = false;
             while !is_last {
-                thread::park_timeout(INTERVAL);
+                thread::park_timeout(DRAIN_INTERVAL);
                 is_last = shared.is_closed.load(Ordering::Acquire);
                 let batch = std::mem::take(&mut *shared.batch());
                 consume(batch, is_last);
@@ -132,10 +133,11 @@ impl Drop for Consumer {
     }
 }
 
-/// Starts writing the message record. If it becomes incomplete, the run gets a warning and goes on.
-pub(super) fn record(directory: &RunDir, offences: Offences) -> io::Result<Consumer> {
+/// Starts writing the message record. If the record becomes incomplete, the run continues with a
+/// warning.
+pub(super) fn record(directory: &RunDir, incidents: Incidents) -> io::Result<Consumer> {
     let (mut writer, origin) = (Some(Writer::create(directory)?), Instant::now());
-    Consumer::spawn(Filter::All, RECORD_QUEUE, move |batch, _| {
+    Consumer::spawn(Filter::All, RECORD_QUEUE_BYTES, move |batch, _| {
         let Some(open) = &mut writer else { return };
         let overflow = (batch.dropped > 0)
             .then(|| "messages were sent faster than they were written".to_owned());
@@ -149,7 +151,7 @@ pub(super) fn record(directory: &RunDir, offences: Offences) -> io::Result<Consu
             }
         };
         if let Some(problem) = problem {
-            offences.note_incomplete_record(problem);
+            incidents.note_incomplete_record(problem);
         }
     })
 }
@@ -160,7 +162,7 @@ fn event(time: Duration, entry: Entry) -> Event {
         Entry::Begin(nodes) => Event::Begin { time_ns, nodes },
         Entry::Sent(Envelope { id, src, dest, text }, via) => {
             let kind = wire::field(&text, "type").unwrap_or_default().trim_matches('"');
-            let (kind, body) = (prefix(kind, TYPE_BYTES), prefix(&text, BODY_BYTES));
+            let (kind, body) = (truncate(kind, TYPE_BYTES), truncate(&text, BODY_BYTES));
             Event::Send { time_ns, id, src, dest, via, kind, body, bytes: text.len() }
         }
         Entry::Received(Envelope { id, .. }) => Event::Recv { time_ns, id },
@@ -168,8 +170,8 @@ fn event(time: Duration, entry: Entry) -> Event {
     }
 }
 
-/// Returns the whole characters in the first `bytes` bytes of `text`.
-fn prefix(text: &str, bytes: usize) -> String {
+/// Truncates `text` to at most `bytes` bytes, at a character boundary.
+fn truncate(text: &str, bytes: usize) -> String {
     let end = (0..=bytes.min(text.len())).rfind(|end| text.is_char_boundary(*end));
     text[..end.unwrap_or(0)].to_owned()
 }
@@ -202,7 +204,7 @@ mod tests {
         let Event::Send { kind, body, bytes, .. } =
             event(Duration::ZERO, Entry::Sent(envelope, None))
         else {
-            panic!("it was sent");
+            panic!("expected a send event");
         };
         assert_eq!((&*kind, body.len(), bytes), ("big", BODY_BYTES - 1, text.len()));
     }

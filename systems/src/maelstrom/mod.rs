@@ -1,33 +1,34 @@
-//! Nodes that speak Maelstrom's protocol, unchanged: programs in any language that read messages from their
-//! standard input and write messages to their standard output, a line of JSON each
-//! (<https://github.com/jepsen-io/maelstrom>, `doc/protocol.md`). `docs/maelstrom.md` is the guide.
+//! Runs unmodified nodes that speak Maelstrom's protocol: programs in any language that read
+//! messages from standard input and write messages to standard output, as one line of JSON each
+//! (<https://github.com/jepsen-io/maelstrom>, `doc/protocol.md`). See `docs/maelstrom.md` for the
+//! guide.
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | `setup`, `options`, `names`, `topology` | the settings |
-//! | `network` | carries messages, with latency, loss and partitions |
+//! | `setup`, `options`, `names`, `topology` | settings |
+//! | `network` | message delivery, with latency, loss and partitions |
 //! | `wire` | JSON with exact numbers |
 //! | `journal`, `console` | the message record, and the `--log-*` options |
-//! | `command`, `processes` | the nodes |
+//! | `command`, `processes` | the nodes' processes |
 //! | `services` | stores that nodes can build on |
-//! | `protocol`, `logs` | what nodes are asked, and what their answers mean |
-//! | `client`, `dialogue` | who asks them |
-//! | `seen` | what all nodes must know in the end |
-//! | `successes` | how many operations must succeed |
+//! | `protocol`, `kafka` | the requests and responses of each workload |
+//! | `client`, `exchange` | clients |
+//! | `observations` | acknowledged writes, and how long they took to propagate |
+//! | `successes` | rules on how many operations must succeed |
 //! | `stricter` | advice on violations that Maelstrom does not check for |
 
 mod client;
 mod command;
 mod console;
-mod dialogue;
+mod exchange;
 mod journal;
-mod logs;
+mod kafka;
 mod names;
 mod network;
+mod observations;
 mod options;
 mod processes;
 mod protocol;
-mod seen;
 mod services;
 mod setup;
 mod stricter;
@@ -73,32 +74,33 @@ use crate::described::settings;
 use crate::faults::Faults;
 use crate::monitor::Monitor;
 use crate::{Listed, command_line};
-use client::{Caller, NodeClient, Silence};
-use dialogue::Speaker;
+use client::{Caller, NoResponse, NodeClient};
+use exchange::Session;
 use names::Names;
-use network::Post;
-use processes::{Offences, Processes};
-use seen::Seen;
+use network::Router;
+use observations::Observations;
+use processes::{Incidents, Processes};
 
-/// Maelstrom's nodes in the list of systems.
+/// The registry entry for Maelstrom nodes.
 pub(crate) const MAELSTROM: Listed = Listed {
     name: "maelstrom",
     summary: "nodes that speak Maelstrom's protocol; see `rashomon maelstrom test`",
     settings: "bin=PROGRAM, args, workload, latency, latency-dist, topology, availability, recovery, names, \
                key-count, max-txn-length, max-writes-per-key, consistency-models",
-    make: |text| Ok(Arc::new(Nodes::parse(text)?)),
+    make: |text| Ok(Arc::new(Maelstrom::parse(text)?)),
 };
 
-/// The most nodes in a run.
+/// Maximum number of nodes in a run.
 pub const NODES_MAX: u16 = 1_000;
 
-/// How long a node may take to answer `init`, as in Maelstrom.
-const START_LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for a node's response to `init`, as in Maelstrom.
+const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long logs are polled after the work before the run hears of the progress. There may be thousands.
+/// Time for which the final check polls logs before it reports its progress to the run. There may
+/// be thousands of logs.
 const POLLING_SLICE: Duration = Duration::from_secs(2);
 
-struct Nodes {
+struct Maelstrom {
     setup: Setup,
     /// The names that the user chose, if any.
     names: Option<Names>,
@@ -106,7 +108,7 @@ struct Nodes {
     options: WorkloadOptions,
 }
 
-impl Nodes {
+impl Maelstrom {
     fn parse(text: &str) -> Result<Self, String> {
         let (_, given) = text.split_once(':').unwrap_or_default();
         let (mut names, mut options, mut others) = (None, WorkloadOptions::default(), Vec::new());
@@ -121,11 +123,11 @@ impl Nodes {
         if !options.models.is_empty() && setup.workload.functions() != ["txn"] {
             return Err(format!("consistency-models: {} has no transactions", setup.workload));
         }
-        Ok(Nodes { setup, names, options, console: None })
+        Ok(Maelstrom { setup, names, options, console: None })
     }
 }
 
-impl System for Nodes {
+impl System for Maelstrom {
     fn name(&self) -> String {
         let names = self.names.as_ref().map(|names| format!(",names={}", names.ids().join("+")));
         format!("{}{}{}", self.setup, names.unwrap_or_default(), self.options)
@@ -145,7 +147,7 @@ impl System for Nodes {
             faults: FaultKinds(faults.iter().copied().collect()),
             guarantees: match self.options.models.is_empty() {
                 true => self.setup.workload.guarantees(nodes),
-                // The check takes the models from the settings.
+                // The checker takes the consistency models from the settings.
                 false => Guarantees {
                     linearizable: false,
                     ..Guarantees::isolated(ConsistencyModel::WEAKEST)
@@ -172,7 +174,7 @@ impl System for Nodes {
         stricter::annotate(self.setup.workload, judged);
         let results = &mut judged.results;
         if results.plan.rate == 0.0 {
-            // `rashomon test` has no runs without operations.
+            // `rashomon test` cannot express a run without operations.
             results.reproduce = format!("rashomon again {}", quote(results.run.display()));
         }
     }
@@ -183,26 +185,27 @@ impl System for Nodes {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let (asked, spoken) = (plan.workload.name, self.setup.workload.workload());
-            if asked != spoken {
-                let why = format!("{} has the workload {spoken}, not {asked}", self.name());
+            let (planned, supported) = (plan.workload.name, self.setup.workload.workload());
+            if planned != supported {
+                let why = format!("{} runs the workload {supported}, not {planned}", self.name());
                 return Err(Unsuitable(why).into());
             }
             let names = self.names.clone().unwrap_or_else(|| Names::numbered(plan.nodes));
             let (console, keys) = (self.console, self.options.keys);
             let cluster =
-                Running::start(&self.setup, names, console, keys, plan, directory).await?;
+                MaelstromCluster::start(&self.setup, names, console, keys, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
 }
 
-/// Returns Maelstrom's end of a run (`core.clj`): a wait and final reads for the workloads that have them.
+/// Returns how the run ends. As in Maelstrom (`core.clj`), only some workloads wait and then
+/// perform final reads.
 fn ending(setup: &Setup, plan: &Plan) -> Ending {
     let wait = Duration::from_secs(setup.recovery_s.into());
     let expects = |guarantee: &str| plan.expected && plan.guarantees.names().contains(guarantee);
     if setup.workload == Protocol::Kafka {
-        // Its final polls go on until they have caught up.
+        // The final polls continue until they have caught up.
         Ending::ReadUntilAgreed(wait)
     } else if setup.workload.is_eventual() || expects("convergence") || expects("no-lost-writes") {
         Ending::ReadOnce(wait)
@@ -212,36 +215,37 @@ fn ending(setup: &Setup, plan: &Plan) -> Ending {
 }
 
 /// Running nodes, and the network between them.
-struct Running {
+struct MaelstromCluster {
     protocol: Protocol,
     workload: WorkloadName,
     nodes: u16,
     names: Names,
     keys: KeyOptions,
-    /// When the clients stop working, unless the run is stopped early.
+    /// The scheduled end of the workload.
     work_ends: Instant,
     timeout: Duration,
-    post: Post,
+    router: Router,
     processes: Processes,
-    /// Ended when this is dropped.
+    /// The service tasks, which are aborted on drop.
     _services: JoinSet<()>,
-    faults: Faults<Post>,
-    offences: Offences,
-    /// Whether the run has taken a finding: a crash, or a failure of the test itself.
+    faults: Faults<Router>,
+    incidents: Incidents,
+    /// Whether a finding has been reported: a crash, or a failure of the test itself.
     has_findings: AtomicBool,
-    /// How many logs, node by node, were found complete after the work. They are not polled again.
+    /// Number of (node, log) pairs that the final check has found complete. They are not polled
+    /// again.
     complete_logs: AtomicUsize,
-    seen: Arc<Mutex<Seen>>,
-    /// The share of operations that must succeed, if that matters.
+    observations: Arc<Mutex<Observations>>,
+    /// The fraction of operations that must succeed, if any.
     availability: Option<f64>,
-    patience: Duration,
+    recovery_timeout: Duration,
     ending: Ending,
     /// The faults that affected at least one link.
     link_faults: BTreeSet<u64>,
     remarks: PathBuf,
 }
 
-impl Running {
+impl MaelstromCluster {
     async fn start(
         setup: &Setup,
         names: Names,
@@ -250,11 +254,12 @@ impl Running {
         plan: &Plan,
         directory: &RunDir,
     ) -> Result<Self, SystemError> {
-        let post = Post::new(names.clone(), setup.latency, plan.seed);
-        let (mut services, offences) = (JoinSet::new(), Offences::default());
-        services::start(&post, &offences, plan.seed, &mut services);
-        let processes = Processes::start(setup, plan.nodes, directory, &post, &offences, console)?;
-        let mut cluster = Running {
+        let router = Router::new(names.clone(), setup.latency, plan.seed);
+        let (mut services, incidents) = (JoinSet::new(), Incidents::default());
+        services::start(&router, &incidents, plan.seed, &mut services);
+        let processes =
+            Processes::start(setup, plan.nodes, directory, &router, &incidents, console)?;
+        let mut cluster = MaelstromCluster {
             protocol: setup.workload,
             workload: plan.workload,
             nodes: plan.nodes,
@@ -263,80 +268,85 @@ impl Running {
             work_ends: Instant::now(),
             timeout: setup.timeout(),
             faults: Faults::new(
-                Injector::new(post.clone(), []).seeded(plan.seed),
+                Injector::new(router.clone(), []).seeded(plan.seed),
                 Monitor::default(),
             ),
-            post,
+            router,
             processes,
             _services: services,
-            offences,
+            incidents,
             has_findings: AtomicBool::new(false),
             complete_logs: AtomicUsize::new(0),
-            seen: Arc::default(),
+            observations: Arc::default(),
             availability: setup.availability,
-            patience: Duration::from_secs(setup.recovery_s.into()),
+            recovery_timeout: Duration::from_secs(setup.recovery_s.into()),
             ending: ending(setup, plan),
             link_faults: BTreeSet::new(),
             remarks: directory.remarks(),
         };
         let ids = names.ids();
-        cluster.tell_all("init", directory, |id| json!({ "node_id": id, "node_ids": ids })).await?;
+        cluster
+            .request_all("init", directory, |id| json!({ "node_id": id, "node_ids": ids }))
+            .await?;
         if setup.workload == Protocol::Broadcast {
             let neighbours = setup.topology.neighbours(ids);
-            cluster.tell_all("topology", directory, |_| json!({ "topology": neighbours })).await?;
+            cluster
+                .request_all("topology", directory, |_| json!({ "topology": neighbours }))
+                .await?;
         }
         cluster.work_ends = Instant::now() + plan.time_limit();
         Ok(cluster)
     }
 
-    /// Sends a message of this type to every node, and waits until each has said that it got it.
-    async fn tell_all(
+    /// Sends a request of type `kind` to every node, and waits until all have acknowledged it.
+    async fn request_all(
         &self,
         kind: &str,
         directory: &RunDir,
         body: impl Fn(&str) -> serde_json::Value,
     ) -> Result<(), SystemError> {
-        let mut answers = JoinSet::new();
+        let mut responses = JoinSet::new();
         for node in Node::first(self.nodes) {
-            let (mut caller, name) = (Caller::new(&self.post), self.post.name(node));
+            let (mut caller, name) = (Caller::new(&self.router), self.router.name(node));
             let mut body = body(&name);
             body["type"] = kind.into();
-            let offences = self.offences.clone();
-            answers.spawn(async move {
-                let answer = tokio::select! {
-                    answer = caller.call(&name, body, START_LIMIT) => answer,
-                    () = offences.wait_for(&name) => Err(Silence::NotSent),
+            let incidents = self.incidents.clone();
+            responses.spawn(async move {
+                let response = tokio::select! {
+                    response = caller.call(&name, body, INIT_TIMEOUT) => response,
+                    () = incidents.wait_for(&name) => Err(NoResponse::NotSent),
                 };
-                (node, answer, caller.ignored.take())
+                (node, response, caller.ignored.take())
             });
         }
-        while let Some(answer) = answers.join_next().await {
-            let (node, answer, ignored) = answer.expect("nothing panics there");
-            let name = self.post.name(node);
-            let said = match (answer, self.offences.of(&name), ignored) {
+        while let Some(response) = responses.join_next().await {
+            let (node, response, ignored) = response.expect("the request task does not panic");
+            let name = self.router.name(node);
+            let problem = match (response, self.incidents.describe(&name), ignored) {
                 (Ok(body), ..) if body["type"] == format!("{kind}_ok") => {
                     if let Some(warning) = self.protocol.unexpected_field(&body) {
-                        self.offences.warn(&name, warning);
+                        self.incidents.warn(&name, warning);
                     }
                     continue;
                 }
-                (Ok(body), ..) => format!("it answered {}", protocol::short(&body)),
-                (_, Some(offence), _) => offence,
+                (Ok(body), ..) => format!("it responded with {}", protocol::excerpt(&body)),
+                (_, Some(incident), _) => incident,
                 (_, _, Some(body)) => format!(
                     "it sent {}; set in_reply_to to the msg_id of the request",
-                    protocol::short(&body)
+                    protocol::excerpt(&body)
                 ),
-                _ if self.offences.has_unfinished_line(&name) => {
+                _ if self.incidents.has_unfinished_line(&name) => {
                     "its output does not end in a newline; write one after each message".to_owned()
                 }
                 _ => format!(
-                    "no answer came within {START_LIMIT:?}; send it to the src of the request, and \
+                    "no response arrived within {INIT_TIMEOUT:?}; send it to the src of the request, and \
                      flush standard output after each message"
                 ),
             };
             let log = directory.node(&name).join("log");
-            let reason = format!("{name} is to answer {kind} by {kind}_ok, but {said}");
-            // The error uses the name that the node and its log have.
+            let reason = format!("{name} must respond to {kind} with {kind}_ok, but {problem}");
+            // Report the node under its Maelstrom name, which is also the name of its log
+            // directory.
             return Err(match name.strip_prefix('n').and_then(|it| it.parse().ok()) {
                 Some(number) => SystemError::NotUp { node: Node(number), reason, log },
                 None => SystemError::Missing(format!("{reason}; its log is {}", log.display())),
@@ -345,18 +355,19 @@ impl Running {
         Ok(())
     }
 
-    /// Describes a message that a node lacks in its logs. Only `kafka` is polled like this.
-    async fn missing(&self, nodes: &BTreeSet<Node>) -> Option<String> {
-        // What broke the protocol is a violation by itself.
-        if !self.offences.is_empty() {
+    /// Describes an acknowledged message that is missing from a node's logs, if there is one. Only
+    /// the `kafka` workload has logs to poll.
+    async fn find_missing(&self, nodes: &BTreeSet<Node>) -> Option<String> {
+        // A protocol violation or an exit already decides the verdict.
+        if !self.incidents.is_empty() {
             return None;
         }
-        let keys = self.seen.lock().expect("nobody panics with it").keys();
+        let keys = self.observations.lock().expect("the lock is not poisoned").keys();
         let reads = self.workload.reads.of(&keys);
-        let names: Vec<String> = nodes.iter().map(|node| self.post.name(*node)).collect();
-        let (began, all) = (Instant::now(), names.len() * reads.len());
+        let names: Vec<String> = nodes.iter().map(|node| self.router.name(*node)).collect();
+        let (started, all) = (Instant::now(), names.len() * reads.len());
         for index in self.complete_logs.load(Ordering::Relaxed)..all {
-            if began.elapsed() > POLLING_SLICE {
+            if started.elapsed() > POLLING_SLICE {
                 return Some(format!("{index} of {all} logs were polled"));
             }
             let (name, read) = (&names[index / reads.len()], &reads[index % reads.len()]);
@@ -368,68 +379,73 @@ impl Running {
         None
     }
 
-    /// What a node does not know that answers this read.
+    /// Performs `read` at a node, and describes the acknowledged messages that the result lacks.
     async fn missing_at(&self, name: &str, read: &Operation) -> Option<String> {
-        let mut speaker = Speaker::new(&self.post, self.protocol);
-        match speaker.perform(name, read, self.timeout).await {
+        let mut session = Session::new(&self.router, self.protocol);
+        match session.perform(name, read, self.timeout).await {
             Ok(Ok(Outcome::Ok(value))) => {
-                self.seen.lock().expect("nobody panics with it").missing(read, &value)
+                self.observations.lock().expect("the lock is not poisoned").missing(read, &value)
             }
             Ok(Ok(Outcome::Fail(why) | Outcome::Info(why)) | Err(why)) => {
-                Some(format!("says: {why}"))
+                Some(format!("failed to read its log: {why}"))
             }
             Err(_) => Some("does not answer".to_owned()),
         }
     }
 
-    /// The figures that the challenges ask for, and what the nodes did that no node may do.
-    fn say(&self) -> Remarks {
-        let (messages, seen) =
-            (self.post.carried(), self.seen.lock().expect("nobody panics with it"));
-        let each = messages as f64 / seen.successes.operations().max(1) as f64;
-        let mut figures =
-            vec![format!("{messages} messages between nodes, {each:.2} for each operation")];
-        if let Some(delays) = seen.delays() {
+    /// Returns the statistics that Maelstrom challenges ask for, and the first violation of
+    /// Maelstrom's rules.
+    fn collect_remarks(&self) -> Remarks {
+        let (messages, observations) = (
+            self.router.server_messages(),
+            self.observations.lock().expect("the lock is not poisoned"),
+        );
+        let per_operation = messages as f64 / observations.successes.operations().max(1) as f64;
+        let mut figures = vec![format!(
+            "{messages} messages between nodes, {per_operation:.2} for each operation"
+        )];
+        if let Some(delays) = observations.delays() {
             let ms = |ns: u64| ns / 1_000_000;
-            let (half, most, last) = (ms(delays.p50_ns), ms(delays.p99_ns), ms(delays.max_ns));
+            let (median, p99, max) = (ms(delays.p50_ns), ms(delays.p99_ns), ms(delays.max_ns));
             figures.push(format!(
-                "no read missed what had been added {half} ms before (median), {most} ms (99 %), {last} ms \
-                 (the slowest)"
+                "time until every read saw an acknowledged element: median {median} ms, 99th percentile \
+                 {p99} ms, maximum {max} ms"
             ));
         }
-        figures.extend(self.post.overload());
-        figures.extend(self.offences.warnings());
-        let successes = &seen.successes;
-        // A finding is the better explanation of failures, and a run that was stopped early had too few attempts.
+        figures.extend(self.router.overload_warning());
+        figures.extend(self.incidents.warnings());
+        let successes = &observations.successes;
+        // A finding explains failed operations better, and a run that was stopped early had too few
+        // attempts.
         let is_unexplained = !self.has_findings.load(Ordering::Relaxed);
         let is_complete = is_unexplained && Instant::now() >= self.work_ends;
-        let broken = (self.offences.violation())
-            .or_else(|| successes.unavailable(self.availability?))
-            .or_else(|| successes.lost_echoes().filter(|_| is_unexplained))
-            .or_else(|| successes.always_failed().filter(|_| is_complete));
+        let broken = (self.incidents.violation())
+            .or_else(|| successes.describe_unavailability(self.availability?))
+            .or_else(|| successes.describe_lost_echoes().filter(|_| is_unexplained))
+            .or_else(|| successes.describe_always_failed().filter(|_| is_complete));
         Remarks { warnings: Vec::new(), figures, broken }
     }
 }
 
-impl Cluster for Running {
+impl Cluster for MaelstromCluster {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         // As in Maelstrom, the first client belongs to the first of `node_ids`.
         let listed = self.names.node(&self.names.ids()[usize::from(number % self.nodes)]);
         let home =
             listed.filter(|_| process < FINAL_READERS).unwrap_or(Node(number % self.nodes + 1));
         Ok(Box::new(NodeClient {
-            speaker: Speaker::new(&self.post, self.protocol),
+            session: Session::new(&self.router, self.protocol),
             protocol: self.protocol,
             home,
-            address: self.post.name(home),
+            address: self.router.name(home),
             timeout: self.timeout,
-            seen: self.seen.clone(),
-            offences: self.offences.clone(),
+            observations: self.observations.clone(),
+            incidents: self.incidents.clone(),
         }))
     }
 
     fn begin(&self, origin: std::time::Instant) {
-        self.post.begin(origin, self.nodes);
+        self.router.begin(origin, self.nodes);
     }
 
     fn apply<'a>(
@@ -443,13 +459,13 @@ impl Cluster for Running {
             if matches!(action, Action::Link(_, grudge) if !grudge.is_empty()) {
                 self.link_faults.extend(fault);
             }
-            // Every message passes through `Post`, so a fault is in force even if no message meets it. Nodes that
-            // do without these links have withstood it.
+            // Every message passes through the router, so a link fault takes effect even if no
+            // message uses the link. Nodes that do not need these links have tolerated the fault.
             for ended in &mut applied.ended {
                 if self.link_faults.remove(&ended.fault) && !ended.took_effect {
                     ended.took_effect = true;
-                    let observed = if self.post.is_idle() {
-                        "the nodes send each other nothing"
+                    let observed = if self.router.has_no_peer_traffic() {
+                        "the nodes never sent each other a message"
                     } else {
                         "the nodes sent nothing over these links"
                     };
@@ -461,11 +477,11 @@ impl Cluster for Running {
     }
 
     fn took_effect(&self, faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
-        Box::pin(async { self.faults.took_effect(faults, &self.post.bites()) })
+        Box::pin(async { self.faults.took_effect(faults, &self.router.impacts()) })
     }
 
     fn patience(&self) -> Duration {
-        self.patience
+        self.recovery_timeout
     }
 
     fn ending(&self) -> Ending {
@@ -477,7 +493,7 @@ impl Cluster for Running {
     }
 
     fn node_names(&self) -> Vec<String> {
-        Node::first(self.nodes).map(|node| self.post.name(node)).collect()
+        Node::first(self.nodes).map(|node| self.router.name(node)).collect()
     }
 
     fn processes(&self) -> Vec<(Node, u32)> {
@@ -485,7 +501,7 @@ impl Cluster for Running {
     }
 
     fn take_findings(&self) -> Vec<Finding> {
-        let mut findings = self.offences.take_findings();
+        let mut findings = self.incidents.take_findings();
         findings.extend(self.processes.oversized_logs());
         self.has_findings.fetch_or(!findings.is_empty(), Ordering::Relaxed);
         findings
@@ -493,7 +509,7 @@ impl Cluster for Running {
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
         Box::pin(async {
-            let Some(why) = self.missing(nodes).await else { return Ok(()) };
+            let Some(why) = self.find_missing(nodes).await else { return Ok(()) };
             let mut state = DefaultHasher::new();
             why.hash(&mut state);
             Err(Unsettled { why, state: state.finish() })
@@ -502,10 +518,11 @@ impl Cluster for Running {
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let remarks = serde_json::to_string(&self.say()).expect("they are JSON");
+            let remarks =
+                serde_json::to_string(&self.collect_remarks()).expect("remarks have a JSON form");
             let written = fs::write(&self.remarks, remarks);
-            self.processes.stop(&self.post).await;
-            written.expect("the run's directory can be written to");
+            self.processes.stop(&self.router).await;
+            written.expect("the run directory is writable");
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The names that nodes have in messages, and the nodes of the plan that they stand for.
+//! Maps between the plan's nodes and the names that nodes have in messages.
 
 use rashomon_nemesis::Node;
 
@@ -9,20 +9,20 @@ const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 /// The names of all nodes.
 #[derive(Clone, Debug)]
 pub(super) struct Names {
-    /// In the order of `node_ids`.
+    /// The names, in the order of `node_ids`.
     ids: Vec<String>,
     /// The index in `ids` of the plan's n1.
     first: usize,
 }
 
 impl Names {
-    /// Maelstrom's names for `--node-count`. It counts from n0 and plans count from n1, so n0 is the last node
-    /// of a plan and all other names are the same.
+    /// Returns Maelstrom's names for `--node-count`. Maelstrom counts from n0 and plans count from
+    /// n1, so n0 is the plan's last node and all other names match.
     pub(super) fn numbered(nodes: u16) -> Self {
         Names { ids: (0..nodes).map(|number| format!("n{number}")).collect(), first: 1 }
     }
 
-    /// Parses names with `+` between them. The first is the plan's n1.
+    /// Parses names separated by `+`. The first is the plan's n1.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let ids: Vec<String> = text.split('+').map(str::to_owned).collect();
         for (index, id) in ids.iter().enumerate() {
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn names_and_nodes_correspond() {
-        let given = Names::parse("a+b+n1").expect("they are valid");
+        let given = Names::parse("a+b+n1").unwrap();
         for (names, expected) in [(Names::numbered(3), "n1 n2 n0"), (given, "a b n1")] {
             assert_eq!(
                 Node::first(3).map(|it| names.of(it)).collect::<Vec<_>>().join(" "),

@@ -1,8 +1,9 @@
-//! The network between the nodes: it carries each message by itself, and can be slow, lose some, or be parted.
+//! The network between the nodes. It delivers each message independently, and can delay messages,
+//! lose them, or be partitioned.
 //!
-//! As in Maelstrom, messages of clients take no time, and the services are on every side of a partition. A message
-//! that is under way when its link is cut is lost. Only `src` and `dest` count, so a request that a node passes on
-//! in a client's name is a client's message.
+//! As in Maelstrom, client messages have no latency, and services are reachable from every side of
+//! a partition. A message that is in flight when its link is cut is lost. Routing uses only `src`
+//! and `dest`, so a request that a node forwards with a client's `src` counts as a client message.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,11 +32,11 @@ pub(super) struct Message {
     pub(super) dest: String,
     /// The body, exactly as the sender wrote it.
     text: Arc<str>,
-    /// The message's share of the backlog, which is released when it is delivered or lost.
-    pub(super) room: Option<OwnedSemaphorePermit>,
+    /// The message's reservation in the backlog, which is released when it is delivered or lost.
+    pub(super) reservation: Option<OwnedSemaphorePermit>,
 }
 
-/// A copy of a message that shares its body and takes no room in the backlog.
+/// A copy of a message that shares its body and has no reservation in the backlog.
 #[derive(Clone, Debug)]
 pub(super) struct Envelope {
     pub(super) id: u64,
@@ -55,10 +56,10 @@ impl Envelope {
 impl Message {
     pub(super) fn new(src: &str, dest: &str, body: &Json) -> Self {
         let text = wire::write(body).into();
-        Message { id: 0, src: src.to_owned(), dest: dest.to_owned(), text, room: None }
+        Message { id: 0, src: src.to_owned(), dest: dest.to_owned(), text, reservation: None }
     }
 
-    /// Reads a line of a node's output. The body is checked to be JSON, but not parsed.
+    /// Parses a line of a node's output. The body is validated as JSON, but kept as text.
     pub(super) fn from_line(line: &str) -> Result<Self, String> {
         #[derive(Deserialize)]
         struct Fields {
@@ -69,7 +70,7 @@ impl Message {
         }
         let Fields { src, dest, .. } = serde_json::from_str(line).map_err(|it| it.to_string())?;
         let text = wire::field(line, "body").ok_or("expected an object")?.into();
-        Ok(Message { id: 0, src, dest, text, room: None })
+        Ok(Message { id: 0, src, dest, text, reservation: None })
     }
 
     pub(super) fn envelope(&self) -> Envelope {
@@ -87,26 +88,26 @@ impl Message {
     }
 }
 
-/// Whether this is the name of a client: `c17`.
+/// Whether `name` is a client's name, such as `c17`.
 pub(super) fn is_client(name: &str) -> bool {
     name.strip_prefix('c').is_some_and(|rest| rest.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Why a message cannot be sent.
+/// The reason why a message cannot be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Undeliverable {
-    /// Nobody has this name.
+    /// No node or service has this name.
     Unknown,
-    /// The receiver has ended.
+    /// The receiver has exited.
     Gone,
 }
 
-/// The network; all clones are the same one.
+/// A shared handle to the network.
 #[derive(Clone, Debug)]
-pub(super) struct Post(Arc<Office>);
+pub(super) struct Router(Arc<Shared>);
 
 #[derive(Debug)]
-struct Office {
+struct Shared {
     names: Names,
     latency: Latency,
     state: Mutex<State>,
@@ -114,15 +115,16 @@ struct Office {
 
 #[derive(Debug)]
 struct State {
-    boxes: HashMap<String, mpsc::UnboundedSender<Message>>,
-    links: BTreeMap<(Node, Node), Trouble>,
+    inboxes: HashMap<String, mpsc::UnboundedSender<Message>>,
+    links: BTreeMap<(Node, Node), LinkFaults>,
     rng: ChaCha8Rng,
     clients: u64,
     /// The `id` of the next message.
     next_id: u64,
-    /// Messages that no client sent or got, and those of them from node to node.
-    carried: u64,
-    between: u64,
+    /// Number of messages that do not involve a client.
+    server_messages: u64,
+    /// Number of messages from one node to another.
+    node_messages: u64,
     /// The queues that are notified of every message.
     queues: Vec<Arc<Queue>>,
     lateness: Lateness,
@@ -136,11 +138,11 @@ struct Lateness {
 }
 
 impl Lateness {
-    const LIMIT: Duration = Duration::from_millis(50);
+    const THRESHOLD: Duration = Duration::from_millis(50);
 
     fn record(&mut self, excess: Duration) {
         self.all += 1;
-        self.late += u64::from(excess > Self::LIMIT);
+        self.late += u64::from(excess > Self::THRESHOLD);
     }
 
     /// Returns a warning if at least a tenth of the messages were late.
@@ -149,118 +151,118 @@ impl Lateness {
         Some(format!(
             "the machine was overloaded: {percent} % of the messages arrived over {} ms late, so nodes may have \
              timed out; try again on an idle machine",
-            Self::LIMIT.as_millis()
+            Self::THRESHOLD.as_millis()
         ))
     }
 }
 
-/// What is wrong with a link.
+/// The active faults of a link.
 #[derive(Debug, Default)]
-struct Trouble {
+struct LinkFaults {
     is_cut: bool,
     is_held: bool,
     held: Vec<Message>,
-    slow: Duration,
-    lose: Option<Percent>,
+    latency: Duration,
+    loss: Option<Percent>,
     limit: Option<Rate>,
-    /// Until when what was sent before takes up a narrow link.
-    taken: Option<Instant>,
+    /// The time until which earlier messages occupy a rate-limited link.
+    busy_until: Option<Instant>,
     /// Whether the next message is lost.
-    breaks_off: bool,
-    /// Bytes that were lost or came late.
-    stopped: u64,
+    drops_next: bool,
+    /// Number of bytes that were lost or delayed.
+    affected_bytes: u64,
 }
 
-impl Trouble {
-    fn strike(&mut self, fault: LinkFault) {
+impl LinkFaults {
+    fn inject(&mut self, fault: LinkFault) {
         match fault {
             LinkFault::Cut => self.is_cut = true,
             LinkFault::Hold => self.is_held = true,
-            LinkFault::Slow(by) => self.slow = by,
-            LinkFault::Lose(chance) => self.lose = Some(chance),
+            LinkFault::Slow(by) => self.latency = by,
+            LinkFault::Lose(chance) => self.loss = Some(chance),
             LinkFault::Limit(rate) => self.limit = Some(rate),
-            // There are no connections here: what breaks one costs a message.
-            LinkFault::Reset | LinkFault::Strand => self.breaks_off = true,
+            // There are no connections, so a fault that would break one drops a message instead.
+            LinkFault::Reset | LinkFault::Strand => self.drops_next = true,
         }
     }
 
-    /// How much longer a message takes; `None` if it is lost.
+    /// Returns the extra delay of a message, or `None` if it is lost.
     fn delay(&mut self, bytes: usize, rng: &mut ChaCha8Rng) -> Option<Duration> {
-        let chance = self.lose.map_or(0, Percent::get);
-        let is_lost = std::mem::take(&mut self.breaks_off) || rng.random_range(0..100) < chance;
-        let mut delay = self.slow.mul_f64(rng.random_range(0.5..1.5));
+        let chance = self.loss.map_or(0, Percent::get);
+        let is_lost = std::mem::take(&mut self.drops_next) || rng.random_range(0..100) < chance;
+        let mut delay = self.latency.mul_f64(rng.random_range(0.5..1.5));
         if let Some(rate) = self.limit {
             let now = Instant::now();
-            let end = self.taken.map_or(now, |taken| taken.max(now)) + rate.time_of(bytes);
-            self.taken = Some(end);
+            let end = self.busy_until.map_or(now, |it| it.max(now)) + rate.time_of(bytes);
+            self.busy_until = Some(end);
             delay += end - now;
         }
         if is_lost || !delay.is_zero() {
-            self.stopped += bytes as u64;
+            self.affected_bytes += bytes as u64;
         }
         (!is_lost).then_some(delay)
     }
 }
 
 impl State {
-    fn note(&self, entry: &Entry) {
+    fn record(&self, entry: &Entry) {
         let now = std::time::Instant::now();
         self.queues.iter().for_each(|queue| queue.push(now, entry));
     }
 
     /// Records that the receiver of message `id` no longer exists.
-    fn note_gone(&self, id: u64, dest: &str) {
+    fn record_receiver_gone(&self, id: u64, dest: &str) {
         let reason = if is_client(dest) { "the client has closed" } else { "the node has exited" };
-        self.note(&Entry::Lost(id, reason));
+        self.record(&Entry::Lost(id, reason));
     }
 
     fn deliver(&mut self, link: Option<(Node, Node)>, message: Message) {
-        if let Some(trouble) = link.and_then(|link| self.links.get_mut(&link))
-            && (trouble.is_cut || trouble.is_held)
+        if let Some(faults) = link.and_then(|link| self.links.get_mut(&link))
+            && (faults.is_cut || faults.is_held)
         {
-            trouble.stopped += message.bytes() as u64;
-            if trouble.is_cut {
-                self.note(&Entry::Lost(message.id, "the link is cut"));
+            faults.affected_bytes += message.bytes() as u64;
+            if faults.is_cut {
+                self.record(&Entry::Lost(message.id, "the link is cut"));
             } else {
-                trouble.held.push(message);
+                faults.held.push(message);
             }
             return;
         }
-        match self.boxes.get(&message.dest).filter(|to| !to.is_closed()) {
+        match self.inboxes.get(&message.dest).filter(|to| !to.is_closed()) {
             Some(to) => {
-                self.note(&Entry::Received(message.envelope()));
+                self.record(&Entry::Received(message.envelope()));
                 let _ = to.send(message);
             }
-            None => self.note_gone(message.id, &message.dest),
+            None => self.record_receiver_gone(message.id, &message.dest),
         }
     }
 
-    fn bites(&self) -> Vec<Bite> {
-        let bite = |(&(from, to), trouble): (&(Node, Node), &Trouble)| Bite {
+    fn impacts(&self) -> Vec<Bite> {
+        let impact = |(&(from, to), faults): (&(Node, Node), &LinkFaults)| Bite {
             from,
             to,
             severed: 0,
             connections: 0,
-            bytes: trouble.stopped,
+            bytes: faults.affected_bytes,
         };
-        self.links.iter().map(bite).collect()
+        self.links.iter().map(impact).collect()
     }
 }
 
-impl Post {
+impl Router {
     pub(super) fn new(names: Names, latency: Latency, seed: u64) -> Self {
         let state = State {
-            boxes: HashMap::new(),
+            inboxes: HashMap::new(),
             links: BTreeMap::new(),
             rng: ChaCha8Rng::seed_from_u64(seed),
             clients: 0,
             next_id: 0,
-            carried: 0,
-            between: 0,
+            server_messages: 0,
+            node_messages: 0,
             queues: Vec::new(),
             lateness: Lateness::default(),
         };
-        Post(Arc::new(Office { names, latency, state: Mutex::new(state) }))
+        Router(Arc::new(Shared { names, latency, state: Mutex::new(state) }))
     }
 
     /// Returns the name that `node` has in messages.
@@ -269,7 +271,7 @@ impl Post {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic while it was locked leaves nothing incomplete.
+        // The state stays consistent even if a lock holder panics.
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -285,14 +287,14 @@ impl Post {
         self.state().queues.iter().for_each(|queue| queue.push(origin, &entry));
     }
 
-    /// Where the messages to this name arrive from now on.
+    /// Registers `name`, and returns its inbox.
     pub(super) fn open(&self, name: &str) -> mpsc::UnboundedReceiver<Message> {
         let (sender, inbox) = mpsc::unbounded_channel();
-        self.state().boxes.insert(name.to_owned(), sender);
+        self.state().inboxes.insert(name.to_owned(), sender);
         inbox
     }
 
-    /// The next client's name, and where its answers arrive.
+    /// Registers a new client, and returns its name and its inbox.
     pub(super) fn open_client(&self) -> (String, mpsc::UnboundedReceiver<Message>) {
         let number = {
             let mut state = self.state();
@@ -304,24 +306,25 @@ impl Post {
         (name, inbox)
     }
 
-    /// Nothing arrives at this name any more.
+    /// Unregisters `name`, which closes its inbox.
     pub(super) fn close(&self, name: &str) {
-        self.state().boxes.remove(name);
+        self.state().inboxes.remove(name);
     }
 
-    /// How many messages no client sent or got.
-    pub(super) fn carried(&self) -> u64 {
-        self.state().carried
+    /// Returns the number of messages that do not involve a client.
+    pub(super) fn server_messages(&self) -> u64 {
+        self.state().server_messages
     }
 
     /// Returns a warning if the machine was too busy to deliver messages on time.
-    pub(super) fn overload(&self) -> Option<String> {
+    pub(super) fn overload_warning(&self) -> Option<String> {
         self.state().lateness.warning()
     }
 
-    /// Whether no node ever sent a message to another one: then no partition can do them harm.
-    pub(super) fn is_idle(&self) -> bool {
-        self.state().between == 0
+    /// Whether no node has sent a message to another node, in which case no partition can affect
+    /// them.
+    pub(super) fn has_no_peer_traffic(&self) -> bool {
+        self.state().node_messages == 0
     }
 
     /// Whether `name` is a node, rather than a client or a service.
@@ -329,52 +332,52 @@ impl Post {
         self.0.names.node(name).is_some()
     }
 
-    /// Whether messages can come from this name.
-    pub(super) fn knows(&self, name: &str) -> bool {
-        is_client(name) || self.state().boxes.contains_key(name)
+    /// Whether `name` is a valid `src`: a client, a node or a service.
+    pub(super) fn is_valid_sender(&self, name: &str) -> bool {
+        is_client(name) || self.state().inboxes.contains_key(name)
     }
 
-    /// Sends a message, which may still be lost. `from` differs from its `src` if a node passes on a client's request.
+    /// Sends a message, which may still be lost. `from` differs from the message's `src` if a node
+    /// forwards a client's request.
     pub(super) fn send(&self, from: &str, mut message: Message) -> Result<(), Undeliverable> {
         let mut state = self.state();
         message.id = state.next_id;
         state.next_id += 1;
         let via = (from != message.src).then(|| from.to_owned());
-        state.note(&Entry::Sent(message.envelope(), via));
-        match state.boxes.get(&message.dest) {
-            // A client that waits no longer.
+        state.record(&Entry::Sent(message.envelope(), via));
+        match state.inboxes.get(&message.dest) {
+            // The client has stopped waiting.
             None if is_client(&message.dest) => {
-                state.note_gone(message.id, &message.dest);
+                state.record_receiver_gone(message.id, &message.dest);
                 return Ok(());
             }
             None => {
                 let is_node = self.is_node(&message.dest);
-                let reason =
-                    if is_node { "the run has ended" } else { "there is no such receiver" };
-                state.note(&Entry::Lost(message.id, reason));
+                let reason = if is_node { "the run has ended" } else { "unknown receiver" };
+                state.record(&Entry::Lost(message.id, reason));
                 return Err(Undeliverable::Unknown);
             }
             Some(to) if to.is_closed() => {
-                state.note_gone(message.id, &message.dest);
+                state.record_receiver_gone(message.id, &message.dest);
                 return Err(Undeliverable::Gone);
             }
             Some(_) => {}
         }
-        let State { links, rng, carried, between, .. } = &mut *state;
-        let ends = [&*message.src, &*message.dest];
+        let State { links, rng, server_messages, node_messages, .. } = &mut *state;
+        let src_and_dest = [&*message.src, &*message.dest];
         let mut delay = Duration::ZERO;
-        if !ends.iter().any(|end| is_client(end)) {
-            *carried += 1;
-            delay = self.0.latency.draw(rng);
+        if !src_and_dest.iter().any(|end| is_client(end)) {
+            *server_messages += 1;
+            delay = self.0.latency.sample(rng);
         }
-        let [from, to] = ends.map(|end| self.0.names.node(end));
+        let [from, to] = src_and_dest.map(|end| self.0.names.node(end));
         let link = from.zip(to);
-        *between += u64::from(link.is_some());
-        if let Some(trouble) = link.and_then(|link| links.get_mut(&link)) {
-            match trouble.delay(message.bytes(), rng) {
-                Some(more) => delay += more,
+        *node_messages += u64::from(link.is_some());
+        if let Some(faults) = link.and_then(|link| links.get_mut(&link)) {
+            match faults.delay(message.bytes(), rng) {
+                Some(extra) => delay += extra,
                 None => {
-                    state.note(&Entry::Lost(message.id, "the link dropped it"));
+                    state.record(&Entry::Lost(message.id, "the link dropped it"));
                     return Ok(());
                 }
             }
@@ -382,10 +385,10 @@ impl Post {
         if delay.is_zero() {
             state.deliver(link, message);
         } else {
-            let (post, sent) = (self.clone(), Instant::now());
+            let (router, sent) = (self.clone(), Instant::now());
             tokio::spawn(async move {
                 tokio::time::sleep(delay).await;
-                let mut state = post.state();
+                let mut state = router.state();
                 state.lateness.record(sent.elapsed().saturating_sub(delay));
                 state.deliver(link, message);
             });
@@ -393,30 +396,30 @@ impl Post {
         Ok(())
     }
 
-    /// What was lost or came late on each link that has a fault.
-    pub(super) fn bites(&self) -> Vec<Bite> {
-        self.state().bites()
+    /// Returns the number of bytes lost or delayed on each faulty link.
+    pub(super) fn impacts(&self) -> Vec<Bite> {
+        self.state().impacts()
     }
 }
 
-impl Network for Post {
+impl Network for Router {
     const HEARD: bool = false;
 
     async fn strike(&mut self, fault: LinkFault, grudge: &Grudge) -> Result<(), InjectError> {
         let mut state = self.state();
         for link in grudge.links() {
-            state.links.entry(link).or_default().strike(fault);
+            state.links.entry(link).or_default().inject(fault);
         }
         Ok(())
     }
 
     async fn heal(&mut self) -> Result<Vec<Bite>, InjectError> {
         let mut state = self.state();
-        let bites = state.bites();
+        let impacts = state.impacts();
         for message in std::mem::take(&mut state.links).into_values().flat_map(|it| it.held) {
             state.deliver(None, message);
         }
-        Ok(bites)
+        Ok(impacts)
     }
 
     async fn shut(self) {}
@@ -447,40 +450,40 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_passed_on_for_a_client_has_no_latency_and_crosses_partitions() {
+    async fn a_forwarded_client_request_has_no_latency_and_crosses_partitions() {
         let latency = Latency { mean_ms: 60_000, ..Latency::default() };
-        let mut post = Post::new(Names::numbered(3), latency, 1);
-        let [from, to] = [1, 2].map(|number| post.name(Node(number)));
-        let mut inbox = post.open(&to);
+        let mut router = Router::new(Names::numbered(3), latency, 1);
+        let [from, to] = [1, 2].map(|number| router.name(Node(number)));
+        let mut inbox = router.open(&to);
         let [one, two] = [1, 2].map(|number| BTreeSet::from([Node(number)]));
-        post.strike(LinkFault::Cut, &Grudge::between(&one, &two, Ways::One)).await.expect("it can");
-        post.send(&from, message("c1", &to)).expect("there is such a receiver");
-        assert_eq!(inbox.try_recv().expect("it arrives at once").src, "c1");
-        assert_eq!(post.carried(), 0);
+        router.strike(LinkFault::Cut, &Grudge::between(&one, &two, Ways::One)).await.unwrap();
+        router.send(&from, message("c1", &to)).unwrap();
+        assert_eq!(inbox.try_recv().expect("the message has no latency").src, "c1");
+        assert_eq!(router.server_messages(), 0);
     }
 
     #[tokio::test]
-    async fn a_partition_parts_nodes_and_neither_clients_nor_services() {
-        let mut post = Post::new(Names::numbered(3), Latency::default(), 1);
-        let mut inboxes = ["n0", "n1", "lin-kv"].map(|name| post.open(name));
-        let (client, _answers) = post.open_client();
+    async fn a_partition_separates_nodes_but_not_clients_or_services() {
+        let mut router = Router::new(Names::numbered(3), Latency::default(), 1);
+        let mut inboxes = ["n0", "n1", "lin-kv"].map(|name| router.open(name));
+        let (client, _responses) = router.open_client();
         let [one, zero] = [1, 3].map(|number| BTreeSet::from([Node(number)]));
         let grudge = Grudge::between(&one, &zero, Ways::One);
-        for (fault, comes_late) in [(LinkFault::Cut, false), (LinkFault::Hold, true)] {
-            post.strike(fault, &grudge).await.expect("it can");
-            post.send("n1", message("n1", "n0")).expect("there is such a receiver");
+        for (fault, is_delayed) in [(LinkFault::Cut, false), (LinkFault::Hold, true)] {
+            router.strike(fault, &grudge).await.unwrap();
+            router.send("n1", message("n1", "n0")).unwrap();
             assert!(inboxes[0].try_recv().is_err());
-            for (from, to, place, arrives) in
+            for (from, to, index, arrives) in
                 [("n0", "n1", 1, true), (&*client, "n0", 0, true), ("n1", "lin-kv", 2, true)]
             {
-                post.send(from, message(from, to)).expect("there is such a receiver");
-                assert_eq!(inboxes[place].try_recv().is_ok(), arrives, "{from} to {to}");
+                router.send(from, message(from, to)).unwrap();
+                assert_eq!(inboxes[index].try_recv().is_ok(), arrives, "{from} to {to}");
             }
-            let bites = post.heal().await.expect("it can");
-            assert!(bites.iter().all(|bite| bite.bit() && bite.from == Node(1)));
-            assert_eq!(inboxes[0].try_recv().is_ok(), comes_late);
+            let impacts = router.heal().await.unwrap();
+            assert!(impacts.iter().all(|it| it.bit() && it.from == Node(1)));
+            assert_eq!(inboxes[0].try_recv().is_ok(), is_delayed);
         }
-        assert_eq!(post.send("n1", message("n1", "n7")), Err(Undeliverable::Unknown));
-        assert_eq!(post.send("n1", message("n1", "c99")), Ok(()));
+        assert_eq!(router.send("n1", message("n1", "n7")), Err(Undeliverable::Unknown));
+        assert_eq!(router.send("n1", message("n1", "c99")), Ok(()));
     }
 }

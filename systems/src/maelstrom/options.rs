@@ -1,4 +1,5 @@
-//! The settings that shape operations and their check, beyond those of [`Setup`](super::Setup).
+//! Settings for generating and checking operations, in addition to those of
+//! [`Setup`](super::Setup).
 
 use std::fmt;
 
@@ -8,22 +9,23 @@ use rashomon_harness::workload::KeyOptions;
 /// The largest `max-txn-length`, which bounds the size of one request.
 const TXN_LENGTH_MAX: u32 = 100_000;
 
-/// Maelstrom's options for transactions and logs. Displayed as settings, each after a comma.
+/// Maelstrom's options for transactions and logs. `Display` formats them as settings, each preceded
+/// by a comma.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WorkloadOptions {
-    /// The number of keys, the length of transactions, and the writes to each key.
+    /// The number of keys, the length of transactions, and the number of writes per key.
     pub keys: KeyOptions,
     /// The models that transactions must satisfy; strict serializability if empty.
     pub models: Vec<ConsistencyModel>,
 }
 
 impl WorkloadOptions {
-    /// Applies a setting. Returns `false` if it is not one of these.
+    /// Applies a setting. Returns `false` if `name` is not a workload option.
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<bool, String> {
-        let number = |most: u32| {
-            let number = value.parse().ok().filter(|number| (1..=most).contains(number));
-            number.ok_or_else(|| format!("{name} must be from 1 to {most}, not {value}"))
+        let number = |max: u32| {
+            let number = value.parse().ok().filter(|number| (1..=max).contains(number));
+            number.ok_or_else(|| format!("{name} must be from 1 to {max}, not {value}"))
         };
         match name {
             "key-count" => self.keys.key_count = number(u32::MAX / 2)?,
@@ -40,11 +42,11 @@ impl WorkloadOptions {
 
 impl fmt::Display for WorkloadOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (keys, usual) = (self.keys, KeyOptions::default());
+        let (keys, defaults) = (self.keys, KeyOptions::default());
         for (name, value, default) in [
-            ("key-count", keys.key_count, usual.key_count),
-            ("max-txn-length", keys.max_txn_length, usual.max_txn_length),
-            ("max-writes-per-key", keys.max_writes_per_key, usual.max_writes_per_key),
+            ("key-count", keys.key_count, defaults.key_count),
+            ("max-txn-length", keys.max_txn_length, defaults.max_txn_length),
+            ("max-writes-per-key", keys.max_writes_per_key, defaults.max_writes_per_key),
         ] {
             if value != default {
                 write!(f, ",{name}={value}")?;

@@ -1,4 +1,5 @@
-//! The processes of nodes: messages come to their standard input and from their standard output, a line each.
+//! Runs the nodes' processes, and connects their standard input and output to the network, one
+//! message per line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, create_dir_all};
@@ -18,7 +19,7 @@ use tokio::task::JoinSet;
 
 use super::console::Console;
 use super::journal::{self, Consumer};
-use super::network::{Message, Post, Undeliverable, is_client};
+use super::network::{Message, Router, Undeliverable, is_client};
 use super::setup::Setup;
 use crate::api::last_line;
 use crate::limit::{BACKLOG_MAX, Backlog};
@@ -26,60 +27,61 @@ use crate::monitor::exit_finding;
 use crate::monitor::log::{SizeLimit, tail};
 use crate::process_group::ProcessGroup;
 
-/// How long nodes may take to end when their input has.
+/// Time that nodes get to exit after their input is closed.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// How long messages from other nodes are held for a node that has not answered `init`. It may be waiting for one.
-const HOLD_LIMIT: Duration = Duration::from_secs(5);
+/// Maximum time for which messages from other nodes are held until a node responds to `init`. It is
+/// limited because the node may be waiting for such a message.
+const HOLD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The most warnings that a run reports.
+/// Maximum number of warnings that a run reports.
 const WARNINGS_MAX: usize = 5;
 
-/// The most characters that are quoted of a panic.
+/// Maximum number of characters quoted from a panic message.
 const PANIC_WIDTH: usize = 300;
 
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The protocol violations and exits of nodes: the first of each kind for each node.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Offences(Arc<Mutex<Record>>);
+pub(super) struct Incidents(Arc<Mutex<IncidentLog>>);
 
 #[derive(Debug, Default)]
-struct Record {
+struct IncidentLog {
     violations: BTreeMap<String, String>,
     exits: BTreeMap<String, String>,
-    /// The findings for exits and floods that the run has not taken yet.
+    /// Findings about exits and message floods that have not been reported yet.
     unreported: Vec<Finding>,
     has_flooded: bool,
     /// Mistakes that do not affect the verdict, each with the first node that made it.
     warnings: BTreeMap<String, String>,
     /// The nodes whose output ends in the middle of a line.
     unfinished: BTreeSet<String>,
-    /// Why the message record is incomplete.
+    /// The reason why the message record is incomplete, if it is.
     incomplete_record: Option<String>,
 }
 
-impl Offences {
-    fn all(&self) -> MutexGuard<'_, Record> {
+impl Incidents {
+    fn lock(&self) -> MutexGuard<'_, IncidentLog> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a protocol violation.
-    pub(super) fn note(&self, node: &str, what: String) {
-        self.all().violations.entry(node.to_owned()).or_insert(what);
+    pub(super) fn note_violation(&self, node: &str, what: String) {
+        self.lock().violations.entry(node.to_owned()).or_insert(what);
     }
 
     /// Records a mistake that does not affect the verdict.
     pub(super) fn warn(&self, node: &str, what: String) {
-        let warnings = &mut self.all().warnings;
+        let warnings = &mut self.lock().warnings;
         if warnings.len() < WARNINGS_MAX {
             warnings.entry(what).or_insert_with(|| node.to_owned());
         }
     }
 
-    /// Returns the warnings, a line each.
+    /// Returns the warnings, one line each.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let record = self.all();
+        let record = self.lock();
         let of_nodes = record.warnings.iter().map(|(what, node)| format!("warning: {node} {what}"));
         let incomplete = record.incomplete_record.iter();
         of_nodes
@@ -91,12 +93,12 @@ impl Offences {
 
     /// Records why the message record is incomplete.
     pub(super) fn note_incomplete_record(&self, why: String) {
-        self.all().incomplete_record = Some(why);
+        self.lock().incomplete_record = Some(why);
     }
 
-    /// Whether `node` has begun a line of output and not ended it.
+    /// Whether the output of `node` currently ends in the middle of a line.
     pub(super) fn has_unfinished_line(&self, node: &str) -> bool {
-        self.all().unfinished.contains(node)
+        self.lock().unfinished.contains(node)
     }
 
     fn note_exit(&self, node: &str, status: ExitStatus, log: &Path) {
@@ -106,16 +108,16 @@ impl Offences {
         if let Some(panic) = &panic {
             finding.message = format!("{}: {panic}", finding.message);
         }
-        let said =
+        let detail =
             panic.or_else(|| last_line(log)).map_or(String::new(), |line| format!(": {line}"));
-        let mut record = self.all();
-        record.exits.insert(node.to_owned(), format!("ended with {status}{said}"));
+        let mut record = self.lock();
+        record.exits.insert(node.to_owned(), format!("exited with {status}{detail}"));
         record.unreported.push(finding);
     }
 
-    /// Records that a message of `node` found the backlog full. This ends the run.
+    /// Records that `node` sent a message while the backlog was full. This ends the run.
     fn note_flood(&self, node: &str) {
-        let mut record = self.all();
+        let mut record = self.lock();
         if !std::mem::replace(&mut record.has_flooded, true) {
             let message = format!(
                 "{node} sends messages faster than they are read: {} MiB are waiting for delivery",
@@ -125,39 +127,39 @@ impl Offences {
         }
     }
 
-    /// What this node did.
-    pub(super) fn of(&self, node: &str) -> Option<String> {
-        let record = self.all();
+    /// Describes the protocol violation or exit of `node`, if there is one.
+    pub(super) fn describe(&self, node: &str) -> Option<String> {
+        let record = self.lock();
         let what = record.violations.get(node).or(record.exits.get(node))?;
         Some(format!("{node} {what}"))
     }
 
-    /// Waits until this node has done something.
+    /// Waits until `node` violates the protocol or exits.
     pub(super) async fn wait_for(&self, node: &str) {
-        while self.of(node).is_none() {
-            tokio::time::sleep(POLL).await;
+        while self.describe(node).is_none() {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Whether no node has violated the protocol or exited.
     pub(super) fn is_empty(&self) -> bool {
-        let record = self.all();
+        let record = self.lock();
         record.violations.is_empty() && record.exits.is_empty()
     }
 
     /// Returns a protocol violation, if there is one.
     pub(super) fn violation(&self) -> Option<String> {
-        self.all().violations.iter().next().map(|(node, what)| format!("{node} {what}"))
+        self.lock().violations.iter().next().map(|(node, what)| format!("{node} {what}"))
     }
 
     /// Returns the findings for the exits and floods since the last call.
     pub(super) fn take_findings(&self) -> Vec<Finding> {
-        std::mem::take(&mut self.all().unreported)
+        std::mem::take(&mut self.lock().unreported)
     }
 }
 
-/// Returns the last panic of Go or Rust, or uncaught exception of Java, in `log`. These print the reason before the
-/// stack trace, so the last lines do not have it.
+/// Returns the last Go or Rust panic, or uncaught Java exception, in `log`. These print the reason
+/// before the stack trace, so it is not in the last line.
 fn panic_line(log: &str) -> Option<String> {
     let lines: Vec<&str> = log.lines().collect();
     let reason = lines.iter().enumerate().rev().find_map(|(index, line)| {
@@ -183,29 +185,29 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    /// Starts all nodes; messages can be sent to each from now on.
+    /// Starts all nodes. They can receive messages as soon as this returns.
     pub(super) fn start(
         setup: &Setup,
         nodes: u16,
         directory: &RunDir,
-        post: &Post,
-        offences: &Offences,
+        router: &Router,
+        incidents: &Incidents,
         console: Option<Console>,
     ) -> Result<Self, SystemError> {
         let journal = CleanupJournal::begin(&directory.leases())?;
-        let names: Vec<String> = Node::first(nodes).map(|node| post.name(node)).collect();
-        // Nodes speak to each other as soon as one of them has started.
-        let inboxes: Vec<_> = names.iter().map(|name| post.open(name)).collect();
+        let names: Vec<String> = Node::first(nodes).map(|node| router.name(node)).collect();
+        // Open all inboxes first, because a node may message the others as soon as it starts.
+        let inboxes: Vec<_> = names.iter().map(|name| router.open(name)).collect();
         let logs: Vec<PathBuf> =
             names.iter().map(|name| directory.node(name).join("log")).collect();
-        let consumers = std::iter::once(journal::record(directory, offences.clone()))
+        let consumers = std::iter::once(journal::record(directory, incidents.clone()))
             .chain(console.map(|console| console.start(&names, &logs)))
             .collect::<Result<Vec<_>, _>>()
             .map_err(|source| {
                 let what = format!("cannot record messages in {}", directory.messages().display());
                 SystemError::Io { what, source }
             })?;
-        consumers.iter().for_each(|consumer| post.report_to(consumer.queue.clone()));
+        consumers.iter().for_each(|consumer| router.report_to(consumer.queue.clone()));
         let (mut tasks, backlog) = (JoinSet::new(), Backlog::default());
         for ((name, log), inbox) in names.iter().zip(logs.clone()).zip(inboxes) {
             let mut child = spawn(setup, name, &log, &journal)?;
@@ -214,16 +216,16 @@ impl Processes {
             let entry = journal.take(Holding::Process { of: name.clone(), identity })?;
             let pipes = child.stdin.take().zip(child.stdout.take());
             let (input, output) = pipes.expect("both are piped");
-            let speaker = Speaker {
+            let relay = NodeRelay {
                 name: name.clone(),
                 log,
-                post: post.clone(),
-                offences: offences.clone(),
+                router: router.clone(),
+                incidents: incidents.clone(),
                 backlog: backlog.clone(),
                 initialized: Notify::new(),
             };
             tasks.spawn(async move {
-                speaker.serve(child, input, output, inbox).await;
+                relay.serve(child, input, output, inbox).await;
                 drop((group, entry));
             });
         }
@@ -235,11 +237,11 @@ impl Processes {
         self.names.iter().zip(&self.logs).filter_map(|(name, log)| self.log_limit.check(name, log))
     }
 
-    /// Ends the input of all nodes, and kills those that go on.
-    pub(super) async fn stop(mut self, post: &Post) {
-        self.names.iter().for_each(|name| post.close(name));
-        let ended = async { while self.tasks.join_next().await.is_some() {} };
-        if tokio::time::timeout(GRACE, ended).await.is_err() {
+    /// Closes the input of all nodes, and kills those that do not exit in time.
+    pub(super) async fn stop(mut self, router: &Router) {
+        self.names.iter().for_each(|name| router.close(name));
+        let exited = async { while self.tasks.join_next().await.is_some() {} };
+        if tokio::time::timeout(GRACE, exited).await.is_err() {
             self.tasks.shutdown().await;
         }
     }
@@ -252,32 +254,33 @@ fn spawn(
     journal: &CleanupJournal,
 ) -> Result<Child, SystemError> {
     let failed = |what: String| move |source| SystemError::Io { what, source };
-    let place = log.parent().unwrap_or(log);
-    create_dir_all(place).map_err(failed(format!("cannot create {}", place.display())))?;
+    let log_dir = log.parent().unwrap_or(log);
+    create_dir_all(log_dir).map_err(failed(format!("cannot create {}", log_dir.display())))?;
     let errors = File::create(log).map_err(failed(format!("cannot write {}", log.display())))?;
     let mut command = Command::new(&setup.bin);
     command.args(setup.arguments()).envs(journal.mark());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors).kill_on_drop(true);
-    // In a group of its own, Ctrl-C on the terminal does not reach it: the last reads still need it.
+    // A separate process group shields the node from Ctrl-C, because the final reads still need it.
     #[cfg(unix)]
     command.process_group(0);
-    let what = format!("cannot start {name}: {} is to be a program that can be run", setup.bin);
+    let what = format!("cannot start {name}: {} must be an executable", setup.bin);
     command.spawn().map_err(failed(what))
 }
 
-/// One node, as the network knows it.
-struct Speaker {
+/// The connection between one node's process and the network.
+struct NodeRelay {
     name: String,
     log: PathBuf,
-    post: Post,
-    offences: Offences,
+    router: Router,
+    incidents: Incidents,
     backlog: Backlog,
-    /// Notified when the node answers `init` or writes to a node. Either shows that it knows its name.
+    /// Notified when the node sends a message to a client or another node, which shows that it
+    /// knows its name.
     initialized: Notify,
 }
 
-impl Speaker {
-    /// Carries messages to and from a node until it has ended.
+impl NodeRelay {
+    /// Relays messages to and from a node until it exits.
     async fn serve(
         &self,
         mut child: Child,
@@ -285,94 +288,94 @@ impl Speaker {
         output: ChildStdout,
         inbox: mpsc::UnboundedReceiver<Message>,
     ) {
-        let mut listening = std::pin::pin!(self.listen(output));
-        // That the inbox was closed says that the node is to end.
-        let heard = tokio::select! {
+        let mut reading = std::pin::pin!(self.read_output(output));
+        // A closed inbox means that the node is being stopped.
+        let read_result = tokio::select! {
             () = self.write(input, inbox) => None,
-            heard = &mut listening => Some(heard),
+            read_result = &mut reading => Some(read_result),
         };
-        let (is_to_end, heard) = match heard {
-            Some(heard) => (false, heard),
-            None => (true, listening.await),
+        let (is_stopping, read_result) = match read_result {
+            Some(read_result) => (false, read_result),
+            None => (true, reading.await),
         };
-        if let Err(error) = heard {
-            let what =
-                format!("wrote something to its standard output that is no message: {error}");
-            return self.offences.note(&self.name, what);
+        if let Err(error) = read_result {
+            let what = format!("wrote unreadable data to its standard output: {error}");
+            return self.incidents.note_violation(&self.name, what);
         }
-        if let (Ok(status), false) = (child.wait().await, is_to_end) {
-            self.offences.note_exit(&self.name, status, &self.log);
+        if let (Ok(status), false) = (child.wait().await, is_stopping) {
+            self.incidents.note_exit(&self.name, status, &self.log);
         }
     }
 
     /// Sends each line of the node's output until the output ends.
-    async fn listen(&self, output: ChildStdout) -> std::io::Result<()> {
+    async fn read_output(&self, output: ChildStdout) -> std::io::Result<()> {
         let mut output = crate::limit::lines(output).into_inner();
         while !output.fill_buf().await?.is_empty() {
             let mut line = String::new();
-            self.offences.all().unfinished.insert(self.name.clone());
+            self.incidents.lock().unfinished.insert(self.name.clone());
             output.read_line(&mut line).await?;
-            self.offences.all().unfinished.remove(&self.name);
-            if let Err(what) = self.take(line.trim_end()) {
-                self.offences.note(&self.name, what);
+            self.incidents.lock().unfinished.remove(&self.name);
+            if let Err(what) = self.send_line(line.trim_end()) {
+                self.incidents.note_violation(&self.name, what);
             }
         }
         Ok(())
     }
 
-    /// Sends what a node has written.
-    fn take(&self, line: &str) -> Result<(), String> {
+    /// Validates and sends one line of a node's output.
+    fn send_line(&self, line: &str) -> Result<(), String> {
         if line.trim().is_empty() {
             return Ok(());
         }
-        let shown: String = line.chars().take(100).collect();
+        let excerpt: String = line.chars().take(100).collect();
         let mut message = Message::from_line(line).map_err(|error| {
             format!(
-                "wrote {shown:?} to its standard output, which is no message ({error}); a message is a line \
-                 of JSON with src, dest and body, and all else belongs to standard error"
+                "wrote {excerpt:?} to its standard output, which is not a message ({error}); a message is a \
+                 line of JSON with src, dest and body, and all other output belongs on standard error"
             )
         })?;
-        if !self.post.knows(&message.src) {
+        if !self.router.is_valid_sender(&message.src) {
             return Err(format!(
-                "sent a message whose src is {:?}, and there is nobody of that name: {shown}",
+                "sent a message with the unknown src {:?}: {excerpt}",
                 message.src
             ));
         }
-        let is_for_node = self.post.is_node(&message.dest);
+        let is_for_node = self.router.is_node(&message.dest);
         if !is_for_node {
             let body = message.body().map_err(|error| {
-                format!("sent {} a body that cannot be read ({error}): {shown}", message.dest)
+                format!("sent {} a body that cannot be read ({error}): {excerpt}", message.dest)
             })?;
             if is_client(&message.dest) && body["in_reply_to"].as_u64().is_none() {
                 let what = "sent a client a message without a number in in_reply_to, which is ignored; \
                             set it to the msg_id of the request";
-                self.offences.warn(&self.name, what.to_owned());
+                self.incidents.warn(&self.name, what.to_owned());
             }
         }
         if is_for_node || is_client(&message.dest) {
             self.initialized.notify_one();
         }
-        message.room = self.backlog.reserve(line.len());
-        if message.room.is_none() {
-            self.offences.note_flood(&self.name);
+        message.reservation = self.backlog.reserve(line.len());
+        if message.reservation.is_none() {
+            self.incidents.note_flood(&self.name);
             return Ok(());
         }
         let dest = message.dest.clone();
-        match self.post.send(&self.name, message) {
-            Err(Undeliverable::Unknown) => Err(format!(
-                "sent a message to {dest:?}, and there is nobody of that name: {shown}"
-            )),
-            // As over any network, nobody is told.
+        match self.router.send(&self.name, message) {
+            Err(Undeliverable::Unknown) => {
+                Err(format!("sent a message to the unknown dest {dest:?}: {excerpt}"))
+            }
+            // As on a real network, the sender is not notified.
             Ok(()) | Err(Undeliverable::Gone) => Ok(()),
         }
     }
 
-    /// Writes messages to the node until there are no more, or it has ended. Messages from other nodes wait until
-    /// it is initialized. Those from services do not, because nodes use services while they handle `init`.
+    /// Writes messages to the node until its inbox is closed. Messages from other nodes are held
+    /// until it is initialised. Messages from services are not, because nodes use services while
+    /// they handle `init`.
     async fn write(&self, mut input: ChildStdin, mut inbox: mpsc::UnboundedReceiver<Message>) {
         let mut held = Vec::new();
         let mut release =
-            std::pin::pin!(tokio::time::timeout(HOLD_LIMIT, self.initialized.notified()));
+            std::pin::pin!(tokio::time::timeout(HOLD_TIMEOUT, self.initialized.notified()));
         loop {
             let message = tokio::select! {
                 biased;
@@ -380,7 +383,7 @@ impl Speaker {
                 message = inbox.recv() => message,
             };
             match message {
-                Some(message) if self.post.is_node(&message.src) => held.push(message),
+                Some(message) if self.router.is_node(&message.src) => held.push(message),
                 Some(message) => write_line(&mut input, &message).await,
                 None => return,
             }
@@ -396,7 +399,7 @@ impl Speaker {
 
 async fn write_line(input: &mut ChildStdin, message: &Message) {
     if input.write_all(message.envelope().to_line().as_bytes()).await.is_err() {
-        // It no longer reads. The next message to it finds out when it has ended.
+        // The node has closed its input. The task ends when the node's output does.
         std::future::pending::<()>().await;
     }
 }

@@ -1,5 +1,5 @@
-//! What nodes are asked, and what their answers mean: the messages of each workload, and the codes of errors
-//! (Maelstrom, `doc/workloads.md` and `doc/protocol.md`).
+//! The requests and responses of each workload, and the error codes (Maelstrom, `doc/workloads.md`
+//! and `doc/protocol.md`).
 
 use std::fmt;
 
@@ -10,51 +10,52 @@ use rashomon_harness::operation::{Operation, Outcome, Step};
 use rashomon_harness::workload::ONE_OBJECT;
 use serde_json::{Value as Json, json};
 
-use super::setup::named;
+use super::setup::name_of;
 use super::wire;
 
-/// The workloads, by Maelstrom's names.
+/// A Maelstrom workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// Messages that come back.
+    /// Nodes return each request's payload.
     Echo,
-    /// Identifiers.
+    /// Nodes generate globally unique ids.
     UniqueIds,
-    /// Messages that every node gets.
+    /// Nodes deliver each message to all nodes.
     Broadcast,
-    /// A set that grows.
+    /// A grow-only set.
     GSet,
-    /// A counter that grows.
+    /// A grow-only counter.
     GCounter,
-    /// A counter.
+    /// A counter that can be incremented and decremented.
     PnCounter,
-    /// Registers with compare-and-set.
+    /// Linearizable registers with compare-and-set.
     LinKv,
     /// Transactions on lists.
     ListAppend,
     /// Transactions on registers.
     RwRegister,
-    /// Logs with offsets.
+    /// Kafka-style logs with offsets.
     Kafka,
 }
 
-/// What a message of an operation is called, and where its argument and its result stand.
-struct Form {
+/// The message type of an operation, and the names of the fields that hold its argument and its
+/// result.
+struct MessageShape {
     request: &'static str,
     argument: Option<&'static str>,
     result: Option<&'static str>,
 }
 
-const fn form(
+const fn shape(
     request: &'static str,
     argument: Option<&'static str>,
     result: Option<&'static str>,
-) -> Form {
-    Form { request, argument, result }
+) -> MessageShape {
+    MessageShape { request, argument, result }
 }
 
 impl Protocol {
-    /// The names, as `--workload` has them.
+    /// The names that `--workload` accepts.
     pub const NAMES: [(&'static str, Protocol); 10] = [
         ("echo", Protocol::Echo),
         ("unique-ids", Protocol::UniqueIds),
@@ -68,17 +69,17 @@ impl Protocol {
         ("kafka", Protocol::Kafka),
     ];
 
-    /// What Rashomon calls the workload.
+    /// Returns Rashomon's name for the workload.
     pub fn workload(self) -> &'static str {
         match self {
             Protocol::LinKv => "register",
             Protocol::ListAppend => "list-append",
             Protocol::RwRegister => "rw-register",
-            _ => named(&Self::NAMES, &self),
+            _ => name_of(&Self::NAMES, &self),
         }
     }
 
-    /// What clients can do.
+    /// Returns the operations that clients can perform.
     pub(super) fn functions(self) -> &'static [&'static str] {
         match self {
             Protocol::Echo => &["echo"],
@@ -91,26 +92,26 @@ impl Protocol {
         }
     }
 
-    /// Whether nodes may learn late of what others know: all must know it in the end.
+    /// Whether the workload is only eventually consistent.
     pub(super) fn is_eventual(self) -> bool {
         use Protocol::{Broadcast, GCounter, GSet, Kafka, PnCounter};
         matches!(self, Broadcast | GSet | GCounter | PnCounter | Kafka)
     }
 
-    /// Returns the guarantees that a cluster of `nodes` nodes must keep.
+    /// Returns the guarantees that must hold for a cluster of `nodes` nodes.
     pub(super) fn guarantees(self, nodes: u16) -> Guarantees {
         if !self.is_eventual() {
             return Guarantees::linearizable();
         }
-        // A single node has no other to agree with.
+        // Convergence is meaningless for a single node.
         let convergence = (nodes > 1).then_some(Guarantee::Convergence);
-        let lasting = [Guarantee::NoLostWrites, Guarantee::NoValuesFromNowhere];
-        Guarantees::these(convergence.into_iter().chain(lasting), Clocks::PERFECT)
+        let durability = [Guarantee::NoLostWrites, Guarantee::NoValuesFromNowhere];
+        Guarantees::these(convergence.into_iter().chain(durability), Clocks::PERFECT)
     }
 
-    /// Describes the first field of a successful answer that Maelstrom's schema for it does not allow.
-    pub(super) fn unexpected_field(self, answer: &Json) -> Option<String> {
-        let kind = answer["type"].as_str()?;
+    /// Describes the first field of a successful response that Maelstrom's schema does not allow.
+    pub(super) fn unexpected_field(self, response: &Json) -> Option<String> {
+        let kind = response["type"].as_str()?;
         let result = match kind {
             // Maelstrom has no schema for these.
             "error" | "init_ok" => return None,
@@ -118,39 +119,39 @@ impl Protocol {
             "send_ok" => Some("offset"),
             "poll_ok" => Some("msgs"),
             "list_committed_offsets_ok" => Some("offsets"),
-            _ => self.form(kind.strip_suffix("_ok")?).result,
+            _ => self.shape(kind.strip_suffix("_ok")?).result,
         };
         let is_allowed =
             |name: &str| matches!(name, "type" | "msg_id" | "in_reply_to") || result == Some(name);
-        let name = answer.as_object()?.keys().find(|name| !is_allowed(name))?;
+        let name = response.as_object()?.keys().find(|name| !is_allowed(name))?;
         Some(format!(
-            "sent {kind} with the unexpected field {name:?}; Maelstrom rejects such answers, so remove it"
+            "sent {kind} with the unexpected field {name:?}; Maelstrom rejects such responses, so remove it"
         ))
     }
 
-    fn form(self, f: &str) -> Form {
+    fn shape(self, f: &str) -> MessageShape {
         match (self, f) {
-            (Protocol::Echo, _) => form("echo", Some("echo"), Some("echo")),
-            (Protocol::UniqueIds, _) => form("generate", None, Some("id")),
-            (Protocol::Broadcast, "add") => form("broadcast", Some("message"), None),
-            (Protocol::Broadcast, _) => form("read", None, Some("messages")),
-            (Protocol::GSet, "add") => form("add", Some("element"), None),
-            (_, "increment") => form("add", Some("delta"), None),
-            (_, "write") => form("write", Some("value"), None),
-            (_, "cas") => form("cas", None, None),
-            (_, "txn") => form("txn", Some("txn"), Some("txn")),
-            _ => form("read", None, Some("value")),
+            (Protocol::Echo, _) => shape("echo", Some("echo"), Some("echo")),
+            (Protocol::UniqueIds, _) => shape("generate", None, Some("id")),
+            (Protocol::Broadcast, "add") => shape("broadcast", Some("message"), None),
+            (Protocol::Broadcast, _) => shape("read", None, Some("messages")),
+            (Protocol::GSet, "add") => shape("add", Some("element"), None),
+            (_, "increment") => shape("add", Some("delta"), None),
+            (_, "write") => shape("write", Some("value"), None),
+            (_, "cas") => shape("cas", None, None),
+            (_, "txn") => shape("txn", Some("txn"), Some("txn")),
+            _ => shape("read", None, Some("value")),
         }
     }
 
-    /// The body of the message that asks for an operation.
+    /// Returns the body of the request for `operation`.
     pub(super) fn request(self, operation: &Operation) -> Json {
-        let form = self.form(&operation.f);
-        let mut body = json!({ "type": form.request });
-        if let Some(argument) = form.argument {
+        let shape = self.shape(&operation.f);
+        let mut body = json!({ "type": shape.request });
+        if let Some(argument) = shape.argument {
             body[argument] = match self {
-                Protocol::Echo => said(operation),
-                _ if form.request == "txn" => operation
+                Protocol::Echo => echo_payload(operation),
+                _ if shape.request == "txn" => operation
                     .steps()
                     .iter()
                     .map(|it| json!([&*it.f, key(&it.key), it.value]))
@@ -168,27 +169,32 @@ impl Protocol {
         body
     }
 
-    /// What the body of an answer says of an operation.
+    /// Returns the outcome of `operation`, given the body of the response.
     ///
     /// # Errors
-    /// When it is no answer of this workload, with what would be one.
-    pub(super) fn understand(self, operation: &Operation, body: &Json) -> Result<Outcome, String> {
-        let form = self.form(&operation.f);
+    /// When the response is invalid for this workload. The message describes the expected response.
+    pub(super) fn parse_response(
+        self,
+        operation: &Operation,
+        body: &Json,
+    ) -> Result<Outcome, String> {
+        let shape = self.shape(&operation.f);
         if body["type"] == "error" {
-            return Ok(refusal(operation, body));
+            return Ok(error_outcome(operation, body));
         }
-        let wrong = |what: String| Err(no_answer(form.request, form.result, body, &what));
-        if body["type"] != format!("{}_ok", form.request) {
-            return wrong(String::new());
+        let invalid =
+            |what: String| Err(invalid_response(shape.request, shape.result, body, &what));
+        if body["type"] != format!("{}_ok", shape.request) {
+            return invalid(String::new());
         }
-        let Some(result) = form.result else { return Ok(Outcome::Ok(operation.value.clone())) };
-        let Some(result) = body.get(result) else { return wrong(String::new()) };
+        let Some(result) = shape.result else { return Ok(Outcome::Ok(operation.value.clone())) };
+        let Some(result) = body.get(result) else { return invalid(String::new()) };
         let value: Value = match serde_json::from_value(result.clone()) {
             Ok(value) => value,
-            Err(error) => return wrong(format!(", {error}")),
+            Err(error) => return invalid(format!(", {error}")),
         };
         match self {
-            Protocol::Echo if *result == said(operation) => {
+            Protocol::Echo if *result == echo_payload(operation) => {
                 Ok(Outcome::Ok(operation.value.clone()))
             }
             // Go writes an empty slice as null, and Maelstrom's schemas accept that as a list.
@@ -196,14 +202,15 @@ impl Protocol {
                 Ok(Outcome::Ok(Value::list([])))
             }
             Protocol::Broadcast | Protocol::GSet if value.as_list().is_none() => {
-                wrong(", which has no list".into())
+                invalid(", whose result is not a list".into())
             }
             Protocol::GCounter | Protocol::PnCounter if value.as_int().is_none() => {
-                wrong(", which has no whole number".into())
+                invalid(", whose result is not an integer".into())
             }
-            Protocol::ListAppend | Protocol::RwRegister => match filled_in(operation, &value) {
+            Protocol::ListAppend | Protocol::RwRegister => match completed_steps(operation, &value)
+            {
                 Some(steps) => Ok(Outcome::Ok(steps)),
-                None => wrong(", which has not the steps of the transaction".into()),
+                None => invalid(", whose steps differ from the request's".into()),
             },
             _ => Ok(Outcome::Ok(value)),
         }
@@ -212,29 +219,31 @@ impl Protocol {
 
 impl fmt::Display for Protocol {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(named(&Self::NAMES, self))
+        f.write_str(name_of(&Self::NAMES, self))
     }
 }
 
-/// What a node is to send back: a text, as Maelstrom sends it, because some nodes expect one.
-fn said(operation: &Operation) -> Json {
+/// Returns the payload of an echo request. It is a string, as in Maelstrom, because some nodes
+/// expect one.
+fn echo_payload(operation: &Operation) -> Json {
     json!(format!("Please echo {}", operation.value))
 }
 
-/// A key as Maelstrom has it: a number. Ours have an `x` before it.
+/// Converts a key such as `x3` to the number that Maelstrom uses.
 fn key(name: &Value) -> Json {
     let number = name.as_text().and_then(|text| text.strip_prefix('x')?.parse::<u64>().ok());
     number.map_or_else(|| json!(name), Json::from)
 }
 
-/// The steps of a transaction with what its reads saw; `None` if the answer has others.
-fn filled_in(operation: &Operation, answer: &Value) -> Option<Value> {
-    let (asked, answers) = (operation.steps(), answer.as_list()?);
-    if asked.len() != answers.len() {
+/// Returns the transaction's steps with the read values filled in, or `None` if `response` has
+/// different steps.
+fn completed_steps(operation: &Operation, response: &Value) -> Option<Value> {
+    let (requested, returned) = (operation.steps(), response.as_list()?);
+    if requested.len() != returned.len() {
         return None;
     }
-    let steps = asked.into_iter().zip(answers).map(|(step, answer)| {
-        let [f, at, value] = answer.as_list()? else { return None };
+    let steps = requested.into_iter().zip(returned).map(|(step, response)| {
+        let [f, at, value] = response.as_list()? else { return None };
         let is_same = f.as_text() == Some(&*step.f)
             && json!(at) == key(&step.key)
             && (step.is_read() || *value == step.value);
@@ -243,22 +252,28 @@ fn filled_in(operation: &Operation, answer: &Value) -> Option<Value> {
     steps.collect::<Option<Vec<Value>>>().map(Value::list)
 }
 
-/// Says what was no answer to a request, and what would be one.
-pub(super) fn no_answer(request: &str, result: Option<&str>, body: &Json, what: &str) -> String {
-    let with = result.map_or(String::new(), |result| format!(", with {result:?}"));
-    let was = short(body);
-    format!("the answer to {request} was {was}{what}; it is to be of type \"{request}_ok\"{with}")
+/// Describes an invalid response to `request`, and the expected one.
+pub(super) fn invalid_response(
+    request: &str,
+    result: Option<&str>,
+    body: &Json,
+    what: &str,
+) -> String {
+    let with = result.map_or(String::new(), |result| format!(" with {result:?}"));
+    let actual = excerpt(body);
+    format!("the response to {request} was {actual}{what}; expected type \"{request}_ok\"{with}")
 }
 
-/// An answer in a few words.
-pub(super) fn short(body: &Json) -> String {
+/// Formats a message body, truncated to 100 characters.
+pub(super) fn excerpt(body: &Json) -> String {
     let text = wire::write(body);
     let start: String = text.chars().take(100).collect();
     if start.len() < text.len() { start + "…" } else { start }
 }
 
-/// What an error says. Those that are certain have fixed codes; all others leave the outcome open.
-pub(super) fn refusal(operation: &Operation, body: &Json) -> Outcome {
+/// Returns the outcome for an error response. Only certain codes are definite failures, and all
+/// others are indeterminate.
+pub(super) fn error_outcome(operation: &Operation, body: &Json) -> Outcome {
     let code = body["code"].as_i64();
     let text = body["text"].as_str().unwrap_or("no text");
     let why = match code {
@@ -266,11 +281,11 @@ pub(super) fn refusal(operation: &Operation, body: &Json) -> Outcome {
         None => format!("error without a code: {text}"),
     };
     match code {
-        // A key that is not there has no value.
+        // A missing key reads as nil.
         Some(20) if &*operation.f == "read" => Outcome::Ok(Value::Nil),
         Some(22) if &*operation.f == "cas" => Outcome::Fail(format!("{MISMATCH}another one")),
         Some(1 | 10 | 11 | 12 | 14 | 20 | 21 | 22 | 30) => Outcome::Fail(why),
-        // A read of which nothing is known tells nothing.
+        // A read has no effect, so an indeterminate one counts as failed.
         _ if operation.is_read() => Outcome::Fail(why),
         _ => Outcome::Info(why),
     }
@@ -289,8 +304,8 @@ mod tests {
     }
 
     #[test]
-    fn operations_are_asked_and_answered_as_maelstrom_documents_them() {
-        for (protocol, text, request, answer, result) in [
+    fn requests_and_responses_match_maelstroms_documentation() {
+        for (protocol, text, request, response, result) in [
             (
                 Protocol::Echo,
                 "echo 5",
@@ -377,25 +392,26 @@ mod tests {
                 r#"[["r","x1",[8]],["append","x2",9]]"#,
             ),
         ] {
-            let asked = operation(text);
-            assert_eq!(protocol.request(&asked), json(request), "{protocol}");
+            let requested = operation(text);
+            assert_eq!(protocol.request(&requested), json(request), "{protocol}");
             let value = serde_json::from_str(result).expect(result);
             assert_eq!(
-                protocol.understand(&asked, &json(answer)),
+                protocol.parse_response(&requested, &json(response)),
                 Ok(Outcome::Ok(value)),
-                "{answer}"
+                "{response}"
             );
         }
     }
 
     #[test]
-    fn only_certain_errors_are_failures_and_what_is_no_answer_is_neither() {
+    fn only_definite_errors_fail_and_invalid_responses_are_rejected() {
         let write = operation("write x1 5");
-        for (code, is_certain) in [(0, false), (11, true), (13, false), (22, true), (1000, false)] {
+        for (code, is_definite) in [(0, false), (11, true), (13, false), (22, true), (1000, false)]
+        {
             let body = json!({ "type": "error", "code": code, "text": "no" });
-            let outcome = Protocol::LinKv.understand(&write, &body).expect("it is an answer");
-            assert_eq!(matches!(outcome, Outcome::Fail(_)), is_certain, "{outcome:?}");
-            assert_eq!(matches!(outcome, Outcome::Info(_)), !is_certain, "{outcome:?}");
+            let outcome = Protocol::LinKv.parse_response(&write, &body).unwrap();
+            assert_eq!(matches!(outcome, Outcome::Fail(_)), is_definite, "{outcome:?}");
+            assert_eq!(matches!(outcome, Outcome::Info(_)), !is_definite, "{outcome:?}");
         }
         for (protocol, text, body) in [
             (Protocol::LinKv, "read x1", r#"{"type":"read_ok"}"#),
@@ -404,11 +420,11 @@ mod tests {
             (Protocol::GCounter, "read", r#"{"type":"read_ok","value":null}"#),
             (Protocol::RwRegister, "txn w x1 5", r#"{"type":"txn_ok","txn":[["w",1,6]]}"#),
         ] {
-            let why = protocol.understand(&operation(text), &json(body)).expect_err(body);
-            assert!(why.contains("it is to be of type"), "{why}");
+            let why = protocol.parse_response(&operation(text), &json(body)).expect_err(body);
+            assert!(why.contains("; expected type"), "{why}");
         }
         let echo = Protocol::Echo
-            .understand(&operation("echo 5"), &json(r#"{"type":"echo_ok","echo":6}"#));
+            .parse_response(&operation("echo 5"), &json(r#"{"type":"echo_ok","echo":6}"#));
         assert_eq!(echo, Ok(Outcome::Ok(Value::Int(6))));
     }
 }

@@ -1,4 +1,4 @@
-//! The services that nodes can build on: key-value stores of three kinds, and timestamps (Maelstrom,
+//! The services that nodes can build on: three key-value stores and a timestamp oracle (Maelstrom,
 //! `doc/services.md`).
 
 use std::collections::{BTreeMap, VecDeque};
@@ -8,64 +8,65 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 use tokio::task::JoinSet;
 
-use super::network::{Message, Post};
-use super::processes::Offences;
+use super::network::{Message, Router};
+use super::processes::Incidents;
 use super::wire;
 
-/// Something that answers requests.
+/// A built-in service that responds to nodes' requests.
 trait Service: Send {
-    /// Returns the types of request that it answers.
+    /// Returns the supported request types.
     fn requests(&self) -> &'static [&'static str] {
         &["read", "write", "cas"]
     }
 
-    /// Answers a request of this node, which is of one of those types.
-    fn answer(&mut self, from: &str, request: &Json) -> Json;
+    /// Handles a request of a supported type from the node `from`.
+    fn handle(&mut self, from: &str, request: &Json) -> Json;
 }
 
 /// Starts all services.
-pub(super) fn start(post: &Post, offences: &Offences, seed: u64, tasks: &mut JoinSet<()>) {
+pub(super) fn start(router: &Router, incidents: &Incidents, seed: u64, tasks: &mut JoinSet<()>) {
     let rng = || ChaCha8Rng::seed_from_u64(seed);
-    serve("lin-kv", Linearizable::default(), post, offences, tasks);
-    serve("seq-kv", Sequential::new(rng()), post, offences, tasks);
-    serve("lww-kv", LastWriteWins::new(rng()), post, offences, tasks);
-    serve("lin-tso", Timestamps::default(), post, offences, tasks);
+    serve("lin-kv", Linearizable::default(), router, incidents, tasks);
+    serve("seq-kv", Sequential::new(rng()), router, incidents, tasks);
+    serve("lww-kv", LastWriteWins::new(rng()), router, incidents, tasks);
+    serve("lin-tso", Timestamps::default(), router, incidents, tasks);
 }
 
 fn serve(
     name: &'static str,
     mut service: impl Service + 'static,
-    post: &Post,
-    offences: &Offences,
+    router: &Router,
+    incidents: &Incidents,
     tasks: &mut JoinSet<()>,
 ) {
-    let (post, offences, mut inbox) = (post.clone(), offences.clone(), post.open(name));
+    let (router, incidents, mut inbox) = (router.clone(), incidents.clone(), router.open(name));
     tasks.spawn(async move {
         while let Some(request) = inbox.recv().await {
             // A body that cannot be parsed was reported when the node wrote it.
             let Ok(body) = request.body() else { continue };
-            let Message { src, room, .. } = request;
+            let Message { src, reservation, .. } = request;
             if !service.requests().iter().any(|known| body["type"] == *known) {
                 let (kind, known) = (&body["type"], service.requests().join(", "));
                 let what = format!(
-                    "sent {name} a message of type {kind}, which gets no answer; it knows {known}"
+                    "sent {name} a message of type {kind}, which is ignored; supported types: {known}"
                 );
-                offences.warn(&src, what);
+                incidents.warn(&src, what);
                 continue;
             }
-            let mut answer = service.answer(&src, &body);
+            let mut response = service.handle(&src, &body);
             if let Some(id) = body.get("msg_id") {
-                answer["in_reply_to"] = id.clone();
+                response["in_reply_to"] = id.clone();
             }
-            let mut reply = Message::new(name, &src, &answer);
-            reply.room = room;
-            // Who has ended needs no answer.
-            let _ = post.send(name, reply);
+            let mut reply = Message::new(name, &src, &response);
+            reply.reservation = reservation;
+            // The node may have exited.
+            let _ = router.send(name, reply);
         }
     });
 }
 
-/// What a request does to the value of its key, and the answer.
+/// Applies a request to the current `value` of its key. Returns the new value, if any, and the
+/// response.
 fn perform(value: Option<&Json>, request: &Json) -> (Option<Json>, Json) {
     let field = |name: &str| request.get(name).cloned().unwrap_or(Json::Null);
     let error =
@@ -87,7 +88,7 @@ fn perform(value: Option<&Json>, request: &Json) -> (Option<Json>, Json) {
     }
 }
 
-/// A key of any type, as text.
+/// Returns the request's key, which may have any JSON type, as a string.
 fn key(request: &Json) -> String {
     request["key"].to_string()
 }
@@ -96,29 +97,30 @@ fn key(request: &Json) -> String {
 struct Linearizable(BTreeMap<String, Json>);
 
 impl Service for Linearizable {
-    fn answer(&mut self, _from: &str, request: &Json) -> Json {
-        let (change, answer) = perform(self.0.get(&key(request)), request);
+    fn handle(&mut self, _from: &str, request: &Json) -> Json {
+        let (change, response) = perform(self.0.get(&key(request)), request);
         self.0.extend(change.map(|value| (key(request), value)));
-        answer
+        response
     }
 }
 
-/// How many states a node may be behind.
-const STATES: u64 = 32;
+/// Number of recent states that a node may observe.
+const MAX_LAG: u64 = 32;
 
-/// All changes have one order, and each node goes forward in it: what changes nothing may see an earlier state.
+/// A sequentially consistent store. Writes are totally ordered, and each node only moves forward in
+/// that order. A request that changes nothing may see an earlier state.
 struct Sequential {
-    /// The latest values of each key, each with the number of the state that has it first.
+    /// The recent values of each key, each with the number of the state in which it was written.
     values: BTreeMap<String, VecDeque<(u64, Json)>>,
     latest: u64,
-    /// The state that each node has seen.
-    seen: BTreeMap<String, u64>,
+    /// The latest state that each node has observed.
+    observed: BTreeMap<String, u64>,
     rng: ChaCha8Rng,
 }
 
 impl Sequential {
     fn new(rng: ChaCha8Rng) -> Self {
-        Sequential { values: BTreeMap::new(), latest: 0, seen: BTreeMap::new(), rng }
+        Sequential { values: BTreeMap::new(), latest: 0, observed: BTreeMap::new(), rng }
     }
 
     fn value(&self, key: &str, state: u64) -> Option<&Json> {
@@ -128,35 +130,36 @@ impl Sequential {
 }
 
 impl Service for Sequential {
-    fn answer(&mut self, from: &str, request: &Json) -> Json {
+    fn handle(&mut self, from: &str, request: &Json) -> Json {
         let key = key(request);
-        let oldest = self.latest.saturating_sub(STATES - 1);
-        let seen = self.seen.get(from).copied().unwrap_or(0).max(oldest);
-        let state = self.rng.random_range(seen..=self.latest);
+        let oldest = self.latest.saturating_sub(MAX_LAG - 1);
+        let observed = self.observed.get(from).copied().unwrap_or(0).max(oldest);
+        let state = self.rng.random_range(observed..=self.latest);
         let value = self.value(&key, state);
-        let (change, answer) = perform(value, request);
-        // A change to what is there already is none.
+        let (change, response) = perform(value, request);
+        // Writing the value that is already there does not count as a change.
         if change.is_none() || change.as_ref() == value {
-            self.seen.insert(from.to_owned(), state);
-            return answer;
+            self.observed.insert(from.to_owned(), state);
+            return response;
         }
-        let (change, answer) = perform(self.value(&key, self.latest), request);
+        let (change, response) = perform(self.value(&key, self.latest), request);
         if let Some(value) = change {
             self.latest += 1;
             let values = self.values.entry(key).or_default();
             values.push_back((self.latest, value));
-            // The first one is needed until the second is old enough for everybody.
-            while values.get(1).is_some_and(|(since, _)| since + STATES <= self.latest) {
+            // Keep the oldest value until its successor is visible in every observable state.
+            while values.get(1).is_some_and(|(since, _)| since + MAX_LAG <= self.latest) {
                 values.pop_front();
             }
         }
-        self.seen.insert(from.to_owned(), self.latest);
-        answer
+        self.observed.insert(from.to_owned(), self.latest);
+        response
     }
 }
 
-/// Two independent replicas, of which a random one answers. Maelstrom's documentation has five that merge, but its
-/// code has two, discards their merge, and ignores `create_if_not_exists` (`service.clj`).
+/// Two independent replicas, of which a random one handles each request. Maelstrom's documentation
+/// describes five replicas that merge, but its code has two, discards their merge, and ignores
+/// `create_if_not_exists` (`service.clj`).
 struct LastWriteWins {
     replicas: [Linearizable; 2],
     rng: ChaCha8Rng,
@@ -169,10 +172,10 @@ impl LastWriteWins {
 }
 
 impl Service for LastWriteWins {
-    fn answer(&mut self, from: &str, request: &Json) -> Json {
+    fn handle(&mut self, from: &str, request: &Json) -> Json {
         let mut request = request.clone();
         request["create_if_not_exists"] = false.into();
-        self.replicas[self.rng.random_range(0..2)].answer(from, &request)
+        self.replicas[self.rng.random_range(0..2)].handle(from, &request)
     }
 }
 
@@ -184,7 +187,7 @@ impl Service for Timestamps {
         &["ts"]
     }
 
-    fn answer(&mut self, _from: &str, _request: &Json) -> Json {
+    fn handle(&mut self, _from: &str, _request: &Json) -> Json {
         self.0 += 1;
         json!({ "type": "ts_ok", "ts": self.0 - 1 })
     }
@@ -207,10 +210,10 @@ mod tests {
     }
 
     #[test]
-    fn a_store_answers_as_documented() {
+    fn a_store_responds_as_documented() {
         let mut store = Linearizable::default();
         let cas = |from: u64, to: u64, create: bool| json!({ "type": "cas", "key": 1, "from": from, "to": to, "create_if_not_exists": create });
-        for (request, answer) in [
+        for (request, response) in [
             (read(), json!({ "type": "error", "code": 20, "text": "key does not exist" })),
             (
                 cas(1, 2, false),
@@ -226,22 +229,25 @@ mod tests {
             (cas(7, 8, false), json!({ "type": "cas_ok" })),
             (read(), json!({ "type": "read_ok", "value": 8 })),
         ] {
-            assert_eq!(store.answer("n1", &request), answer, "{request}");
+            assert_eq!(store.handle("n1", &request), response, "{request}");
         }
     }
 
-    /// Nobody goes back, and who writes sees the newest; others may be behind.
+    /// No node goes back in time, and a writer sees its own write. Other nodes may lag.
     #[test]
     fn a_sequential_store_may_be_behind_but_never_goes_back() {
         let mut store = Sequential::new(rng());
         let (mut last, mut was_behind) = (0, false);
         for value in 1..500 {
-            store.answer("n1", &write(value));
-            assert_eq!(store.answer("n1", &read())["value"], value);
-            let seen = store.answer("n2", &read())["value"].as_u64().unwrap_or(0);
-            assert!((last..=value).contains(&seen) && value - seen < STATES, "{last}, {seen}");
-            was_behind |= seen < value;
-            last = seen;
+            store.handle("n1", &write(value));
+            assert_eq!(store.handle("n1", &read())["value"], value);
+            let observed = store.handle("n2", &read())["value"].as_u64().unwrap_or(0);
+            assert!(
+                (last..=value).contains(&observed) && value - observed < MAX_LAG,
+                "{last}, {observed}"
+            );
+            was_behind |= observed < value;
+            last = observed;
         }
         assert!(was_behind);
     }
@@ -250,9 +256,9 @@ mod tests {
     fn a_write_to_lww_kv_reaches_one_of_two_replicas() {
         let mut store = LastWriteWins::new(rng());
         let create = json!({ "type": "cas", "key": 1, "to": 1, "create_if_not_exists": true });
-        assert_eq!(store.answer("n1", &create)["code"], 20);
-        store.answer("n1", &write(7));
-        let found = (0..1_000).filter(|_| store.answer("n1", &read())["value"] == 7).count();
+        assert_eq!(store.handle("n1", &create)["code"], 20);
+        store.handle("n1", &write(7));
+        let found = (0..1_000).filter(|_| store.handle("n1", &read())["value"] == 7).count();
         assert!((400..600).contains(&found), "{found}");
     }
 }

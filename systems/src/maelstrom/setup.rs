@@ -1,4 +1,4 @@
-//! How nodes are run: the settings of the system, as in `maelstrom:workload=broadcast,bin=./node,latency=100`.
+//! The settings of a Maelstrom system, as in `maelstrom:workload=broadcast,bin=./node,latency=100`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,58 +14,58 @@ use crate::described::settings;
 /// The default wait before the final reads, in seconds: the same as Maelstrom's.
 pub const RECOVERY_S: u16 = 10;
 
-/// Reads a share of operations: `total`, or a number from 0 to 1.
+/// Parses a fraction of operations: `total`, or a number from 0 to 1.
 ///
 /// # Errors
-/// When it is neither.
+/// When `text` is neither.
 pub fn share(text: &str) -> Result<f64, String> {
     let share = if text == "total" { Some(1.0) } else { text.parse().ok() };
     let share = share.filter(|share| (0.0..=1.0).contains(share));
-    share.ok_or_else(|| "availability is `total` or a number from 0 to 1".to_owned())
+    share.ok_or_else(|| "availability must be `total` or a number from 0 to 1".to_owned())
 }
 
-/// What is run, and between which links.
+/// The binary, workload and network of a Maelstrom run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Setup {
-    /// What the nodes are asked.
+    /// The workload.
     pub workload: Protocol,
-    /// The program that is a node.
+    /// Path of the binary that each node runs.
     pub bin: String,
-    /// Its arguments, with spaces between them; see [`set_arguments`](Self::set_arguments).
+    /// The binary's arguments, separated by spaces. See [`set_arguments`](Self::set_arguments).
     pub args: String,
-    /// How long messages take.
+    /// The latency of messages.
     pub latency: Latency,
-    /// Which nodes are neighbours.
+    /// The topology that is sent to the nodes of the `broadcast` workload.
     pub topology: Topology,
-    /// The share of operations that must succeed, if that matters.
+    /// The fraction of operations that must succeed, if any.
     pub availability: Option<f64>,
     /// The wait before the final reads, in seconds.
     pub recovery_s: u16,
 }
 
-/// How long messages between nodes take.
+/// The latency of messages between nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Latency {
     /// The mean, in milliseconds.
     pub mean_ms: u32,
-    /// How it varies.
+    /// The distribution around the mean.
     pub spread: Spread,
 }
 
-/// How latencies vary.
+/// A distribution of latencies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Spread {
     /// Always the mean.
     #[default]
     Constant,
-    /// Between nothing and twice the mean.
+    /// Uniform between zero and twice the mean.
     Uniform,
-    /// Mostly short, and sometimes very long.
+    /// Exponential: usually short, occasionally very long.
     Exponential,
 }
 
 impl Spread {
-    /// The names, as `--latency-dist` has them.
+    /// The names that `--latency-dist` accepts.
     pub const NAMES: [(&'static str, Spread); 3] = [
         ("constant", Spread::Constant),
         ("uniform", Spread::Uniform),
@@ -74,22 +74,22 @@ impl Spread {
 }
 
 impl Latency {
-    /// The latency of the next message.
-    pub(super) fn draw(self, rng: &mut ChaCha8Rng) -> Duration {
+    /// Returns a random latency for the next message.
+    pub(super) fn sample(self, rng: &mut ChaCha8Rng) -> Duration {
         if self.mean_ms == 0 {
             return Duration::ZERO;
         }
-        let times = match self.spread {
+        let factor = match self.spread {
             Spread::Constant => 1.0,
             Spread::Uniform => rng.random_range(0.0..2.0),
             Spread::Exponential => -rng.random_range(f64::MIN_POSITIVE..1.0).ln(),
         };
-        Duration::from_millis(self.mean_ms.into()).mul_f64(times)
+        Duration::from_millis(self.mean_ms.into()).mul_f64(factor)
     }
 }
 
 impl Setup {
-    /// How long clients wait for an answer: as long as Maelstrom's.
+    /// Returns the clients' timeout, which is the same as Maelstrom's.
     pub(super) fn timeout(&self) -> Duration {
         Duration::from_millis(match self.workload {
             Protocol::LinKv => (10 * u64::from(self.latency.mean_ms)).max(1_000),
@@ -98,20 +98,20 @@ impl Setup {
     }
 }
 
-/// The name that a list gives to a value.
-pub(super) fn named<T: PartialEq>(names: &[(&'static str, T)], value: &T) -> &'static str {
+/// Returns the name of `value` in the table `names`.
+pub(super) fn name_of<T: PartialEq>(names: &[(&'static str, T)], value: &T) -> &'static str {
     names.iter().find(|(_, known)| known == value).map_or("", |(name, _)| name)
 }
 
-/// The value that has a name in a list.
+/// Looks up `name` in the table `names`. `what` names the kind of value in the error message.
 ///
 /// # Errors
-/// When none has, with all names.
+/// When `name` is unknown. The message lists the known names.
 pub fn find<T: Copy>(what: &str, names: &[(&str, T)], name: &str) -> Result<T, String> {
     let found = names.iter().find(|(known, _)| *known == name).map(|(_, value)| *value);
     found.ok_or_else(|| {
         let known: Vec<&str> = names.iter().map(|(name, _)| *name).collect();
-        format!("there is no {what} {name:?}; there are {}", known.join(", "))
+        format!("unknown {what} {name:?}; known: {}", known.join(", "))
     })
 }
 
@@ -125,10 +125,10 @@ impl fmt::Display for Setup {
             list.push(("latency", self.latency.mean_ms.to_string()));
         }
         if self.latency.spread != Spread::default() {
-            list.push(("latency-dist", named(&Spread::NAMES, &self.latency.spread).to_owned()));
+            list.push(("latency-dist", name_of(&Spread::NAMES, &self.latency.spread).to_owned()));
         }
         if self.topology != Topology::default() {
-            list.push(("topology", named(&Topology::NAMES, &self.topology).to_owned()));
+            list.push(("topology", name_of(&Topology::NAMES, &self.topology).to_owned()));
         }
         if let Some(share) = self.availability {
             list.push(("availability", share.to_string()));
@@ -138,7 +138,7 @@ impl fmt::Display for Setup {
         }
         let list: Vec<(String, String)> =
             list.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-        write!(f, "maelstrom{}", settings::written(&list))
+        write!(f, "maelstrom{}", settings::format(&list))
     }
 }
 
@@ -168,23 +168,23 @@ impl Setup {
                 "bin" => setup.bin = value,
                 "args" => setup.args = value,
                 "latency" => {
-                    setup.latency.mean_ms = value
-                        .parse()
-                        .map_err(|_| format!("latency={value}: it is in whole milliseconds"))?;
+                    setup.latency.mean_ms = value.parse().map_err(|_| {
+                        format!("latency={value}: expected a whole number of milliseconds")
+                    })?;
                 }
                 "latency-dist" => setup.latency.spread = find(&name, &Spread::NAMES, &value)?,
                 "topology" => setup.topology = find(&name, &Topology::NAMES, &value)?,
                 "availability" => setup.availability = Some(share(&value)?),
                 "recovery" => {
-                    setup.recovery_s = value
-                        .parse()
-                        .map_err(|_| format!("recovery={value}: it is in whole seconds"))?;
+                    setup.recovery_s = value.parse().map_err(|_| {
+                        format!("recovery={value}: expected a whole number of seconds")
+                    })?;
                 }
                 _ => return Err(format!("maelstrom has no setting {name:?}")),
             }
         }
         if setup.bin.is_empty() {
-            return Err("say which program is a node, as in maelstrom:bin=./node; or use \
+            return Err("specify the node binary, as in maelstrom:bin=./node; or use \
                         `rashomon maelstrom test --bin ./node`"
                 .into());
         }
@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn setups_are_written_and_read() {
+    fn settings_round_trip_and_invalid_ones_are_rejected() {
         for text in [
             "maelstrom:workload=lin-kv,bin=./node",
             "maelstrom:workload=broadcast,bin='/a b/node',args='--gossip 3',latency=100,\
@@ -205,16 +205,16 @@ mod tests {
         ] {
             let setup: Setup = text.parse().expect(text);
             assert_eq!(setup.to_string(), text);
-            // A shell takes the quotes away.
+            // A shell removes the quotes.
             assert_eq!(text.replace('\'', "").parse(), Ok(setup));
         }
-        for (text, words) in [
-            ("maelstrom", "say which program"),
-            ("maelstrom:bin=x,workload=kv", "there are echo, unique-ids"),
+        for (text, expected) in [
+            ("maelstrom", "specify the node binary"),
+            ("maelstrom:bin=x,workload=kv", "known: echo, unique-ids"),
             ("maelstrom:bin=x,speed=3", "no setting \"speed\""),
         ] {
             let error = text.parse::<Setup>().unwrap_err();
-            assert!(error.contains(words), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

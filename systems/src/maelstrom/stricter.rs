@@ -1,5 +1,5 @@
-//! Explains the violations that Maelstrom does not check for, so that a user whose node passes there knows why it
-//! fails here, and what to change.
+//! Explains violations that Maelstrom does not check for, so that a user whose node passes there
+//! knows why it fails here, and what to change.
 
 use std::time::Duration;
 
@@ -16,13 +16,13 @@ use rashomon_harness::run::run_dir::RunDir;
 
 use super::protocol::Protocol;
 
-/// How long the search may take that shows whether Maelstrom would accept a history of registers.
-const RECHECK_LIMIT: Duration = Duration::from_secs(3);
+/// Time limit for rechecking whether Maelstrom would accept a register history.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What Maelstrom does not check, to follow those words, and the fix.
+/// The end of the sentence "Maelstrom does not check ...", and the fix.
 type Advice = (String, &'static str);
 
-/// Adds the advice for the violation that is shown, if Maelstrom does not check for it.
+/// Adds advice for the reported violation, if Maelstrom does not check for it.
 pub(super) fn annotate(protocol: Protocol, judged: &mut Judged) {
     let Some((unchecked, fix)) = advice(protocol, judged) else { return };
     let cause = judged.results.cause.get_or_insert_with(Cause::default);
@@ -36,32 +36,32 @@ pub(super) fn annotate(protocol: Protocol, judged: &mut Judged) {
 fn advice(protocol: Protocol, Judged { results, history }: &Judged) -> Option<Advice> {
     let row = match results.findings().decisive()?.kind {
         FindingKind::NotRecovered => {
-            let fix = "make every node answer reads, with all its data, once the network is healed";
+            let fix = "make every node serve reads, with all its data, once the network is healed";
             return Some(("that every node completes its final reads".into(), fix));
         }
-        // The broken guarantee is shown also if another finding decides the verdict.
+        // A violated guarantee is reported even if another finding decides the verdict.
         _ => results.broken()?,
     };
     if let Some(violation) = &row.transactions {
-        return of_transactions(&row.guarantee, violation);
+        return transaction_advice(&row.guarantee, violation);
     }
     let proof: Vec<_> = results.proof().iter().map(|line| history.operation(line.id)).collect();
     let has_lost_writes = (results.guarantees.iter())
         .any(|row| row.guarantee == "no-lost-writes" && row.verdict == Kept::Violated);
     let (unchecked, fix) = match protocol {
-        Protocol::LinKv => of_registers(results, &proof)?,
-        Protocol::Kafka => of_logs(row, history, &proof)?,
+        Protocol::LinKv => register_advice(results, &proof)?,
+        Protocol::Kafka => log_advice(row, history, &proof)?,
         _ if has_lost_writes => return None,
-        _ if row.guarantee == "convergence" => of_convergence(protocol, history, &proof)?,
-        Protocol::Broadcast | Protocol::GSet => of_sets(row)?,
-        Protocol::GCounter | Protocol::PnCounter => of_counters(history, &proof)?,
+        _ if row.guarantee == "convergence" => convergence_advice(protocol, history, &proof)?,
+        Protocol::Broadcast | Protocol::GSet => set_advice(row)?,
+        Protocol::GCounter | Protocol::PnCounter => counter_advice(history, &proof)?,
         _ => return None,
     };
     Some((unchecked.into(), fix))
 }
 
 /// Maelstrom ignores reads that find no value, so the advice applies if the history is linearizable without them.
-fn of_registers(
+fn register_advice(
     results: &Results,
     proof: &[Operation<'_>],
 ) -> Option<(&'static str, &'static str)> {
@@ -73,31 +73,31 @@ fn of_registers(
         }
     }
     let model: ModelChoice = results.plan.workload.model.parse().ok()?;
-    let spec = Spec::new().model(model).limits(Options::within(RECHECK_LIMIT));
+    let spec = Spec::new().model(model).limits(Options::within(RECHECK_TIMEOUT));
     let report = spec.check(History::from_events(&events).ok()?).ok()?;
-    let is_open = |kind: FindingKind| {
+    let is_not_valid = |kind: FindingKind| {
         kind == FindingKind::Undecided || kind.verdict() == VerdictWord::Violation
     };
-    (!report.findings().iter().any(|finding| is_open(finding.kind))).then_some((
-        "that error 20 or null to a read is true",
-        "answer 20 only if no node has written the key; if in doubt, answer 11",
+    (!report.findings().iter().any(|finding| is_not_valid(finding.kind))).then_some((
+        "that a key is really missing when a read returns error 20 or null",
+        "return error 20 only if no node has written the key; if in doubt, return error 11",
     ))
 }
 
-fn of_logs(
+fn log_advice(
     row: &Row,
     history: &History,
     proof: &[Operation<'_>],
 ) -> Option<(&'static str, &'static str)> {
     let has = |f: &str| proof.iter().any(|operation| operation.f() == f);
     if row.guarantee == "nothing-skipped" && has("assign") {
-        let fix = "answer list_committed_offsets with offsets that were committed";
-        Some(("the answers to list_committed_offsets", fix))
+        let fix = "respond to list_committed_offsets with offsets that were committed";
+        Some(("the responses to list_committed_offsets", fix))
     } else if row.guarantee == "no-lost-messages"
         && has("read")
         && proof.iter().any(|it| was_read(history, it))
     {
-        let fix = "let a poll at any node return every acknowledged message";
+        let fix = "make a poll at any node return every acknowledged message";
         Some(("that each node has a message, as long as some client polls it", fix))
     } else {
         None
@@ -122,7 +122,7 @@ fn has_duplicates(read: &Operation<'_>) -> bool {
     read.f() == "read" && elements.windows(2).any(|pair| pair[0] == pair[1])
 }
 
-fn of_convergence(
+fn convergence_advice(
     protocol: Protocol,
     history: &History,
     proof: &[Operation<'_>],
@@ -132,36 +132,40 @@ fn of_convergence(
     }
     // Maelstrom accepts any sum that the acknowledged and some of the indeterminate additions could give.
     let is_counter = matches!(protocol, Protocol::GCounter | Protocol::PnCounter);
-    let is_open = history.operations().any(|operation| operation.outcome() == Outcome::Info);
-    (is_counter && is_open).then_some((
+    let has_indeterminate =
+        history.operations().any(|operation| operation.outcome() == Outcome::Info);
+    (is_counter && has_indeterminate).then_some((
         "that nodes agree on additions that were not acknowledged",
-        "replicate every addition that a node has applied, whatever it answered",
+        "replicate every addition that a node has applied, even if it was not acknowledged",
     ))
 }
 
 const DUPLICATES: (&str, &str) =
     ("for duplicates in a read", "keep the elements in a set, so that a read has each one once");
 
-fn of_sets(row: &Row) -> Option<(&'static str, &'static str)> {
+fn set_advice(row: &Row) -> Option<(&'static str, &'static str)> {
     (row.guarantee == "no-values-from-nowhere").then_some((
-        "for elements that nobody added",
+        "for elements that no client added",
         "return only the elements that clients added, as the numbers that they sent",
     ))
 }
 
-fn of_counters(history: &History, proof: &[Operation<'_>]) -> Option<(&'static str, &'static str)> {
+fn counter_advice(
+    history: &History,
+    proof: &[Operation<'_>],
+) -> Option<(&'static str, &'static str)> {
     let is_in_proof = |read: &Operation<'_>| proof.iter().any(|it| it.id() == read.id());
     let is_read = |it: &Operation<'_>| matches!(it.output(), Value::Int(_)) && it.f() == "read";
     history.working_operations().filter(is_read).any(|read| is_in_proof(&read)).then_some((
         "the reads of a counter before the final ones",
-        "count each addition once, also while it is being replicated",
+        "count each addition once, even while it is being replicated",
     ))
 }
 
-fn of_transactions(model: &str, violation: &Violation) -> Option<Advice> {
+fn transaction_advice(model: &str, violation: &Violation) -> Option<Advice> {
     let anomaly = violation.anomaly;
     if anomaly == Anomaly::ThinAirRead {
-        let fix = "answer null for a missing key, and otherwise only values that were written";
+        let fix = "return null for a missing key, and otherwise only values that were written";
         return Some(("for reads of a value that was never written".into(), fix));
     }
     if elle_prohibits(model, anomaly) {
@@ -170,7 +174,7 @@ fn of_transactions(model: &str, violation: &Violation) -> Option<Advice> {
     Some(match anomaly {
         Anomaly::Internal => (
             format!("that a transaction reads its own writes under {model}"),
-            "let each read see the earlier writes of its own transaction",
+            "make each read see the earlier writes of its own transaction",
         ),
         Anomaly::FutureRead => (
             format!("for reads of a transaction's own later writes under {model}"),
@@ -178,7 +182,7 @@ fn of_transactions(model: &str, violation: &Violation) -> Option<Advice> {
         ),
         _ => (
             format!("for this anomaly under {model}, although that model prohibits it"),
-            "isolate transactions as the model requires, or ask for a weaker one",
+            "isolate transactions as the model requires, or check a weaker one",
         ),
     })
 }

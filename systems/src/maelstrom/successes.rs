@@ -1,5 +1,5 @@
-//! Maelstrom's rules on how many operations must succeed: every echo, one of each kind, and the share that
-//! `--availability` asks for.
+//! Maelstrom's rules on how many operations must succeed: every echo, one of each kind, and the
+//! fraction that `--availability` requires.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,11 +25,11 @@ struct Counts {
 }
 
 impl Successes {
-    /// Counts an operation that has ended.
+    /// Counts a completed operation.
     pub(super) fn add(&mut self, protocol: Protocol, operation: &Operation, outcome: &Outcome) {
         let is_ok = matches!(outcome, Outcome::Ok(_));
         match (protocol, &*operation.f) {
-            // In Maelstrom a commit is a part of the poll before it.
+            // In Maelstrom, a commit is part of the preceding poll.
             (Protocol::Kafka, "commit") => {
                 self.succeeded = self.succeeded.saturating_sub((!is_ok).into());
             }
@@ -43,7 +43,7 @@ impl Successes {
         let counts = self.by_function.entry(operation.f.clone()).or_default();
         match outcome {
             Outcome::Ok(_) => counts.succeeded += 1,
-            // A correct node gives these answers when the expected value is not there.
+            // A correct node returns these errors when the expected value does not match.
             Outcome::Fail(why)
                 if &*operation.f == "cas"
                     && (why.starts_with(MISMATCH) || why.starts_with("error 20:")) => {}
@@ -59,34 +59,34 @@ impl Successes {
         self.operations
     }
 
-    /// Describes the echoes that did not come back, if there are any.
-    pub(super) fn lost_echoes(&self) -> Option<String> {
+    /// Describes the echo requests that did not succeed, if there are any.
+    pub(super) fn describe_lost_echoes(&self) -> Option<String> {
         let Counts { failed, first_error, .. } = self.by_function.get("echo")?;
         let (all, error) = (self.operations, first_error.as_ref()?);
         Some(format!(
-            "every echo must come back, but {failed} of {all} did not; the first: {error}"
+            "every echo must succeed, but {failed} of {all} did not; first error: {error}"
         ))
     }
 
     /// Describes a kind of operation that failed and never succeeded, if there is one.
-    pub(super) fn always_failed(&self) -> Option<String> {
+    pub(super) fn describe_always_failed(&self) -> Option<String> {
         let mut never = self.by_function.iter().filter(|(_, counts)| counts.succeeded == 0);
         never.find_map(|(f, Counts { failed, first_error, .. })| {
             let error = first_error.as_ref()?;
             Some(format!(
                 "each kind of operation must succeed at least once, but no {f} did ({failed} failed); \
-                 the first: {error}"
+                 first error: {error}"
             ))
         })
     }
 
-    /// Describes the shortfall, if less than the share `required` of all operations succeeded.
-    pub(super) fn unavailable(&self, required: f64) -> Option<String> {
-        let (done, all) = (self.succeeded, self.operations);
-        (all > 0 && (done as f64 / all as f64) < required).then(|| {
+    /// Describes the shortfall, if less than the fraction `required` of all operations succeeded.
+    pub(super) fn describe_unavailability(&self, required: f64) -> Option<String> {
+        let (succeeded, all) = (self.succeeded, self.operations);
+        (all > 0 && (succeeded as f64 / all as f64) < required).then(|| {
             let percent = required * 100.0;
             format!(
-                "only {done} of {all} operations succeeded, but --availability requires {percent} %"
+                "only {succeeded} of {all} operations succeeded, but --availability requires {percent} %"
             )
         })
     }
@@ -108,12 +108,12 @@ mod tests {
     }
 
     #[test]
-    fn a_cas_that_correctly_does_not_match_is_not_held_against_the_node() {
-        for (error, is_held) in
+    fn a_cas_mismatch_does_not_count_as_a_failure() {
+        for (error, counts_as_failure) in
             [(MISMATCH, false), ("error 20: no key", false), ("error 10: later", true)]
         {
             let successes = counted(Protocol::LinKv, &[("cas x0 1 2", Some(error))]);
-            assert_eq!(successes.always_failed().is_some(), is_held, "{error}");
+            assert_eq!(successes.describe_always_failed().is_some(), counts_as_failure, "{error}");
         }
     }
 
@@ -130,7 +130,10 @@ mod tests {
             ],
         );
         assert_eq!((successes.operations, successes.succeeded), (2, 1));
-        assert!(successes.unavailable(0.5).is_none() && successes.unavailable(0.6).is_some());
-        assert_eq!(Successes::default().unavailable(1.0), None);
+        assert!(
+            successes.describe_unavailability(0.5).is_none()
+                && successes.describe_unavailability(0.6).is_some()
+        );
+        assert_eq!(Successes::default().describe_unavailability(1.0), None);
     }
 }

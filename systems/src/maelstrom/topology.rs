@@ -1,25 +1,26 @@
-//! Which nodes are neighbours: what nodes of the workload `broadcast` are told, and need not heed.
+//! The neighbour lists that are sent to the nodes of the `broadcast` workload. Nodes may ignore
+//! them.
 
 use std::cmp::Reverse;
 
 use serde_json::{Value as Json, json};
 
-/// A shape of the network.
+/// A network topology.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Topology {
-    /// A square in which each node has up to four neighbours.
+    /// A square grid, in which each node has up to four neighbours.
     #[default]
     Grid,
     /// A line.
     Line,
-    /// Everybody is everybody's neighbour.
+    /// A fully connected graph.
     Total,
-    /// A tree in which each node has up to so many children.
+    /// A tree with the given maximum number of children per node.
     Tree(u16),
 }
 
 impl Topology {
-    /// The names, as `--topology` has them.
+    /// The names that `--topology` accepts.
     pub const NAMES: [(&'static str, Topology); 7] = [
         ("grid", Topology::Grid),
         ("line", Topology::Line),
@@ -30,8 +31,9 @@ impl Topology {
         ("tree4", Topology::Tree(4)),
     ];
 
-    /// Whether two of so many nodes are neighbours; `one` comes before `other`.
-    fn joins(self, one: u16, other: u16, nodes: u16) -> bool {
+    /// Whether the nodes `one` and `other` are neighbours in a cluster of `nodes` nodes. Requires
+    /// `one < other`.
+    fn connects(self, one: u16, other: u16, nodes: u16) -> bool {
         match self {
             Topology::Grid => {
                 let side = (1..=nodes).find(|side| side * side >= nodes).unwrap_or(1);
@@ -43,24 +45,24 @@ impl Topology {
         }
     }
 
-    /// The neighbours of each of the nodes named `ids`.
+    /// Returns the neighbours of each node in `ids`.
     pub(super) fn neighbours(self, ids: &[String]) -> Json {
         let nodes = u16::try_from(ids.len()).unwrap_or(u16::MAX);
         let id = |index: u16| ids[usize::from(index)].clone();
-        let are = |a: u16, b: u16| a != b && self.joins(a.min(b), a.max(b), nodes);
+        let are_neighbours = |a: u16, b: u16| a != b && self.connects(a.min(b), a.max(b), nodes);
         if self == Topology::Line && nodes < 2 {
             // Maelstrom's line has no entry for a single node.
             return json!({});
         }
-        let of = |a: u16| {
-            let mut neighbours: Vec<u16> = (0..nodes).filter(|b| are(a, *b)).collect();
+        let neighbours_of = |a: u16| {
+            let mut neighbours: Vec<u16> = (0..nodes).filter(|b| are_neighbours(a, *b)).collect();
             if self == Topology::Grid {
                 // Maelstrom's order is below, above, right, left.
                 neighbours.sort_by_key(|b| Reverse((b.abs_diff(a), *b)));
             }
             neighbours.into_iter().map(id).collect()
         };
-        let all = (0..nodes).map(|a| (id(a), of(a)));
+        let all = (0..nodes).map(|a| (id(a), neighbours_of(a)));
         json!(all.collect::<std::collections::BTreeMap<String, Vec<String>>>())
     }
 }
@@ -70,14 +72,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everybody_is_reached() {
+    fn every_topology_is_connected() {
         for (name, topology) in Topology::NAMES {
             for nodes in 1..=25 {
                 let mut reached = vec![0];
                 let mut next = 0;
                 while let Some(&a) = reached.get(next) {
                     next += 1;
-                    let near = |b: &u16| topology.joins(a.min(*b), a.max(*b), nodes);
+                    let near = |b: &u16| topology.connects(a.min(*b), a.max(*b), nodes);
                     let new = (0..nodes).filter(|b| !reached.contains(b)).filter(near);
                     let new: Vec<u16> = new.collect();
                     reached.extend(new);
@@ -86,7 +88,7 @@ mod tests {
             }
         }
         let grid = Topology::Grid.neighbours(crate::maelstrom::names::Names::numbered(5).ids());
-        let told = r#"{"n0":["n3","n1"],"n1":["n4","n2","n0"],"n2":["n1"],"n3":["n0","n4"],"n4":["n1","n3"]}"#;
-        assert_eq!(grid.to_string(), told);
+        let expected = r#"{"n0":["n3","n1"],"n1":["n4","n2","n0"],"n2":["n1"],"n3":["n0","n4"],"n4":["n1","n3"]}"#;
+        assert_eq!(grid.to_string(), expected);
     }
 }

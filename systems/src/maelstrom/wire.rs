@@ -21,13 +21,13 @@ pub(super) fn field<'a>(object: &'a str, name: &str) -> Option<&'a str> {
     }
 }
 
-/// Returns the first value of `text`, its spelling, and the text after it.
+/// Returns the first JSON value in `text`, its source text, and the remaining text.
 fn split_value<T: DeserializeOwned>(text: &str) -> Option<(T, &str, &str)> {
     let text = text.trim_start();
     let mut values = Deserializer::from_str(text).into_iter();
     let value = values.next()?.ok()?;
-    let (spelling, rest) = text.split_at(values.byte_offset());
-    Some((value, spelling, rest))
+    let (literal, rest) = text.split_at(values.byte_offset());
+    Some((value, literal, rest))
 }
 
 /// Parses JSON. Integers stay exact, and fractions become the nearest 64-bit float, as in Maelstrom.
@@ -40,7 +40,7 @@ pub(super) fn parse(text: &str) -> serde_json::Result<Json> {
         if token.starts_with('"') {
             tagged.push_str(token);
         } else {
-            tagged.push_str(&protect(token));
+            tagged.push_str(&tag_if_lossy(token));
         }
         rest = after;
     }
@@ -48,25 +48,25 @@ pub(super) fn parse(text: &str) -> serde_json::Result<Json> {
 }
 
 /// Returns JSON for `number` that `serde_json` reads without loss.
-fn protect(number: &str) -> String {
+fn tag_if_lossy(number: &str) -> String {
     if number.parse::<i64>().is_ok() || number.parse::<u64>().is_ok() {
         return number.to_owned();
     }
     let fraction = number.parse().ok().filter(|_| number.contains(['.', 'e', 'E']));
-    let spelling = match fraction.and_then(Number::from_f64) {
+    let literal = match fraction.and_then(Number::from_f64) {
         Some(fraction) => {
-            let spelling = fraction.to_string();
-            if serde_json::from_str::<Number>(&spelling).is_ok_and(|read| read == fraction) {
-                return spelling;
+            let literal = fraction.to_string();
+            if serde_json::from_str::<Number>(&literal).is_ok_and(|read| read == fraction) {
+                return literal;
             }
-            spelling
+            literal
         }
         None => number.to_owned(),
     };
-    format!(r#"{{"{NUMBER_TAG}":"{spelling}"}}"#)
+    format!(r#"{{"{NUMBER_TAG}":"{literal}"}}"#)
 }
 
-/// Writes what [`parse`] has read, with plain numbers.
+/// Serializes a value from [`parse`], restoring its tagged numbers.
 pub(super) fn write(json: &Json) -> String {
     let text = json.to_string();
     let opening = format!(r#"{{"{NUMBER_TAG}":""#);
@@ -77,7 +77,7 @@ pub(super) fn write(json: &Json) -> String {
         let is_tagged = |(number, _): &(&str, &str)| {
             number.starts_with(|it: char| it == '-' || it.is_ascii_digit())
                 && serde_json::from_str::<IgnoredAny>(number).is_ok()
-                && protect(number).starts_with('{')
+                && tag_if_lossy(number).starts_with('{')
         };
         let (piece, after) = after.split_once("\"}").filter(is_tagged).unwrap_or((&opening, after));
         plain.push_str(piece);

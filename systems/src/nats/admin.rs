@@ -1,4 +1,4 @@
-//! Administrative actions of JetStream. The server that is asked passes each request on to the leader.
+//! Administrative actions of JetStream. The contacted server forwards each request to the leader.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -6,9 +6,9 @@ use async_nats::Client;
 use futures_util::StreamExt;
 use serde_json::{Value as Json, json};
 
-use super::client::{self, connect, json_of};
+use super::client::{self, connect, encode};
 use super::{Servers, log};
-use crate::api::{Place, unknown_action};
+use crate::api::{Endpoint, unknown_action};
 
 pub(super) const ACTIONS: [&str; 10] = [
     "snapshot",
@@ -26,10 +26,10 @@ pub(super) const ACTIONS: [&str; 10] = [
 /// The name of a stream, a subject and a consumer that clients do not use.
 const SCRATCH: &str = "scratch";
 
-/// How long the consumer waits for a message.
-const PULL_LIMIT: Duration = Duration::from_secs(1);
+/// Time for which the consumer waits for a message.
+const PULL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a stream gets to elect a leader after one stepped down.
+/// Time that a stream gets to elect a leader after a step-down.
 const ELECTION_PAUSE: Duration = Duration::from_millis(300);
 
 /// Replicas snapshot their state and truncate their Raft log once it exceeds 8 MiB (`compactSizeMin` in
@@ -37,17 +37,24 @@ const ELECTION_PAUSE: Duration = Duration::from_millis(300);
 const LOG_BYTES: usize = 9 << 20;
 
 /// Performs one of [`ACTIONS`].
-pub(super) async fn perform(action: &str, at: Place, servers: &Servers) -> Result<String, String> {
+pub(super) async fn perform(
+    action: &str,
+    at: Endpoint,
+    servers: &Servers,
+) -> Result<String, String> {
     let (stream, replicas) = (servers.stream_name(), servers.replicas);
     let prefix = if servers.has_logs { log::STREAM } else { client::SUBJECTS };
-    // No key has a dot.
+    // Keys contain no dots, so clients never use this subject.
     let subject = format!("{prefix}.{SCRATCH}.admin");
     let client = connect(at.address).await?;
     match action {
         "snapshot" => snapshot(&client, stream).await,
         "update-stream" => {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            servers.peers.describe(&client, format!("updated at {}", now.as_millis())).await?;
+            servers
+                .peers
+                .set_description(&client, format!("updated at {}", now.as_millis()))
+                .await?;
             Ok("changed the stream's description".into())
         }
         "purge-subject" => {
@@ -56,7 +63,8 @@ pub(super) async fn perform(action: &str, at: Place, servers: &Servers) -> Resul
             Ok("wrote to an unused subject and purged it".into())
         }
         "compact-log" => {
-            let _alone = servers.compacting.try_lock().map_err(|_| "it is under way already")?;
+            let _guard =
+                servers.compacting.try_lock().map_err(|_| "this action is already running")?;
             let size = (client.server_info().max_payload / 2).clamp(1, 1 << 19);
             for _ in 0..LOG_BYTES.div_ceil(size) {
                 send(&client, subject.clone(), vec![b' '; size]).await?;
@@ -71,18 +79,21 @@ pub(super) async fn perform(action: &str, at: Place, servers: &Servers) -> Resul
             api(&client, "LEADER.STEPDOWN", stream, Json::Null).await?;
             Ok("the stream's leader stepped down".into())
         }
-        // Only recent releases can name a successor. The caller limits the time.
+        // Only recent releases can name a successor, so step down until the right node leads. The
+        // caller applies the timeout.
         "transfer-leader" => loop {
             let info = servers.peers.info(&client).await.unwrap_or_default();
             match info["cluster"]["leader"].as_str().filter(|it| !it.is_empty()) {
-                Some(leader) if leader == at.node.to_string() => break Ok("it leads".into()),
+                Some(leader) if leader == at.node.to_string() => {
+                    break Ok("the node is the stream's leader".into());
+                }
                 Some(_) => drop(api(&client, "LEADER.STEPDOWN", stream, Json::Null).await),
                 None => {}
             }
             tokio::time::sleep(ELECTION_PAUSE).await;
         },
         "scratch-stream" => {
-            // Creating succeeds too if an interrupted action has left the stream behind.
+            // Creation also succeeds if an interrupted action has left the stream behind.
             let config = json!({ "name": SCRATCH, "subjects": [SCRATCH], "storage": "file", "num_replicas": replicas });
             api(&client, "CREATE", SCRATCH, config).await?;
             request(&client, SCRATCH.into(), json!(1)).await?;
@@ -122,13 +133,13 @@ async fn consumer(client: &Client, stream: &str) -> Result<String, String> {
     let config = json!({ "durable_name": SCRATCH, "ack_policy": "explicit" });
     let create = json!({ "stream_name": stream, "config": config });
     request(client, subject("DURABLE.CREATE"), create).await?;
-    let next = json_of(&json!({ "batch": 1, "no_wait": true }));
+    let next = encode(&json!({ "batch": 1, "no_wait": true }));
     // A delivered message keeps its own subject, so the client would not match it to a request.
     let inbox = client.new_inbox();
     let mut messages = client.subscribe(inbox.clone()).await.map_err(|error| error.to_string())?;
     let pulled = client.publish_with_reply(subject("MSG.NEXT"), inbox, next.into()).await;
     pulled.map_err(|error| error.to_string())?;
-    let message = tokio::time::timeout(PULL_LIMIT, messages.next()).await;
+    let message = tokio::time::timeout(PULL_TIMEOUT, messages.next()).await;
     if let Some(reply) = message.ok().flatten().and_then(|message| message.reply) {
         client.request(reply, "+ACK".into()).await.map_err(|error| error.to_string())?;
     }
@@ -146,15 +157,16 @@ pub(super) async fn api(
 }
 
 pub(super) async fn request(client: &Client, subject: String, body: Json) -> Result<Json, String> {
-    send(client, subject, json_of(&body)).await
+    send(client, subject, encode(&body)).await
 }
 
 async fn send(client: &Client, subject: String, payload: Vec<u8>) -> Result<Json, String> {
     let reply = client.request(subject, payload.into()).await;
     let reply = reply.map_err(|error| error.to_string())?;
-    let answer: Json = serde_json::from_slice(&reply.payload).map_err(|error| error.to_string())?;
-    match &answer["error"] {
-        Json::Null => Ok(answer),
+    let response: Json =
+        serde_json::from_slice(&reply.payload).map_err(|error| error.to_string())?;
+    match &response["error"] {
+        Json::Null => Ok(response),
         error => Err(error["description"].as_str().unwrap_or("no reason").to_owned()),
     }
 }

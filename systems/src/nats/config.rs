@@ -1,9 +1,10 @@
-//! A server's configuration: the user's, with the run's names, addresses and data directory.
+//! Builds a server's configuration from the user's, with the run's names, addresses and data
+//! directory.
 
 use rashomon_nemesis::Node;
 
-use super::{CLIENTS, MONITOR, ROUTES};
-use crate::api::Places;
+use super::{CLIENT_PORT, MONITOR_PORT, ROUTE_PORT};
+use crate::api::Endpoints;
 
 /// The settings that the run overrides: addresses, logs, authentication, and the cluster.
 const OVERRIDDEN: [&str; 39] = [
@@ -48,44 +49,46 @@ const OVERRIDDEN: [&str; 39] = [
     "websocket",
 ];
 
-/// Whether a text is an interval as NATS writes it: `always`, `100ms`, `10s`, `2m`.
+/// Whether `text` is a NATS interval, such as `always`, `100ms`, `10s` or `2m`.
 pub(super) fn is_interval(text: &str) -> bool {
     let unit = text.trim_start_matches(|it: char| it.is_ascii_digit());
     text == "always" || text.len() > unit.len() && ["ms", "s", "m", "h"].contains(&unit)
 }
 
-/// The configuration of a node.
-pub(super) fn of(
+/// Returns the configuration file of `node`.
+pub(super) fn for_node(
     node: Node,
-    places: &Places,
-    users: Option<&str>,
+    endpoints: &Endpoints,
+    user_config: Option<&str>,
     sync_interval: Option<&str>,
 ) -> String {
-    let own = places[usize::from(node.0) - 1].address.ip();
+    let own = endpoints[usize::from(node.0) - 1].address.ip();
     let routes: Vec<String> =
-        places.iter().map(|it| format!("\"nats://{}:{ROUTES}\"", it.address.ip())).collect();
+        endpoints.iter().map(|it| format!("\"nats://{}:{ROUTE_PORT}\"", it.address.ip())).collect();
     let routes = routes.join(", ");
-    let mut text = without_overridden(users.unwrap_or_default());
+    let mut text = without_overridden(user_config.unwrap_or_default());
     if let Some(interval) = sync_interval {
         text += &format!("jetstream {{ sync_interval: {interval} }}\n");
     }
-    text +=
-        &format!("server_name: {node}\nlisten: \"{own}:{CLIENTS}\"\nhttp: \"{own}:{MONITOR}\"\n");
-    if places.len() == 1 {
+    text += &format!(
+        "server_name: {node}\nlisten: \"{own}:{CLIENT_PORT}\"\nhttp: \"{own}:{MONITOR_PORT}\"\n"
+    );
+    if endpoints.len() == 1 {
         return text;
     }
     text + &format!(
-        "cluster {{ name: rashomon, listen: \"{own}:{ROUTES}\", routes: [{routes}] }}\n"
+        "cluster {{ name: rashomon, listen: \"{own}:{ROUTE_PORT}\", routes: [{routes}] }}\n"
     )
 }
 
-/// Removes the [`OVERRIDDEN`] settings and the data directory. Each server gets that on the command line, and
-/// refuses to start if the configuration names one too (`parseJetStream` in `server/opts.go`).
+/// Removes the [`OVERRIDDEN`] settings and the data directory. Each server gets its directory on
+/// the command line, and refuses to start if the configuration also names one (`parseJetStream` in
+/// `server/opts.go`).
 fn without_overridden(config: &str) -> String {
     let mut text = String::new();
     for entry in entries(config) {
         match (key(&entry).as_str(), block(&entry)) {
-            // A file in JSON is one block.
+            // A JSON file is a single block without a key.
             ("", Some(body)) => text += &without_overridden(body),
             ("jetstream", Some(body)) => {
                 let mut kept = entries(body);
@@ -160,7 +163,7 @@ mod tests {
 
     #[test]
     fn overridden_settings_are_removed_in_every_layout() {
-        for (config, left) in [
+        for (config, expected) in [
             ("server_name: a\nmax_payload: 8MB # {\nLogfile = /a\n", "max_payload: 8MB\n"),
             ("cluster\n{\n routes = [\n  nats://a:1 // ]\n ]\n}\ndebug: true", "debug: true\n"),
             ("port: 1, debug: true; listen: 0.0.0.0:1", "debug: true\n"),
@@ -170,26 +173,26 @@ mod tests {
                 "jetstream {\n\"max_mem\": 0\n}\n",
             ),
         ] {
-            assert_eq!(without_overridden(config), left, "{config}");
+            assert_eq!(without_overridden(config), expected, "{config}");
         }
     }
 
     #[test]
     fn every_setting_of_the_data_directory_is_removed() {
-        for (config, left) in [
+        for (config, expected) in [
             ("jetstream {store_dir=nats, max_mem: 1G}", "max_mem: 1G"),
             ("jetstream {\n # store_dir: it's\n store_dir: \"/a b\"\n}", ""),
             ("JetStream: {\"Store\": '/a'; storedir /b}", ""),
             ("jetstream { max_file_store: 1G } // store_dir: /a", "max_file_store: 1G"),
             ("store_dir = /a\njetstream { domain: \"store_dir: x\" }", "domain: \"store_dir: x\""),
         ] {
-            assert_eq!(without_overridden(config), format!("jetstream {{\n{left}\n}}\n"));
+            assert_eq!(without_overridden(config), format!("jetstream {{\n{expected}\n}}\n"));
         }
         assert_eq!(without_overridden("mappings { store: shop }"), "mappings { store: shop }\n");
     }
 
     #[test]
-    fn intervals_are_those_of_nats() {
+    fn only_nats_intervals_are_accepted() {
         assert!(["always", "100ms", "10s", "2m"].into_iter().all(is_interval));
         assert!(!["", "10", "s", "1.5s", "always }", "often"].into_iter().any(is_interval));
     }

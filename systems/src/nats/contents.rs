@@ -1,7 +1,9 @@
-//! Reads the messages of one replica. A server's figures come from an index, and do not show damaged messages.
+//! Reads the messages of one replica. A server's statistics come from an index, and do not reveal
+//! damaged messages.
 //!
-//! No request addresses a follower. But a consumer with one replica reads from the server that it is placed on, which
-//! NATS chooses at random, so consumers are created until one is on the right server. Unused ones expire.
+//! No request can address a follower. However, a consumer with one replica reads from the server
+//! that it is placed on. NATS chooses that server at random, so consumers are created until one
+//! lands on the right server. Unused consumers expire.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -12,36 +14,36 @@ use tokio::time::timeout;
 
 use super::admin::request;
 use super::client::connect;
-use crate::api::Place;
+use crate::api::Endpoint;
 
 /// The largest stream that is read. Delivery has no flow control, so the stream must fit the buffers of server and
 /// client.
 const MESSAGES_MAX: u64 = 50_000;
 const BYTES_MAX: u64 = 32 << 20;
-/// How many consumers are created at most.
-const ATTEMPTS: usize = 30;
-/// How long a server may take to create a consumer, and to deliver the next message.
-const SILENCE: Duration = Duration::from_secs(2);
+/// Maximum number of consumers that are created.
+const MAX_ATTEMPTS: usize = 30;
+/// Timeout for creating a consumer, and for receiving the next message.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the count and a digest of the messages that the replica `at` delivers. `state` is its state of `stream`.
 /// Returns `None` if the stream is too large, or nothing was delivered.
-pub(super) async fn digest(at: Place, stream: &str, state: &Json) -> Option<String> {
+pub(super) async fn digest(at: Endpoint, stream: &str, state: &Json) -> Option<String> {
     let expected = state["messages"].as_u64().filter(|count| (1..=MESSAGES_MAX).contains(count))?;
     state["bytes"].as_u64().filter(|bytes| *bytes <= BYTES_MAX)?;
     let client = connect(at.address).await.ok()?;
-    for _ in 0..ATTEMPTS {
+    for _ in 0..MAX_ATTEMPTS {
         let inbox = client.new_inbox();
         let config = json!({ "deliver_subject": inbox, "ack_policy": "none", "num_replicas": 1, "mem_storage": true });
         let create = json!({ "stream_name": stream, "config": config });
         let created = request(&client, format!("$JS.API.CONSUMER.CREATE.{stream}"), create);
-        let created = timeout(SILENCE, created).await.ok()?.ok()?;
+        let created = timeout(RESPONSE_TIMEOUT, created).await.ok()?.ok()?;
         if created["cluster"]["leader"].as_str()? != at.node.to_string() {
             continue;
         }
         let mut messages = client.subscribe(inbox).await.ok()?;
         let (mut count, mut hasher) = (0, DefaultHasher::new());
         while count < expected
-            && let Ok(Some(message)) = timeout(SILENCE, messages.next()).await
+            && let Ok(Some(message)) = timeout(RESPONSE_TIMEOUT, messages.next()).await
         {
             (message.subject.as_str(), &message.payload[..]).hash(&mut hasher);
             count += 1;

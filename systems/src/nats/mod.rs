@@ -1,9 +1,10 @@
-//! NATS with JetStream, as it is installed on this machine: its key-value store and its streams, replicated by Raft.
+//! Tests the locally installed NATS with JetStream: its key-value store and its streams, which are
+//! replicated with Raft.
 //!
-//! Writes are linearizable by NATS's documentation (docs.nats.io, "JetStream"). Reads are not: any replica may answer
-//! them, "we don't guarantee read your writes", and only "more consistent results can be achieved" by asking the
-//! leader ("Key/Value Store"), which does not make sure that it still leads. So what is guaranteed here is that
-//! writes last.
+//! According to NATS's documentation (docs.nats.io, "JetStream"), writes are linearizable. Reads
+//! are not: any replica may serve them, and "we don't guarantee read your writes". Reading from the
+//! leader only gives "more consistent results" ("Key/Value Store"), because the leader does not
+//! confirm that it still leads. The checked guarantee is therefore that writes are durable.
 
 mod admin;
 mod client;
@@ -31,17 +32,17 @@ use rashomon_nemesis::{Launch, Node};
 use serde_json::Value as Json;
 
 use crate::Listed;
-use crate::api::{Api, Connection, Place, Places, Said, for_size};
+use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, guarantees_for_size};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
 use crate::monitor::{DataLoss, GO_PANICS, Replica, Rules};
-use crate::program::{self, Choice, Program};
+use crate::program::{self, Binary, CommonSettings};
 use crate::stress::Stress;
 use crate::upgrade::{self, Upgrade};
-use client::Link;
+use client::NatsConnection;
 use peers::Peers;
 
-/// NATS in the list of systems.
+/// The registry entry for NATS.
 pub(crate) const NATS: Listed = Listed {
     name: "nats",
     summary: "NATS JetStream as installed here (Debian: nats-server), its key-value store and streams",
@@ -50,42 +51,43 @@ pub(crate) const NATS: Listed = Listed {
     make: |text| Ok(Arc::new(text.parse::<Nats>()?)),
 };
 
-const PROGRAM: Program = Program {
+const BINARY: Binary = Binary {
     title: "NATS",
     file: "nats-server",
     package: "nats-server",
     stresses: &[Stress::Values],
 };
 
-const CLIENTS: u16 = 4222;
-const ROUTES: u16 = 6222;
-const MONITOR: u16 = 8222;
+const CLIENT_PORT: u16 = 4222;
+const ROUTE_PORT: u16 = 6222;
+const MONITOR_PORT: u16 = 8222;
 
 static FUNCTIONS: LazyLock<Vec<&str>> =
     LazyLock::new(|| [hosted::FUNCTIONS, &["send", "fetch"]].concat());
 
-/// JetStream keeps at most so many copies.
-const MOST_REPLICAS: u16 = 5;
+/// Maximum number of replicas that JetStream supports.
+const MAX_REPLICAS: u16 = 5;
 
-/// How long a node may take to say how it is.
-const STATUS_LIMIT: Duration = Duration::from_millis(500);
-/// A replica that has not been heard of for so long does not follow. Leaders send heartbeats every second, and
-/// another one is elected after four at the earliest.
-const SILENCE: Duration = Duration::from_secs(3);
-/// How long it may take until there is a bucket. Servers that have no leader yet do not answer, so they are asked
-/// again.
-const CREATE_LIMIT: Duration = Duration::from_secs(60);
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout of a status query.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time after which a silent replica stops counting as a follower. Leaders send heartbeats every
+/// second, and an election starts after four seconds at the earliest.
+const MAX_FOLLOWER_SILENCE: Duration = Duration::from_secs(3);
+/// Timeout for creating the stream. Servers do not respond until they have a leader, so the request
+/// is retried.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(60);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A cluster with these settings.
+/// The settings of a NATS cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Nats {
-    /// Whether the leader answers reads, and not any replica.
+    /// Whether reads go to the leader instead of any replica.
     leader_reads: bool,
     replicas: Option<u16>,
-    /// How often a server syncs its files; `always` is before it confirms a write.
+    /// Interval at which a server syncs its files. With `always`, it syncs before acknowledging
+    /// each write.
     sync_interval: Option<String>,
-    choice: Choice,
+    common: CommonSettings,
 }
 
 impl FromStr for Nats {
@@ -94,8 +96,7 @@ impl FromStr for Nats {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut nats = Nats::default();
         for setting in program::settings(text) {
-            let count =
-                |text: &str| text.parse().ok().filter(|it| (1..=MOST_REPLICAS).contains(it));
+            let count = |text: &str| text.parse().ok().filter(|it| (1..=MAX_REPLICAS).contains(it));
             match setting.split_once('=') {
                 Some(("reads", "direct")) => nats.leader_reads = false,
                 Some(("reads", "leader")) => nats.leader_reads = true,
@@ -103,18 +104,20 @@ impl FromStr for Nats {
                 Some(("sync_interval", text)) if config::is_interval(text) => {
                     nats.sync_interval = Some(text.to_owned());
                 }
-                _ if nats.choice.take_with_upgrade(setting, &PROGRAM)? => {}
+                _ if nats.common.parse_setting_or_upgrade(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "{setting:?}: nats has the settings reads=direct, reads=leader, replicas=1 to \
-                         {MOST_REPLICAS}, sync_interval=always or a time such as 10s, upgrade=PATH, {}",
-                        PROGRAM.settings()
+                         {MAX_REPLICAS}, sync_interval=always or a time such as 10s, upgrade=PATH, {}",
+                        BINARY.settings()
                     ));
                 }
             }
         }
-        if nats.sync_interval.is_some() && nats.choice.config.is_some() {
-            return Err("nats: write sync_interval into the configuration, under jetstream".into());
+        if nats.sync_interval.is_some() && nats.common.config.is_some() {
+            return Err(
+                "nats: with config=FILE, set sync_interval in that file, under jetstream".into()
+            );
         }
         Ok(nats)
     }
@@ -127,7 +130,7 @@ impl System for Nats {
             self.replicas.map(|count| format!("replicas={count}")),
             self.sync_interval.as_ref().map(|interval| format!("sync_interval={interval}")),
         ];
-        program::named("nats", own.into_iter().flatten().chain(self.choice.settings()))
+        program::name_with_settings("nats", own.into_iter().flatten().chain(self.common.settings()))
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -136,15 +139,17 @@ impl System for Nats {
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
         if let Some(replicas) = self.replicas.filter(|replicas| *replicas > nodes) {
-            return Err(Unsuitable(format!("nats: replicas={replicas} needs as many --nodes")));
+            return Err(Unsuitable(format!(
+                "nats: replicas={replicas} needs --nodes {replicas} or more"
+            )));
         }
         Ok(Profile {
             name: self.name(),
             functions: &FUNCTIONS,
-            guarantees: for_size(
+            guarantees: guarantees_for_size(
                 nodes,
                 Guarantees {
-                    // What is written was read at the latest revision, or not written.
+                    // A transaction commits only if its reads are still current.
                     isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
                     ..Guarantees::lasting()
                 },
@@ -154,15 +159,15 @@ impl System for Nats {
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        upgrade::admin_actions(&admin::ACTIONS, &self.choice)
+        upgrade::admin_actions(&admin::ACTIONS, &self.common)
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        let mut variants = PROGRAM.variants(&self.name());
-        // Only this setting, which came with 2.10, claims to survive a power loss.
-        let program = PROGRAM.find(&self.choice, folders()).ok();
+        let mut variants = BINARY.variants(&self.name());
+        // NATS claims to survive a power loss only with this setting, which was added in 2.10.
+        let program = BINARY.find(&self.common, search_dirs()).ok();
         if self.sync_interval.is_none()
-            && self.choice.config.is_none()
+            && self.common.config.is_none()
             && program.and_then(|it| crate::program::version(&it, ": v")) >= Some((2, 10))
         {
             variants.push(Nats { sync_interval: Some("always".into()), ..self.clone() }.name());
@@ -175,7 +180,7 @@ impl System for Nats {
         Duration::from_secs(11)
     }
 
-    /// As a background action, `step-down` does the same.
+    /// As a background action, `transfer-leader` adds nothing to `step-down`.
     fn is_unsuited_to(&self, name: &str) -> bool {
         name == "transfer-leader"
     }
@@ -202,11 +207,11 @@ impl System for Nats {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        PROGRAM.find(&self.choice, folders()).map(Some)
+        BINARY.find(&self.common, search_dirs()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
-        self.choice.inputs(self.program())
+        self.common.inputs(self.program())
     }
 
     fn start<'a>(
@@ -215,31 +220,31 @@ impl System for Nats {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let program = PROGRAM.find(&self.choice, folders())?;
-            let config = self.choice.configuration()?;
-            let http = reqwest::Client::builder().no_proxy().timeout(STATUS_LIMIT).build();
+            let program = BINARY.find(&self.common, search_dirs())?;
+            let config = self.common.configuration()?;
+            let http = reqwest::Client::builder().no_proxy().timeout(STATUS_TIMEOUT).build();
             let http = http.map_err(|error| SystemError::Other {
                 what: "cannot build an HTTP client".into(),
                 source: Box::new(error),
             })?;
-            let replicas = self.replicas.unwrap_or(plan.nodes.min(MOST_REPLICAS));
-            let (settings, seen) = (self.clone(), Arc::default());
-            let is_everywhere = replicas == plan.nodes;
+            let replicas = self.replicas.unwrap_or(plan.nodes.min(MAX_REPLICAS));
+            let (settings, observed) = (self.clone(), Arc::default());
+            let is_fully_replicated = replicas == plan.nodes;
             let has_logs = plan.workload.functions.contains(&"send");
             let servers = Servers {
                 settings,
-                upgrade: Upgrade::of(&program, &self.choice),
+                upgrade: Upgrade::of(&program, &self.common),
                 peers: Arc::new(Peers::new(stream_name(has_logs), replicas)),
                 compacting: Arc::default(),
-                value_size: crate::stress::value_size(&self.choice, plan),
+                value_size: crate::stress::value_size(&self.common, plan),
                 program,
                 config,
                 http,
                 replicas,
-                is_everywhere,
-                is_alone: plan.nodes == 1,
+                is_fully_replicated,
+                is_standalone: plan.nodes == 1,
                 has_logs,
-                seen,
+                observed,
             };
             let cluster = Hosted::start(servers, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
@@ -247,8 +252,8 @@ impl System for Nats {
     }
 }
 
-/// Where Debian has the server, which is not on everybody's path.
-fn folders() -> Vec<PathBuf> {
+/// Returns the directory of Debian's server binary, which is not in every user's `PATH`.
+fn search_dirs() -> Vec<PathBuf> {
     vec!["/usr/sbin".into()]
 }
 
@@ -257,7 +262,7 @@ fn stream_name(has_logs: bool) -> &'static str {
     if has_logs { log::STREAM } else { client::STREAM }
 }
 
-/// The servers of a cluster.
+/// A running NATS cluster.
 #[derive(Clone, Debug)]
 struct Servers {
     settings: Nats,
@@ -265,28 +270,29 @@ struct Servers {
     config: Option<Configuration>,
     http: reqwest::Client,
     replicas: u16,
-    /// Whether every server has a copy.
-    is_everywhere: bool,
-    /// Whether there is one server, which is not clustered.
-    is_alone: bool,
-    /// Whether the stream holds logs, and is no bucket.
+    /// Whether every server has a replica of the stream.
+    is_fully_replicated: bool,
+    /// Whether there is a single, unclustered server.
+    is_standalone: bool,
+    /// Whether the stream holds logs instead of a key-value bucket.
     has_logs: bool,
     /// The size to which values are padded.
     value_size: usize,
-    seen: Arc<Mutex<Seen>>,
+    observed: Arc<Mutex<Observed>>,
     upgrade: Option<Upgrade>,
     peers: Arc<Peers>,
-    /// Held during the action `compact-log`, which writes much.
+    /// Held during the action `compact-log`, which writes a lot of data.
     compacting: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// What servers have said last. They do not tell the term of a leader, so leaders are counted.
+/// The latest state that servers have reported. They do not report terms, so leader changes are
+/// counted instead.
 #[derive(Debug, Default)]
-struct Seen {
+struct Observed {
     leader: Option<Node>,
-    leaders: u64,
-    /// The last message in the bucket.
-    last: u64,
+    leader_changes: u64,
+    /// Sequence number of the stream's last message.
+    last_sequence: u64,
 }
 
 impl Database for Servers {
@@ -299,13 +305,14 @@ impl Database for Servers {
     }
 
     fn port(&self) -> u16 {
-        CLIENTS
+        CLIENT_PORT
     }
 
-    fn replica(&self, at: Place, is_damaged: bool) -> BoxFuture<'_, Replica> {
+    fn replica(&self, at: Endpoint, is_damaged: bool) -> BoxFuture<'_, Replica> {
         Box::pin(async move {
-            let (status, name) = (self.status(at).await.unwrap_or_default(), self.stream_name());
-            let Some(state) = stream(&status, name).map(|it| &it["state"]) else {
+            let (report, name) =
+                (self.monitoring_report(at).await.unwrap_or_default(), self.stream_name());
+            let Some(state) = stream(&report, name).map(|it| &it["state"]) else {
                 return Replica::new();
             };
             let mut replica = replica(state, self.upgrade.is_none());
@@ -324,8 +331,8 @@ impl Database for Servers {
         if self.may_sync_every_write() { &[] } else { &[DataLoss::PowerLoss] }
     }
 
-    fn restore<'a>(&'a self, places: &'a Places) -> BoxFuture<'a, ()> {
-        Box::pin(self.peers.restore(places))
+    fn restore<'a>(&'a self, endpoints: &'a Endpoints) -> BoxFuture<'a, ()> {
+        Box::pin(self.peers.restore(endpoints))
     }
 
     fn upgrade(&self) -> Option<&Upgrade> {
@@ -336,7 +343,7 @@ impl Database for Servers {
         let mut caveats = Vec::new();
         if !self.has_logs && !self.settings.leader_reads && self.config.is_none() {
             caveats.push(Caveat::stale_reads(
-                "any replica answers reads, also with what is old; reads=leader makes that rarer \
+                "any replica serves reads, so they may be stale; reads=leader makes that rarer \
              (https://docs.nats.io/nats-concepts/jetstream/key-value-store)",
             ));
         }
@@ -350,36 +357,37 @@ impl Database for Servers {
         caveats
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let data = hosted::data(directory, node);
-        let folder = directory.node(&node.to_string());
-        let file = folder.join("nats.conf");
-        let (users, interval) =
+        let node_dir = directory.node(&node.to_string());
+        let file = node_dir.join("nats.conf");
+        let (user_config, interval) =
             (self.config.as_ref().map(Configuration::text), self.settings.sync_interval.as_deref());
-        let config = config::of(node, places, users, interval);
+        let config = config::for_node(node, endpoints, user_config, interval);
         let mut args = vec!["--config".into(), file.clone().into_os_string(), "--jetstream".into()];
         args.extend(["--store_dir".into(), data.clone().into_os_string()]);
         std::fs::write(&file, config)?;
-        Ok(Launch { program: self.program.clone(), args, data, log: folder.join("log") })
+        Ok(Launch { program: self.program.clone(), args, data, log: node_dir.join("log") })
     }
 
-    fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
-        let address = places[0].address;
+    fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
+        let address = endpoints[0].address;
         let mut stream = if self.has_logs { log::stream() } else { client::bucket() };
         stream["num_replicas"] = self.replicas.into();
         Box::pin(async move {
-            let began = Instant::now();
+            let started = Instant::now();
             loop {
-                let created = tokio::time::timeout(ANSWER_LIMIT, client::create(address, &stream));
+                let created =
+                    tokio::time::timeout(RESPONSE_TIMEOUT, client::create(address, &stream));
                 let why = match created.await {
                     Ok(Ok(())) => return Ok(()),
                     Ok(Err(why)) => why,
-                    Err(_) => "no answer".into(),
+                    Err(_) => "no response".into(),
                 };
-                if began.elapsed() > CREATE_LIMIT {
+                if started.elapsed() > CREATE_TIMEOUT {
                     return Err(SystemError::TooLate {
                         what: format!("create a stream ({why})"),
-                        seconds: CREATE_LIMIT.as_secs_f64(),
+                        seconds: CREATE_TIMEOUT.as_secs_f64(),
                     });
                 }
                 tokio::time::sleep(Duration::from_millis(100)).await;
@@ -389,28 +397,36 @@ impl Database for Servers {
 }
 
 impl Api for Servers {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            let status = self.status(place).await?;
-            // While the servers have no leader of their own, they know of no stream.
-            if !self.is_alone {
-                status["meta_cluster"]["leader"].as_str().filter(|leader| !leader.is_empty())?;
+            let report = self.monitoring_report(endpoint).await?;
+            // Servers know of no stream until they have elected a metadata leader.
+            if !self.is_standalone {
+                report["meta_cluster"]["leader"].as_str().filter(|leader| !leader.is_empty())?;
             }
-            self.said(place.node, stream(&status, self.stream_name()))
+            self.node_status(endpoint.node, stream(&report, self.stream_name()))
         })
     }
 
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        _: &'a Places,
+        at: Endpoint,
+        _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(admin::perform(action, at, self))
     }
 
-    fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Link::new(!self.settings.leader_reads, self.has_logs, self.value_size)))
+    fn connect(
+        &self,
+        _home: Endpoint,
+        _endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        Ok(Box::new(NatsConnection::new(
+            !self.settings.leader_reads,
+            self.has_logs,
+            self.value_size,
+        )))
     }
 }
 
@@ -419,9 +435,9 @@ impl Servers {
         stream_name(self.has_logs)
     }
 
-    /// Returns what a server's monitoring endpoint reports of its own streams.
-    async fn status(&self, place: Place) -> Option<Json> {
-        let monitor = SocketAddr::new(place.address.ip(), MONITOR);
+    /// Returns the stream report from a server's monitoring endpoint.
+    async fn monitoring_report(&self, endpoint: Endpoint) -> Option<Json> {
+        let monitor = SocketAddr::new(endpoint.address.ip(), MONITOR_PORT);
         let url = format!("http://{monitor}/jsz?accounts=true&streams=true");
         self.http.get(url).send().await.ok()?.json().await.ok()
     }
@@ -434,25 +450,30 @@ impl Servers {
             || lines.any(|line| line.contains("always") || line.contains("include"))
     }
 
-    /// What a server says of the bucket. One that is to have no copy has come as far as the others.
-    fn said(&self, node: Node, stream: Option<&Json>) -> Option<Said> {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+    /// Derives a node's status from its report on the stream. A server that is not meant to have a
+    /// replica counts as up to date.
+    fn node_status(&self, node: Node, stream: Option<&Json>) -> Option<NodeStatus> {
+        let mut observed = self.observed.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(stream) = stream else {
-            let said = Said { leads: false, term: seen.leaders, index: seen.last };
-            return (!self.is_everywhere).then_some(said);
+            let up_to_date = NodeStatus {
+                leads: false,
+                term: observed.leader_changes,
+                index: observed.last_sequence,
+            };
+            return (!self.is_fully_replicated).then_some(up_to_date);
         };
-        let leads = self.is_alone || leads(node, &stream["cluster"]);
-        if leads && seen.leader != Some(node) {
-            (seen.leader, seen.leaders) = (Some(node), seen.leaders + 1);
+        let leads = self.is_standalone || leads(node, &stream["cluster"]);
+        if leads && observed.leader != Some(node) {
+            (observed.leader, observed.leader_changes) = (Some(node), observed.leader_changes + 1);
         }
-        seen.last = stream["state"]["last_seq"].as_u64()?;
-        Some(Said { leads, term: seen.leaders, index: seen.last })
+        observed.last_sequence = stream["state"]["last_seq"].as_u64()?;
+        Some(NodeStatus { leads, term: observed.leader_changes, index: observed.last_sequence })
     }
 }
 
-/// What a server's status says of the stream `name`.
-fn stream<'a>(status: &'a Json, name: &str) -> Option<&'a Json> {
-    let accounts = status["account_details"].as_array()?;
+/// Returns the entry for the stream `name` in a monitoring report.
+fn stream<'a>(report: &'a Json, name: &str) -> Option<&'a Json> {
+    let accounts = report["account_details"].as_array()?;
     let streams = accounts.iter().filter_map(|account| account["stream_detail"].as_array());
     streams.flatten().find(|stream| stream["name"] == name)
 }
@@ -468,12 +489,12 @@ fn replica(state: &Json, has_one_release: bool) -> Replica {
     properties.into_iter().chain(size).filter_map(property).collect()
 }
 
-/// Whether a node leads the others that have a copy: it says so, and a majority follows it.
+/// Whether `node` leads the stream: it reports so, and a majority of the replicas follows it.
 fn leads(node: Node, cluster: &Json) -> bool {
     let others = cluster["replicas"].as_array().map_or(&[][..], Vec::as_slice);
     let follows = |other: &&Json| {
         let silent = other["active"].as_u64().map(Duration::from_nanos);
-        other["offline"] != true && silent.is_some_and(|silent| silent < SILENCE)
+        other["offline"] != true && silent.is_some_and(|silent| silent < MAX_FOLLOWER_SILENCE)
     };
     let following = others.iter().filter(follows).count() + 1;
     cluster["leader"] == node.to_string() && following > others.len().div_ceil(2)
@@ -486,15 +507,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_are_those_of_nats() {
+    fn settings_round_trip_and_invalid_ones_are_rejected() {
         let text = "nats:reads=leader,replicas=1,sync_interval=always";
-        let nats: Nats = text.parse().expect("its settings");
+        let nats: Nats = text.parse().unwrap();
         assert_eq!((nats.leader_reads, nats.replicas), (true, Some(1)));
         assert_eq!(nats.name(), text);
-        for wrong in ["replicas=0", "replicas=6", "sync_interval=0.5s", "sync_interval=x", "reads"]
+        for invalid in
+            ["replicas=0", "replicas=6", "sync_interval=0.5s", "sync_interval=x", "reads"]
         {
-            let error = format!("nats:{wrong}").parse::<Nats>().unwrap_err();
-            assert!(error.contains(wrong) && error.contains("sync_interval=always"), "{error}");
+            let error = format!("nats:{invalid}").parse::<Nats>().unwrap_err();
+            assert!(error.contains(invalid) && error.contains("sync_interval=always"), "{error}");
         }
     }
 
@@ -507,7 +529,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_nobody_follows_does_not_lead() {
+    fn a_leader_without_a_majority_of_followers_does_not_count() {
         let cluster = |silent: [u64; 2]| {
             let replicas = silent.map(|seconds| json!({ "active": seconds * 1_000_000_000 }));
             json!({ "leader": "n1", "replicas": replicas })
@@ -515,6 +537,6 @@ mod tests {
         assert!(leads(Node(1), &cluster([0, 9])));
         assert!(!leads(Node(1), &cluster([9, 9])));
         assert!(!leads(Node(2), &cluster([0, 0])));
-        assert!(leads(Node(1), &json!({ "leader": "n1" })), "the only copy");
+        assert!(leads(Node(1), &json!({ "leader": "n1" })), "the only replica");
     }
 }

@@ -1,7 +1,7 @@
-//! Admin actions that take a replica out of the stream and bring one back.
+//! Admin actions that remove a replica from the stream and add one back.
 //!
-//! Only one replica is out at a time, and only while the others are current, as a careful operator would do it. A
-//! fault may interrupt an action, so the recovery after the work completes it.
+//! As a careful operator would, they remove only one replica at a time, and only while the others
+//! are current. If a fault interrupts an action, the recovery after the workload completes it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -13,19 +13,19 @@ use tokio::sync::Mutex;
 
 use super::admin::api;
 use super::client::connect;
-use crate::api::Places;
+use crate::api::Endpoints;
 
-/// How long a change may take to show in the stream's state, and how long the replica stays out.
-const PAUSE: Duration = Duration::from_millis(500);
-/// How long one step of the recovery may take at one server.
-const STEP_LIMIT: Duration = Duration::from_secs(2);
+/// Time for a change to appear in the stream's state, and for which the replica stays removed.
+const SETTLE_TIME: Duration = Duration::from_millis(500);
+/// Timeout of one recovery step at one server.
+const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The replicas of a stream.
 #[derive(Debug)]
 pub(super) struct Peers {
     stream: &'static str,
     /// The number of replicas that the stream should have.
-    wanted: u64,
+    target_count: u64,
     /// Held during a change.
     changing: Mutex<()>,
     was_changed: AtomicBool,
@@ -34,27 +34,28 @@ pub(super) struct Peers {
 impl Peers {
     pub(super) fn new(stream: &'static str, replicas: u16) -> Self {
         let (changing, was_changed) = Default::default();
-        Peers { stream, wanted: replicas.into(), changing, was_changed }
+        Peers { stream, target_count: replicas.into(), changing, was_changed }
     }
 
-    /// Removes the replica of `node`, or for `None` scales the stream down by one. Then restores the replica count.
+    /// Removes the replica of `node`, or scales the stream down by one if `node` is `None`. Then
+    /// restores the replica count.
     pub(super) async fn replace(
         &self,
         client: &Client,
         node: Option<Node>,
     ) -> Result<String, String> {
-        if self.wanted < 3 {
+        if self.target_count < 3 {
             return Err("the stream has fewer than three replicas".into());
         }
-        let _alone = self.changing.try_lock().map_err(|_| "another change is under way")?;
+        let _guard = self.changing.try_lock().map_err(|_| "another change is in progress")?;
         let info = self.info(client).await?;
-        if let Some(count) = next_count(&info, self.wanted) {
+        if let Some(count) = next_count(&info, self.target_count) {
             self.scale(client, info, count).await?;
             return Err("an earlier change was not complete".into());
         }
         let leaving = node.map(|node| node.to_string());
         let stays = |peer: &&Json| peer["name"].as_str() != leaving.as_deref();
-        if peer_count(&info) != Some(self.wanted)
+        if peer_count(&info) != Some(self.target_count)
             || followers(&info).iter().filter(stays).any(|peer| peer["current"] != true)
         {
             return Err("not all other replicas are current".into());
@@ -64,13 +65,13 @@ impl Peers {
             Some(peer) => {
                 api(client, "PEER.REMOVE", self.stream, json!({ "peer": peer })).await.map(drop)
             }
-            None => self.scale(client, info, self.wanted - 1).await,
+            None => self.scale(client, info, self.target_count - 1).await,
         };
         loop {
-            tokio::time::sleep(PAUSE).await;
-            // The stream may be electing a leader. The caller limits the time.
+            tokio::time::sleep(SETTLE_TIME).await;
+            // The stream may be electing a leader. The caller applies the timeout.
             let Ok(info) = self.info(client).await else { continue };
-            match next_count(&info, self.wanted) {
+            match next_count(&info, self.target_count) {
                 // Without a spare server, some releases report an error although they remove the peer.
                 Some(count) => result = self.scale(client, info, count).await,
                 None if peer_count(&info).is_some() => break,
@@ -79,42 +80,48 @@ impl Peers {
         }
         result.map(|()| match leaving {
             Some(peer) => format!("removed the replica of {peer}, and added a new one"),
-            None => format!("scaled the stream to {} replicas and back", self.wanted - 1),
+            None => format!("scaled the stream to {} replicas and back", self.target_count - 1),
         })
     }
 
-    /// Takes the next step to the wanted number of replicas, at the first server that answers.
-    pub(super) async fn restore(&self, places: &Places) {
+    /// Takes the next step towards the target replica count, at the first server that responds.
+    pub(super) async fn restore(&self, endpoints: &Endpoints) {
         if !self.was_changed.load(Ordering::Relaxed) {
             return;
         }
-        let _alone = self.changing.lock().await;
-        for place in places.iter() {
+        let _guard = self.changing.lock().await;
+        for endpoint in endpoints.iter() {
             let step = async {
-                let client = connect(place.address).await?;
+                let client = connect(endpoint.address).await?;
                 let info = self.info(&client).await?;
-                if let Some(count) = next_count(&info, self.wanted) {
+                if let Some(count) = next_count(&info, self.target_count) {
                     self.scale(&client, info, count).await?;
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(SETTLE_TIME).await;
                 }
                 Ok::<(), String>(())
             };
-            if tokio::time::timeout(STEP_LIMIT, step).await == Ok(Ok(())) {
+            if tokio::time::timeout(STEP_TIMEOUT, step).await == Ok(Ok(())) {
                 return;
             }
         }
     }
 
-    /// Changes the stream's description. The request has the whole configuration, with the replica count.
-    pub(super) async fn describe(&self, client: &Client, text: String) -> Result<(), String> {
-        let _alone = self.changing.try_lock().map_err(|_| "another change is under way")?;
+    /// Changes the stream's description. The request contains the whole configuration, including
+    /// the replica count, so it must not overlap another change.
+    pub(super) async fn set_description(
+        &self,
+        client: &Client,
+        text: String,
+    ) -> Result<(), String> {
+        let _guard = self.changing.try_lock().map_err(|_| "another change is in progress")?;
         self.update(client, self.info(client).await?, "description", text.into()).await
     }
 
-    /// A stream without a leader answers late or never.
+    /// Returns the stream's configuration and state. Has a timeout, because a stream without a
+    /// leader responds late or never.
     pub(super) async fn info(&self, client: &Client) -> Result<Json, String> {
-        let info = tokio::time::timeout(STEP_LIMIT, api(client, "INFO", self.stream, Json::Null));
-        info.await.map_err(|_| "the stream does not answer")?
+        let info = tokio::time::timeout(STEP_TIMEOUT, api(client, "INFO", self.stream, Json::Null));
+        info.await.map_err(|_| "the stream does not respond")?
     }
 
     async fn scale(&self, client: &Client, info: Json, count: u64) -> Result<(), String> {
@@ -145,11 +152,16 @@ fn peer_count(info: &Json) -> Option<u64> {
     Some(followers(info).len() as u64 + 1)
 }
 
-/// Returns the replica count to configure next, if the stream lacks a replica. A server adds peers only when the
-/// count changes, so a stream that has lost one is first scaled down to those that it has.
-fn next_count(info: &Json, wanted: u64) -> Option<u64> {
+/// Returns the replica count to configure next, if the stream lacks a replica. A server adds peers
+/// only when the count changes, so a stream that has lost one is first scaled down to its remaining
+/// peers.
+fn next_count(info: &Json, target_count: u64) -> Option<u64> {
     let (peers, configured) = (peer_count(info)?, info["config"]["num_replicas"].as_u64()?);
-    if configured < wanted { Some(wanted) } else { (peers + 1 == wanted).then_some(peers) }
+    if configured < target_count {
+        Some(target_count)
+    } else {
+        (peers + 1 == target_count).then_some(peers)
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Clients of PostgreSQL under Patroni: each asks the Patroni of its node who takes writes, and stays with that
-//! server until the connection breaks.
+//! Clients of PostgreSQL under Patroni. Each client asks Patroni on its node for the primary, and
+//! stays with that server until the connection breaks.
 
 use std::time::{Duration, Instant};
 
@@ -9,39 +9,40 @@ use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 use serde_json::Value as Json;
 
-use super::{REST, Servers};
-use crate::api::{Api, Connection, Place, Places, Said};
+use super::{REST_PORT, Servers};
+use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
 use crate::postgres::{self, session, session::Session};
-use crate::sql::{Link, Session as _};
+use crate::sql::{Session as _, SqlClient};
 
-/// How long a Patroni may take to answer.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
-/// How long it may take until all servers are there: the first is made, and then copied.
-const START_LIMIT: Duration = Duration::from_secs(300);
+/// Timeout of a request to Patroni's REST API.
+const REST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for all servers to start. The primary is initialised first, and then cloned.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 
-pub(super) fn http() -> Result<reqwest::Client, SystemError> {
-    let http = reqwest::Client::builder().no_proxy().timeout(ASK_LIMIT).build();
+pub(super) fn http_client() -> Result<reqwest::Client, SystemError> {
+    let http = reqwest::Client::builder().no_proxy().timeout(REST_TIMEOUT).build();
     http.map_err(|error| SystemError::Other {
         what: "cannot build an HTTP client".into(),
         source: Box::new(error),
     })
 }
 
-/// Waits until every server runs and, if transactions are to be copied, one copies them. Makes the table then.
-pub(super) async fn set_up(servers: Servers, places: Places) -> Result<(), SystemError> {
-    let began = Instant::now();
+/// Waits until all servers run and, in synchronous mode, one is a synchronous standby. Then creates
+/// the table.
+pub(super) async fn set_up(servers: Servers, endpoints: Endpoints) -> Result<(), SystemError> {
+    let started = Instant::now();
     loop {
-        if let Some(leader) = servers.ready(&places).await
+        if let Some(leader) = servers.primary_if_ready(&endpoints).await
             && let Ok(mut session) = Session::open(leader.address, postgres::SERIALIZABLE).await
-            && session.command(&session::schema(&servers.patroni.choice)).await.is_ok()
+            && session.command(&session::schema(&servers.patroni.common)).await.is_ok()
         {
             return Ok(());
         }
-        if began.elapsed() > START_LIMIT {
+        if started.elapsed() > START_TIMEOUT {
             let what = "start a primary and its replicas";
             return Err(SystemError::TooLate {
                 what: what.into(),
-                seconds: START_LIMIT.as_secs_f64(),
+                seconds: START_TIMEOUT.as_secs_f64(),
             });
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -49,42 +50,44 @@ pub(super) async fn set_up(servers: Servers, places: Places) -> Result<(), Syste
 }
 
 impl Servers {
-    async fn get(&self, place: Place, path: &str) -> reqwest::Result<Json> {
-        let url = format!("http://{}:{REST}/{path}", place.address.ip());
+    async fn get(&self, endpoint: Endpoint, path: &str) -> reqwest::Result<Json> {
+        let url = format!("http://{}:{REST_PORT}/{path}", endpoint.address.ip());
         self.http.get(url).send().await?.error_for_status()?.json().await
     }
 
-    /// What a node's Patroni says of all of them.
-    async fn members(&self, place: Place) -> Option<Vec<Json>> {
-        self.get(place, "cluster").await.ok()?["members"].as_array().cloned()
+    /// Returns the cluster members according to Patroni on one node.
+    async fn members(&self, endpoint: Endpoint) -> Option<Vec<Json>> {
+        self.get(endpoint, "cluster").await.ok()?["members"].as_array().cloned()
     }
 
-    /// The server that takes writes, once all are there.
-    async fn ready(&self, places: &Places) -> Option<Place> {
-        let members = self.members(places[0]).await?;
-        let runs = |member: &Json| ["running", "streaming"].iter().any(|it| member["state"] == *it);
-        let copies = |member: &Json| member["role"] == "sync_standby";
-        let is_ready = members.iter().filter(|member| runs(member)).count() == places.len()
-            && (!self.patroni.is_synchronous || members.iter().any(copies));
-        leader(&members, places).filter(|_| is_ready)
+    /// Returns the primary, if the whole cluster is ready.
+    async fn primary_if_ready(&self, endpoints: &Endpoints) -> Option<Endpoint> {
+        let members = self.members(endpoints[0]).await?;
+        let is_running =
+            |member: &Json| ["running", "streaming"].iter().any(|it| member["state"] == *it);
+        let is_sync_standby = |member: &Json| member["role"] == "sync_standby";
+        let is_ready = members.iter().filter(|member| is_running(member)).count()
+            == endpoints.len()
+            && (!self.patroni.is_synchronous || members.iter().any(is_sync_standby));
+        leader(&members, endpoints).filter(|_| is_ready)
     }
 }
 
-fn leader(members: &[Json], places: &Places) -> Option<Place> {
+fn leader(members: &[Json], endpoints: &Endpoints) -> Option<Endpoint> {
     let leader = members.iter().find(|member| member["role"] == "leader")?;
-    places.iter().copied().find(|place| leader["name"] == place.node.to_string())
+    endpoints.iter().copied().find(|endpoint| leader["name"] == endpoint.node.to_string())
 }
 
 impl Api for Servers {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            let said = self.get(place, "patroni").await.ok()?;
-            let place = &said["xlog"];
-            Some(Said {
-                // The word that Patroni has for it depends on its version.
-                leads: ["master", "primary"].iter().any(|role| said["role"] == *role),
-                term: said["timeline"].as_u64()?,
-                index: place["location"].as_u64().or(place["replayed_location"].as_u64())?,
+            let report = self.get(endpoint, "patroni").await.ok()?;
+            let xlog = &report["xlog"];
+            Some(NodeStatus {
+                // The name of the primary's role depends on Patroni's version.
+                leads: ["master", "primary"].iter().any(|role| report["role"] == *role),
+                term: report["timeline"].as_u64()?,
+                index: xlog["location"].as_u64().or(xlog["replayed_location"].as_u64())?,
             })
         })
     }
@@ -92,50 +95,59 @@ impl Api for Servers {
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        _: &'a Places,
+        at: Endpoint,
+        _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(session::administer(action, at.address))
     }
 
-    fn connect(&self, _home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        let link = Link::new(self.patroni.level, &self.patroni.choice);
-        Ok(Box::new(Client { servers: self.clone(), places: places.clone(), link, at: None }))
+    fn connect(
+        &self,
+        _home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        let sql = SqlClient::new(self.patroni.level, &self.patroni.common);
+        Ok(Box::new(Client {
+            servers: self.clone(),
+            endpoints: endpoints.clone(),
+            sql,
+            primary: None,
+        }))
     }
 }
 
-/// A client with its connection.
+/// A client's connection state.
 struct Client {
     servers: Servers,
-    places: Places,
-    link: Link<Session>,
-    /// The server that it is connected to.
-    at: Option<Place>,
+    endpoints: Endpoints,
+    sql: SqlClient<Session>,
+    /// The server that the client is connected to.
+    primary: Option<Endpoint>,
 }
 
 impl Connection for Client {
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
-            let began = Instant::now();
-            if !self.link.is_open() {
-                let members = tokio::time::timeout(within, self.servers.members(place)).await;
+            let started = Instant::now();
+            if !self.sql.is_open() {
+                let members = tokio::time::timeout(timeout, self.servers.members(endpoint)).await;
                 let members = members.ok().flatten().unwrap_or_default();
-                self.at = leader(&members, &self.places);
+                self.primary = leader(&members, &self.endpoints);
             }
-            let Some(server) = self.at else {
+            let Some(server) = self.primary else {
                 return Attempt::Elsewhere { leader: None, why: "no leader is known".into() };
             };
-            let left = within.saturating_sub(began.elapsed());
-            self.link.perform(server.address, operation, left).await
+            let remaining = timeout.saturating_sub(started.elapsed());
+            self.sql.perform(server.address, operation, remaining).await
         })
     }
 
-    fn answered(&self) -> Option<Node> {
-        self.at.map(|place| place.node)
+    fn responding_node(&self) -> Option<Node> {
+        self.primary.map(|endpoint| endpoint.node)
     }
 }

@@ -1,9 +1,11 @@
-//! PostgreSQL with streaming replication and failover by Patroni, as they are installed on this machine. One
-//! server takes writes, the others copy them. Patroni agrees on who that is through etcd, which runs beside it.
+//! Tests the locally installed PostgreSQL with streaming replication and failover by Patroni. One
+//! server is the primary, and the others replicate it. Patroni elects the primary through etcd,
+//! which runs on the same nodes.
 //!
-//! Without `synchronous_mode` "the cluster is allowed to lose some committed transactions", with it "Patroni will
-//! not promote a standby unless it is certain that the standby contains all transactions that may have returned a
-//! successful commit status to client" (patroni.readthedocs.io, "Replication modes").
+//! Without `synchronous_mode` "the cluster is allowed to lose some committed transactions". With
+//! it, "Patroni will not promote a standby unless it is certain that the standby contains all
+//! transactions that may have returned a successful commit status to client"
+//! (patroni.readthedocs.io, "Replication modes").
 
 mod client;
 
@@ -25,15 +27,15 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
 use serde_json::{Map, Value as Json, json};
 
-use crate::api::{Place, Places};
+use crate::api::{Endpoint, Endpoints};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
 use crate::monitor::{ExpectedExit, Rules};
-use crate::program::{self, Choice, Program};
+use crate::program::{self, Binary, CommonSettings};
 use crate::stress::Stress;
 use crate::{Listed, etcd, postgres};
 
-/// Patroni in the list of systems.
+/// The registry entry for Patroni.
 pub(crate) const PATRONI: Listed = Listed {
     name: "patroni",
     summary: "PostgreSQL with replication and failover by Patroni (Debian: patroni, etcd-server)",
@@ -43,48 +45,48 @@ pub(crate) const PATRONI: Listed = Listed {
     make: |text| Ok(Arc::new(text.parse::<Patroni>()?)),
 };
 
-const PROGRAM: Program = Program {
+const BINARY: Binary = Binary {
     title: "Patroni",
     file: "patroni",
     package: "patroni",
     stresses: &[Stress::Snapshots, Stress::Statements, Stress::Connections],
 };
 
-/// The ports of PostgreSQL, of Patroni, and of etcd for its clients and its peers.
-const SERVER: u16 = 5432;
-const REST: u16 = 8008;
-const ETCD: [u16; 2] = [2379, 2380];
+const POSTGRES_PORT: u16 = 5432;
+const REST_PORT: u16 = 8008;
+/// etcd's client port and peer port.
+const ETCD_PORTS: [u16; 2] = [2379, 2380];
 
-/// The shortest life of the leader's lock that Patroni accepts, in seconds.
-const TTL: u32 = 20;
+/// The minimum lifetime of the leader lock that Patroni accepts, in seconds.
+const MIN_TTL_S: u32 = 20;
 
-/// A cluster with these settings.
+/// The settings of a Patroni cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Patroni {
-    /// Whether a server waits for a copy of each transaction.
+    /// Whether a commit waits for a synchronous standby.
     is_synchronous: bool,
-    /// The isolation level that clients ask for.
+    /// The isolation level of the clients' transactions.
     level: &'static str,
-    choice: Choice,
+    common: CommonSettings,
 }
 
 impl FromStr for Patroni {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (level, choice) = (postgres::SERIALIZABLE, Choice::default());
-        let mut patroni = Patroni { is_synchronous: false, level, choice };
+        let (level, common) = (postgres::SERIALIZABLE, CommonSettings::default());
+        let mut patroni = Patroni { is_synchronous: false, level, common };
         for setting in program::settings(text) {
             match (setting, postgres::level(setting)) {
                 ("synchronous_mode=on", _) => patroni.is_synchronous = true,
                 ("synchronous_mode=off", _) => patroni.is_synchronous = false,
                 (_, Some(level)) => patroni.level = level,
-                _ if patroni.choice.take(setting, &PROGRAM)? => {}
+                _ if patroni.common.parse_setting(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "{setting:?}: patroni has the settings synchronous_mode=on or off, \
                          isolation=read-committed, repeatable-read or serializable, {}",
-                        PROGRAM.settings()
+                        BINARY.settings()
                     ));
                 }
             }
@@ -99,7 +101,10 @@ impl System for Patroni {
             self.is_synchronous.then(|| "synchronous_mode=on".to_owned()),
             (self.level != postgres::SERIALIZABLE).then(|| format!("isolation={}", self.level)),
         ];
-        program::named("patroni", own.into_iter().flatten().chain(self.choice.settings()))
+        program::name_with_settings(
+            "patroni",
+            own.into_iter().flatten().chain(self.common.settings()),
+        )
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -109,13 +114,14 @@ impl System for Patroni {
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         let mut guarantees = vec![Guarantee::NoValuesFromNowhere];
         if self.is_synchronous {
-            // Not more: what was not acknowledged can be read before it is copied, and be lost then ("transaction
-            // changes become visible for other backends", says the same page).
+            // Nothing stronger holds: an unacknowledged transaction can be read before it is
+            // replicated, and then be lost ("transaction changes become visible for other
+            // backends", in Patroni's "Replication modes").
             guarantees.extend([Guarantee::NoLostWrites, Guarantee::NoResurrection]);
         }
         Ok(Profile {
             name: self.name(),
-            // Pauses and clocks would concern the first process of a node alone.
+            // Pauses and clock faults would affect only the first process of a node.
             faults: FaultKinds(
                 [FaultKind::Partition, FaultKind::Link, FaultKind::Kill, FaultKind::Restart].into(),
             ),
@@ -128,19 +134,22 @@ impl System for Patroni {
         postgres::session::ACTIONS.map(String::from).into()
     }
 
-    /// Repeated switches remove the log that an absent replica needs, and an operator must then reinitialise it.
+    /// Repeated WAL switches remove segments that an absent replica needs, and an operator must
+    /// then reinitialise it.
     fn is_unsuited_to(&self, name: &str) -> bool {
         name == "switch-wal"
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        PROGRAM.variants(&self.name())
+        BINARY.variants(&self.name())
     }
 
     /// The leader's lock expires after `ttl`. A replica notices within two loops, and needs a moment to be promoted.
     fn election_time(&self) -> Duration {
-        let setting = |name, default| u64::from(self.choice.configured(name).unwrap_or(default));
-        Duration::from_secs(setting("ttl", TTL).max(TTL.into()) + 2 * setting("loop_wait", 1) + 3)
+        let setting = |name, default| u64::from(self.common.configured(name).unwrap_or(default));
+        Duration::from_secs(
+            setting("ttl", MIN_TTL_S).max(MIN_TTL_S.into()) + 2 * setting("loop_wait", 1) + 3,
+        )
     }
 
     fn needs_hosts(&self) -> bool {
@@ -148,11 +157,11 @@ impl System for Patroni {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        self.find().map(|programs| Some(programs.patroni))
+        self.find().map(|binaries| Some(binaries.patroni))
     }
 
     fn inputs(&self) -> Inputs {
-        self.choice.inputs(self.program())
+        self.common.inputs(self.program())
     }
 
     fn start<'a>(
@@ -161,75 +170,81 @@ impl System for Patroni {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let http = client::http()?;
-            let (programs, config) = (self.find()?, self.choice.configuration()?);
-            let servers = Servers { programs, patroni: self.clone(), config, http };
+            let http = client::http_client()?;
+            let (binaries, config) = (self.find()?, self.common.configuration()?);
+            let servers = Servers { binaries, patroni: self.clone(), config, http };
             let cluster = Hosted::start(servers, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
 }
 
-/// Where the programs are that a node is made of.
+/// Paths of the binaries that make up a node.
 #[derive(Clone, Debug)]
-struct Programs {
+struct Binaries {
     patroni: PathBuf,
     etcd: PathBuf,
-    /// The folder of PostgreSQL's.
+    /// The directory of PostgreSQL's binaries.
     postgres: PathBuf,
 }
 
 impl Patroni {
-    fn find(&self) -> Result<Programs, SystemError> {
-        let none = Choice::default();
-        // Some have links to a few of its programs on their path.
-        let postgres = postgres::PROGRAM.find(&none, postgres::versions())?;
+    fn find(&self) -> Result<Binaries, SystemError> {
+        let no_settings = CommonSettings::default();
+        // Resolve symbolic links, because some installations link only a few of the binaries into
+        // `PATH`.
+        let postgres = postgres::BINARY.find(&no_settings, postgres::debian_bin_dirs())?;
         let postgres = postgres.canonicalize().unwrap_or(postgres);
-        Ok(Programs {
-            patroni: PROGRAM.find(&self.choice, Vec::new())?,
-            etcd: etcd::PROGRAM.find(&none, Vec::new())?,
+        Ok(Binaries {
+            patroni: BINARY.find(&self.common, Vec::new())?,
+            etcd: etcd::BINARY.find(&no_settings, Vec::new())?,
             postgres: postgres.parent().map(PathBuf::from).unwrap_or_default(),
         })
     }
 }
 
-/// The servers of a run, and how its clients speak to them.
+/// A running Patroni cluster.
 #[derive(Clone, Debug)]
 struct Servers {
-    programs: Programs,
+    binaries: Binaries,
     patroni: Patroni,
     config: Option<Configuration>,
     http: reqwest::Client,
 }
 
-/// A node is several processes, which Patroni and PostgreSQL put into sessions of their own. They have a PID
-/// namespace, so that all of them end with the first, as those of a machine do that crashes. `unshare` heeds no
-/// request to end, so this passes it on. Where the disk of another node is unmounted it is gone here as well: what
-/// holds it keeps it without power. PostgreSQL refuses to run as root, which everybody is in a sandbox.
-const MACHINE: &str = r#"
+/// Shell script that runs a node in its own user, mount and PID namespaces.
+///
+/// A node consists of several processes, which Patroni and PostgreSQL put into separate sessions.
+/// The PID namespace kills them all when the first one exits, as a machine crash would. `unshare`
+/// ignores `SIGTERM`, so the script forwards it. Unmounts of other nodes' disks propagate into the
+/// namespace, because a disk that is still mounted cannot be powered on again. The user namespace
+/// is needed because every process in a sandbox is root, and PostgreSQL refuses to run as root.
+const NAMESPACE_SCRIPT: &str = r#"
 setpriv --pdeathsig KILL unshare --user --map-user=1000 --map-group=1000 --mount --propagation slave --pid --fork \
   --kill-child --mount-proc sh -c "$0" "$@" &
 trap 'kill -TERM $(cat /proc/$!/task/$!/children)' TERM
 wait $! || wait $! || exit 1
 "#;
 
-/// etcd, and Patroni as the first process, which then takes care of the others (as it does in a container).
-/// Variables of the environment would outrank its configuration. What a killed server left of its socket names a
-/// process that may be another one by now.
-const START: &str = r#"
+/// Shell script that starts etcd, and then Patroni as the first process, which supervises the
+/// others as it does in a container. `PATRONI_*` variables are unset because they would override
+/// the configuration. Stale socket files are removed because the process id in them may have been
+/// reused.
+const START_SCRIPT: &str = r#"
 patroni=$1 config=$2 etcd=$3
 shift 3
 for name in $(env | sed -n 's/^\(PATRONI_[A-Z0-9_]*\)=.*/\1/p'); do unset "$name"; done
 [ -d "$0" ] || mkdir -p "$0"
 rm -f "$0"/.s.PGSQL.*
-# It ends when its disk is full; wherever it matters somebody starts it again.
+# etcd exits when its disk is full. In production a service manager would restart it.
 while :; do "$etcd" "$@"; sleep 1; done > "$config/etcd.log" 2>&1 &
 exec "$patroni" "$config"
 "#;
 
 impl Database for Servers {
     fn rules(&self) -> Rules {
-        // It exits if it starts while etcd has no quorum, and leaves the restart to its service manager.
+        // Patroni exits if it starts while etcd has no quorum, and leaves the restart to its
+        // service manager.
         Rules::with_patterns(postgres::BUGS)
             .expecting(ExpectedExit::after_logging("EtcdConnectionFailed: No more machines"))
     }
@@ -239,7 +254,7 @@ impl Database for Servers {
     }
 
     fn port(&self) -> u16 {
-        SERVER
+        POSTGRES_PORT
     }
 
     fn caveats(&self) -> Vec<Caveat> {
@@ -247,68 +262,70 @@ impl Database for Servers {
             "a failover may lose committed transactions; synchronous_mode=on avoids that \
              (https://patroni.readthedocs.io/en/latest/replication_modes.html)",
         );
-        let applies = !self.patroni.is_synchronous && self.patroni.choice.config.is_none();
+        let applies = !self.patroni.is_synchronous && self.patroni.common.config.is_none();
         Vec::from_iter(applies.then(|| caveat.after(Trigger::Failover)))
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
-        let Programs { patroni, etcd, .. } = &self.programs;
-        let (data, folder) = (hosted::data(directory, node), directory.node(&node.to_string()));
-        let own = &places[usize::from(node.0) - 1];
-        // Patroni puts the files of a folder together; a later one overrules those before it.
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
+        let Binaries { patroni, etcd, .. } = &self.binaries;
+        let (data, node_dir) = (hosted::data(directory, node), directory.node(&node.to_string()));
+        let own = &endpoints[usize::from(node.0) - 1];
+        // Patroni merges the files of a directory in order, and later files override earlier ones.
         let configuration = [
             ("1-defaults.yml", Some(defaults().to_string())),
             ("2-yours.yml", self.config.as_ref().map(|config| config.text().to_owned())),
-            ("3-elsewhere.yml", Some(elsewhere().to_string())),
-            ("4-run.yml", Some(self.configuration(own, places, &data).to_string())),
+            ("3-elsewhere.yml", Some(removed_settings().to_string())),
+            ("4-run.yml", Some(self.configuration(own, endpoints, &data).to_string())),
         ];
         for (name, text) in configuration {
-            text.map_or(Ok(()), |text| std::fs::write(folder.join(name), text))?;
+            text.map_or(Ok(()), |text| std::fs::write(node_dir.join(name), text))?;
         }
-        let script = ["-c", MACHINE, START].map(OsString::from).into_iter();
-        let programs = [data.clone(), patroni.clone(), folder.clone(), etcd.clone()];
-        let args = script.chain(programs.map(Into::into)).chain(agreement(own, places, &data));
-        Ok(Launch { program: "sh".into(), args: args.collect(), data, log: folder.join("log") })
+        let script = ["-c", NAMESPACE_SCRIPT, START_SCRIPT].map(OsString::from).into_iter();
+        let binaries = [data.clone(), patroni.clone(), node_dir.clone(), etcd.clone()];
+        let args =
+            script.chain(binaries.map(Into::into)).chain(etcd_arguments(own, endpoints, &data));
+        Ok(Launch { program: "sh".into(), args: args.collect(), data, log: node_dir.join("log") })
     }
 
-    fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
-        Box::pin(client::set_up(self.clone(), places.clone()))
+    fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
+        Box::pin(client::set_up(self.clone(), endpoints.clone()))
     }
 
-    /// A server that is made a copy again shows no progress meanwhile.
-    fn patience(&self) -> Duration {
+    /// A server shows no progress while it is being reinitialised as a replica.
+    fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(90)
     }
 }
 
-/// The arguments of a node's etcd.
-fn agreement(own: &Place, places: &Places, data: &Path) -> Vec<OsString> {
-    let url = |place: &Place, port: u16| format!("http://{}:{port}", place.address.ip());
+/// Returns the arguments of a node's etcd.
+fn etcd_arguments(own: &Endpoint, endpoints: &Endpoints, data: &Path) -> Vec<OsString> {
+    let url = |endpoint: &Endpoint, port: u16| format!("http://{}:{port}", endpoint.address.ip());
     let all: Vec<String> =
-        places.iter().map(|it| format!("{}={}", it.node, url(it, ETCD[1]))).collect();
+        endpoints.iter().map(|it| format!("{}={}", it.node, url(it, ETCD_PORTS[1]))).collect();
     let settings = [
         ("name", own.node.to_string()),
         ("data-dir", data.join("etcd").display().to_string()),
-        ("listen-peer-urls", url(own, ETCD[1])),
-        ("initial-advertise-peer-urls", url(own, ETCD[1])),
-        ("listen-client-urls", url(own, ETCD[0])),
-        ("advertise-client-urls", url(own, ETCD[0])),
+        ("listen-peer-urls", url(own, ETCD_PORTS[1])),
+        ("initial-advertise-peer-urls", url(own, ETCD_PORTS[1])),
+        ("listen-client-urls", url(own, ETCD_PORTS[0])),
+        ("advertise-client-urls", url(own, ETCD_PORTS[0])),
         ("initial-cluster", all.join(",")),
     ];
     settings.map(|(name, value)| format!("--{name}={value}").into()).into()
 }
 
-/// What the user's own configuration may say otherwise. Patroni waits for 30 s before it replaces a server that
-/// does not answer, which is longer than most runs. Since 3.2 it raises any `ttl` below 20 s to that.
+/// Returns the defaults, which the user's configuration may override. Patroni's own default is to
+/// wait 30 s before it replaces an unresponsive primary, which is longer than most runs. Since 3.2
+/// it raises any `ttl` below 20 s to 20 s.
 fn defaults() -> Json {
     json!({
         "bootstrap": { "dcs": {
-            "ttl": TTL,
+            "ttl": MIN_TTL_S,
             "loop_wait": 1,
             "retry_timeout": 3,
             "postgresql": { "parameters": { "max_connections": 500, "deadlock_timeout": "100ms" } },
         } },
-        // A server that comes back with transactions of its own is made a copy again.
+        // A server that returns with diverged transactions is rewound or cloned again.
         "postgresql": {
             "use_pg_rewind": true,
             "remove_data_directory_on_rewind_failure": true,
@@ -317,16 +334,17 @@ fn defaults() -> Json {
     })
 }
 
-/// What a user's configuration says of places outside the run, which is removed.
-fn elsewhere() -> Json {
-    let none = |names: &[&str]| -> Json {
+/// Returns nulls for the settings that refer to locations outside the run, which removes them from
+/// the user's configuration.
+fn removed_settings() -> Json {
+    let nulls = |names: &[&str]| -> Json {
         names.iter().map(|name| ((*name).to_owned(), Json::Null)).collect::<Map<_, _>>().into()
     };
     let stores = ["consul", "etcd", "etcd3", "exhibitor", "kubernetes", "raft", "zookeeper"];
-    let mut all = none(&[&stores[..], &["namespace", "log", "ctl", "restapi", "citus"]].concat());
-    all["bootstrap"] = none(&["method", "post_bootstrap", "post_init", "users", "initdb"]);
-    all["bootstrap"]["dcs"] = none(&["standby_cluster"]);
-    all["postgresql"] = none(&[
+    let mut all = nulls(&[&stores[..], &["namespace", "log", "ctl", "restapi", "citus"]].concat());
+    all["bootstrap"] = nulls(&["method", "post_bootstrap", "post_init", "users", "initdb"]);
+    all["bootstrap"]["dcs"] = nulls(&["standby_cluster"]);
+    all["postgresql"] = nulls(&[
         "authentication",
         "callbacks",
         "config_dir",
@@ -343,25 +361,27 @@ fn elsewhere() -> Json {
 }
 
 impl Servers {
-    /// What holds in every run: names, addresses and folders, and what was asked for.
-    fn configuration(&self, own: &Place, places: &Places, data: &Path) -> Json {
-        let at = |place: &Place, port: u16| format!("{}:{port}", place.address.ip());
-        let stores: Vec<String> = places.iter().map(|place| at(place, ETCD[0])).collect();
+    /// Returns the settings that override all others: names, addresses, directories, and the
+    /// options of the system.
+    fn configuration(&self, own: &Endpoint, endpoints: &Endpoints, data: &Path) -> Json {
+        let at = |endpoint: &Endpoint, port: u16| format!("{}:{port}", endpoint.address.ip());
+        let etcd_hosts: Vec<String> =
+            endpoints.iter().map(|endpoint| at(endpoint, ETCD_PORTS[0])).collect();
         let user = json!({ "username": "postgres" });
         let mut configuration = json!({
             "scope": "rashomon",
             "name": own.node.to_string(),
             "watchdog": { "mode": "off" },
-            "restapi": { "listen": at(own, REST), "connect_address": at(own, REST) },
-            "etcd3": { "hosts": stores.join(",") },
+            "restapi": { "listen": at(own, REST_PORT), "connect_address": at(own, REST_PORT) },
+            "etcd3": { "hosts": etcd_hosts.join(",") },
             "bootstrap": {
                 "initdb": ["no-sync", { "auth": "trust" }, { "encoding": "UTF8" }, { "locale": "C" }],
             },
             "postgresql": {
-                "listen": at(own, SERVER),
-                "connect_address": at(own, SERVER),
+                "listen": at(own, POSTGRES_PORT),
+                "connect_address": at(own, POSTGRES_PORT),
                 "data_dir": data.join("postgres"),
-                "bin_dir": self.programs.postgres,
+                "bin_dir": self.binaries.postgres,
                 "pgpass": data.join("pgpass"),
                 "authentication": { "superuser": user, "replication": user },
                 "pg_hba": ["host all all all trust", "host replication all all trust"],
@@ -376,7 +396,7 @@ impl Servers {
         if self.patroni.is_synchronous {
             configuration["bootstrap"]["dcs"] = json!({ "synchronous_mode": true });
         }
-        if self.patroni.choice.has(Stress::Snapshots) {
+        if self.patroni.common.has(Stress::Snapshots) {
             let sizes = [("min_wal_size", "2MB"), ("max_wal_size", "2MB")];
             for (name, value) in postgres::FREQUENT_CHECKPOINTS.into_iter().chain(sizes) {
                 configuration["postgresql"]["parameters"][name] = value.into();
@@ -394,9 +414,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_are_those_of_patroni() {
+    fn settings_round_trip_and_invalid_ones_are_rejected() {
         let text = "patroni:synchronous_mode=on,isolation=read-committed";
-        let patroni: Patroni = text.parse().expect("its settings");
+        let patroni: Patroni = text.parse().unwrap();
         assert!(patroni.is_synchronous);
         assert_eq!(patroni.name(), text);
         let error = "patroni:synchronous_mode=maybe".parse::<Patroni>().unwrap_err();

@@ -1,8 +1,8 @@
-//! PostgreSQL, as it is installed on this machine: one server, at each isolation level.
+//! Tests a single server of the locally installed PostgreSQL, at any isolation level.
 //!
-//! Its documentation says what each level promises: *read committed* allows lost updates, *repeatable read*
-//! is snapshot isolation and allows write skew, *serializable* allows nothing of that
-//! (postgresql.org, "Transaction Isolation").
+//! According to its documentation, *read committed* allows lost updates, *repeatable read* is
+//! snapshot isolation and allows write skew, and *serializable* allows neither (postgresql.org,
+//! "Transaction Isolation").
 
 pub(crate) mod session;
 
@@ -24,16 +24,16 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node};
 
 use crate::Listed;
-use crate::api::{Api, Connection, Place, Places, Said};
+use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
 use crate::monitor::Rules;
-use crate::program::{self, Choice, Program};
-use crate::sql::{Link, Session as _};
+use crate::program::{self, Binary, CommonSettings};
+use crate::sql::{Session as _, SqlClient};
 use crate::stress::Stress;
 use session::Session;
 
-/// PostgreSQL in the list of systems.
+/// The registry entry for PostgreSQL.
 pub(crate) const POSTGRES: Listed = Listed {
     name: "postgres",
     summary: "PostgreSQL as installed here (Debian: postgresql), one server, serializable",
@@ -42,7 +42,7 @@ pub(crate) const POSTGRES: Listed = Listed {
     make: |text| Ok(Arc::new(text.parse::<Postgres>()?)),
 };
 
-pub(crate) const PROGRAM: Program = Program {
+pub(crate) const BINARY: Binary = Binary {
     title: "PostgreSQL",
     file: "postgres",
     package: "postgresql",
@@ -51,46 +51,46 @@ pub(crate) const PROGRAM: Program = Program {
 
 pub(crate) const SERIALIZABLE: &str = "serializable";
 
-/// What it calls its levels, and what they are in the literature.
+/// PostgreSQL's isolation levels, and their equivalents in the literature.
 const LEVELS: [(&str, Isolation); 3] = [
     ("read-committed", Isolation::ReadCommitted),
     ("repeatable-read", Isolation::SnapshotIsolation),
     (SERIALIZABLE, Isolation::Serializable),
 ];
 
-/// The level that a setting chooses, if it is `isolation` with one of [`LEVELS`].
+/// Parses an `isolation=` setting. Returns `None` unless it names one of [`LEVELS`].
 pub(crate) fn level(setting: &str) -> Option<&'static str> {
     let chosen = setting.strip_prefix("isolation=")?;
     LEVELS.iter().map(|(name, _)| *name).find(|name| *name == chosen)
 }
 
-/// What a level promises.
-pub(crate) fn promise(level: &str) -> Level {
+/// Returns the isolation that PostgreSQL guarantees at `level`.
+pub(crate) fn guaranteed_level(level: &str) -> Level {
     let known = LEVELS.iter().find(|(name, _)| *name == level);
     Level::new(known.map_or(Isolation::ReadCommitted, |(_, isolation)| *isolation), Order::Free)
 }
 
-/// One server at one of [`LEVELS`].
+/// The settings of a PostgreSQL server.
 #[derive(Debug)]
 struct Postgres {
     level: &'static str,
-    choice: Choice,
+    common: CommonSettings,
 }
 
 impl FromStr for Postgres {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut postgres = Postgres { level: SERIALIZABLE, choice: Choice::default() };
+        let mut postgres = Postgres { level: SERIALIZABLE, common: CommonSettings::default() };
         for setting in program::settings(text) {
             match level(setting) {
                 Some(level) => postgres.level = level,
-                None if postgres.choice.take(setting, &PROGRAM)? => {}
+                None if postgres.common.parse_setting(setting, &BINARY)? => {}
                 None => {
                     let names = LEVELS.map(|(name, _)| name).join(", ");
                     return Err(format!(
                         "{setting:?}: postgres has the settings isolation, with one of {names}, {}",
-                        PROGRAM.settings()
+                        BINARY.settings()
                     ));
                 }
             }
@@ -102,7 +102,7 @@ impl FromStr for Postgres {
 impl System for Postgres {
     fn name(&self) -> String {
         let level = (self.level != SERIALIZABLE).then(|| format!("isolation={}", self.level));
-        program::named("postgres", level.into_iter().chain(self.choice.settings()))
+        program::name_with_settings("postgres", level.into_iter().chain(self.common.settings()))
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -112,9 +112,9 @@ impl System for Postgres {
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         Ok(Profile {
             name: self.name(),
-            // Pauses would stop the first process of the server, and not those that serve clients.
+            // A pause would stop only the postmaster, not the backends that serve clients.
             faults: FaultKinds([FaultKind::Kill, FaultKind::Restart].into()),
-            guarantees: Guarantees::isolated(promise(self.level)),
+            guarantees: Guarantees::isolated(guaranteed_level(self.level)),
             has_leader: false,
             ..hosted::profile()
         })
@@ -129,10 +129,10 @@ impl System for Postgres {
         let weaker =
             LEVELS.iter().rev().filter(|it| self.level == SERIALIZABLE && it.0 != self.level);
         let varied = weaker.map(|(level, _)| {
-            let name = Postgres { level, choice: self.choice.clone() }.name();
+            let name = Postgres { level, common: self.common.clone() }.name();
             crate::stress::variants(&name, &[Stress::Statements.setting()]).pop().unwrap_or(name)
         });
-        varied.chain(PROGRAM.variants(&self.name())).collect()
+        varied.chain(BINARY.variants(&self.name())).collect()
     }
 
     /// There is no election, so longer faults test nothing more.
@@ -145,11 +145,11 @@ impl System for Postgres {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        PROGRAM.find(&self.choice, versions()).map(Some)
+        BINARY.find(&self.common, debian_bin_dirs()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
-        self.choice.inputs(self.program())
+        self.common.inputs(self.program())
     }
 
     fn start<'a>(
@@ -158,35 +158,38 @@ impl System for Postgres {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let program = PROGRAM.find(&self.choice, versions())?;
-            // Its other programs lie beside it.
-            let programs = program.parent().map(PathBuf::from).unwrap_or_default();
-            let config = self.choice.configuration()?;
-            let server =
-                Server { programs, level: self.level, config, choice: self.choice.clone() };
+            let program = BINARY.find(&self.common, debian_bin_dirs())?;
+            // PostgreSQL's other binaries are in the same directory.
+            let bin_dir = program.parent().map(PathBuf::from).unwrap_or_default();
+            let config = self.common.configuration()?;
+            let server = Server { bin_dir, level: self.level, config, common: self.common.clone() };
             let cluster = Hosted::start(server, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
 }
 
-/// Where Debian has the server's programs, the latest version first.
-pub(crate) fn versions() -> Vec<PathBuf> {
-    let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-    let mut versions: Vec<PathBuf> = versions.map(|entry| entry.path().join("bin")).collect();
-    let number = |folder: &PathBuf| folder.parent()?.file_name()?.to_str()?.parse::<u32>().ok();
-    versions.sort_by_key(|folder| std::cmp::Reverse(number(folder)));
-    versions
+/// Returns Debian's directories of PostgreSQL binaries, newest version first.
+pub(crate) fn debian_bin_dirs() -> Vec<PathBuf> {
+    let dirs = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let mut dirs: Vec<PathBuf> = dirs.map(|entry| entry.path().join("bin")).collect();
+    let number = |dir: &PathBuf| dir.parent()?.file_name()?.to_str()?.parse::<u32>().ok();
+    dirs.sort_by_key(|dir| std::cmp::Reverse(number(dir)));
+    dirs
 }
 
-/// A failed assertion, and a segmentation fault of a backend, which the server itself survives.
+/// Log patterns that indicate a bug: a failed assertion, or a segmentation fault of a backend,
+/// which the server itself survives.
 pub(crate) const BUGS: &[&str] = &["^TRAP: ", "was terminated by signal 11"];
 
-/// Makes the data if there are none, and starts the server. PostgreSQL refuses to run as root, which is what
-/// everybody is in a sandbox. The processes of a killed server end a moment after it, and hold its data until
-/// then: the server for a single user, which makes the table, waits for that. What the user's own configuration
-/// says of places is overruled, also of the files that Debian names in its own.
-const START: &str = r#"
+/// Shell script that initialises the data directory if necessary, and starts the server.
+///
+/// It runs as an unprivileged user, because every process in a sandbox is root and PostgreSQL
+/// refuses to run as root. The backends of a killed server hold its data directory a little longer,
+/// so the single-user server that creates the table is retried until they exit. Paths and addresses
+/// in the user's configuration are overridden, including the files that Debian's configuration
+/// names.
+const START_SCRIPT: &str = r#"
 schema=$4 frequent=$5 segments= size=32MB
 if [ -n "$frequent" ] && "$1/initdb" --help | grep -q wal-segsize; then segments=--wal-segsize=1 size=2MB; fi
 set -- "$1" "$2" "$3" $frequent ${frequent:+-c min_wal_size=$size -c max_wal_size=$size} -D "$0" -c data_directory="$0" -c hba_file="$0/pg_hba.conf" \
@@ -203,16 +206,16 @@ shift 3
 # In 9.5, backends outlive a killed server while their clients stay connected. Their titles contain this name.
 cluster=rashomon-$(echo "$0" | cksum | tr ' ' -)
 tries=0
-until said=$(echo "$schema" |
+until output=$(echo "$schema" |
   "$programs/postgres" --single "$@" postgres 2>&1); do
-  case $said in
+  case $output in
     *"lock file"* | *"shared memory block"*)
       kill -QUIT $(grep -las "^postgres: $cluster: " /proc/[0-9]*/cmdline | cut -d/ -f3) 2>/dev/null
       sleep 0.1
       # A crash can leave the lock file empty or half written. PostgreSQL then asks the operator to remove it.
       tries=$((tries + 1))
-      [ $((tries % 10)) != 0 ] || { echo "$said"; rm -f "$0/postmaster.pid"; } ;;
-    *) echo "$said"; exit 1 ;;
+      [ $((tries % 10)) != 0 ] || { echo "$output"; rm -f "$0/postmaster.pid"; } ;;
+    *) echo "$output"; exit 1 ;;
   esac
 done
 # The checkpointer starts during recovery, and ignores `archive_timeout` until something wakes it.
@@ -234,16 +237,16 @@ fn without_locales(config: &str) -> String {
     config.lines().flat_map(|line| [prefix(line), line, "\n"]).collect()
 }
 
-/// How long the server may take to say that it serves.
-const ASK_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout of a status query.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The server, and the level that its clients ask for.
+/// A running server, and the isolation level of its clients.
 #[derive(Clone, Debug)]
 struct Server {
-    programs: PathBuf,
+    bin_dir: PathBuf,
     level: &'static str,
     config: Option<Configuration>,
-    choice: Choice,
+    common: CommonSettings,
 }
 
 impl Database for Server {
@@ -260,37 +263,37 @@ impl Database for Server {
     }
 
     /// Crash recovery syncs every file and replays the log, and shows no progress meanwhile.
-    fn patience(&self) -> Duration {
+    fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(90)
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let data = hosted::data(directory, node);
-        let user = ["--user", "--map-user=1000", "--map-group=1000", "sh", "-c", START];
+        let user = ["--user", "--map-user=1000", "--map-group=1000", "sh", "-c", START_SCRIPT];
         // `initdb` needs an empty directory, and the private paths are stored in `data` too.
-        let settings = [data.join("pgdata").into_os_string(), self.programs.as_os_str().to_owned()];
-        let address = places[0].address.ip().to_string();
-        let folder = directory.node(&node.to_string());
-        let config = std::path::absolute(folder.join("postgresql.conf"))?;
+        let settings = [data.join("pgdata").into_os_string(), self.bin_dir.as_os_str().to_owned()];
+        let address = endpoints[0].address.ip().to_string();
+        let node_dir = directory.node(&node.to_string());
+        let config = std::path::absolute(node_dir.join("postgresql.conf"))?;
         let text = self.config.as_ref().map_or("", Configuration::text);
         std::fs::write(&config, without_locales(text))?;
         let config = config.to_string_lossy().replace('\\', "\\\\").replace('\'', "''");
         let args =
             user.into_iter().map(Into::into).chain(settings).chain([address.into(), config.into()]);
-        let frequent = FREQUENT_CHECKPOINTS.iter().filter(|_| self.choice.has(Stress::Snapshots));
+        let frequent = FREQUENT_CHECKPOINTS.iter().filter(|_| self.common.has(Stress::Snapshots));
         let frequent: Vec<_> = frequent.map(|(name, value)| format!("-c {name}={value}")).collect();
-        let args = args.chain([session::schema(&self.choice).into(), frequent.join(" ").into()]);
-        let log = folder.join("log");
+        let args = args.chain([session::schema(&self.common).into(), frequent.join(" ").into()]);
+        let log = node_dir.join("log");
         Ok(Launch { program: "unshare".into(), args: args.collect(), data, log })
     }
 }
 
 impl Api for Server {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            let session = Session::open(place.address, self.level);
-            tokio::time::timeout(ASK_LIMIT, session).await.ok()?.ok()?;
-            Some(Said { leads: true, term: 1, index: 0 })
+            let session = Session::open(endpoint.address, self.level);
+            tokio::time::timeout(STATUS_TIMEOUT, session).await.ok()?.ok()?;
+            Some(NodeStatus { leads: true, term: 1, index: 0 })
         })
     }
 
@@ -301,24 +304,24 @@ impl Api for Server {
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        _: &'a Places,
+        at: Endpoint,
+        _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(session::administer(action, at.address))
     }
 
-    fn connect(&self, _home: Place, _: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Link::<Session>::new(self.level, &self.choice)))
+    fn connect(&self, _home: Endpoint, _: &Endpoints) -> Result<Box<dyn Connection>, SystemError> {
+        Ok(Box::new(SqlClient::<Session>::new(self.level, &self.common)))
     }
 }
 
-impl Connection for Link<Session> {
+impl Connection for SqlClient<Session> {
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
-        Box::pin(self.perform(place.address, operation, within))
+        Box::pin(self.perform(endpoint.address, operation, timeout))
     }
 }

@@ -11,16 +11,16 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
 
 use crate::api::unknown_action;
-use crate::program::Choice;
-use crate::sql::{self, Dialect, Preparation, Said, Style};
+use crate::program::CommonSettings;
+use crate::sql::{self, Dialect, Preparation, ServerError, Style};
 use crate::stress::Stress;
 
 pub(crate) const ACTIONS: [&str; 4] = ["checkpoint", "vacuum", "switch-wal", "reindex"];
 
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS store (k text PRIMARY KEY, v text NOT NULL);";
 
-/// The index that [`INDEXED`] uses. It depends on the value, so that updates write to it. The planner would scan a
-/// table as small as this one instead.
+/// The index that [`INDEXED`] uses. It depends on the value, so that updates write to it.
+/// Sequential scans are disabled, because the planner would prefer them for such a small table.
 const INDEX: &str = "CREATE INDEX IF NOT EXISTS by_key ON store (reverse(k), md5(v)); \
                      ALTER DATABASE postgres SET enable_seqscan = off;";
 
@@ -34,7 +34,8 @@ const INDEXED: Dialect = Dialect {
     ..PLAIN
 };
 
-/// Writes with `MERGE`, since PostgreSQL 15. Of two that insert the same key, one fails before its commit.
+/// Writes with `MERGE` (PostgreSQL 15 and later). If two transactions insert the same key, one
+/// fails before its commit.
 const MERGING: Dialect = Dialect {
     write: "MERGE INTO store USING (SELECT $1 AS key) s ON k = s.key \
             WHEN MATCHED THEN UPDATE SET v = $2 WHEN NOT MATCHED THEN INSERT VALUES ($1, $2)",
@@ -48,14 +49,14 @@ const MERGING: Dialect = Dialect {
     ..PLAIN
 };
 
-/// Returns the statements that create the table, on one line. They can be repeated.
-pub(crate) fn schema(choice: &Choice) -> String {
-    [TABLE, if choice.has(Stress::Statements) { INDEX } else { "" }].concat()
+/// Returns the idempotent statements that create the table, on one line.
+pub(crate) fn schema(common: &CommonSettings) -> String {
+    [TABLE, if common.has(Stress::Statements) { INDEX } else { "" }].concat()
 }
 
 /// Performs one of [`ACTIONS`]. A replica can only do `checkpoint`.
 pub(crate) async fn administer(action: &str, address: SocketAddr) -> Result<String, String> {
-    let why = |error| <Session as sql::Session>::said(&error).why;
+    let why = |error| <Session as sql::Session>::classify_error(&error).why;
     // `REINDEX` blocks clients while it waits for its lock.
     let session = Session::connect(address, "-c lock_timeout=2s", TargetSessionAttrs::Any);
     let session = session.await.map_err(why)?;
@@ -71,7 +72,7 @@ pub(crate) async fn administer(action: &str, address: SocketAddr) -> Result<Stri
     Ok(format!("ran {statement}"))
 }
 
-/// Returns the statements that create the table in a user's database, in a schema of its own.
+/// Returns the statements that create the table in a user's database, in a separate schema.
 pub(crate) fn url_schema() -> String {
     format!(
         "CREATE SCHEMA IF NOT EXISTS rashomon; {}",
@@ -79,10 +80,10 @@ pub(crate) fn url_schema() -> String {
     )
 }
 
-/// Runs `statement` at `url`, and returns the first value that it finds.
+/// Runs `statement` at `url`, and returns the first value of the result.
 pub(crate) async fn query(url: &str, statement: &str) -> Result<String, String> {
     let messages =
-        async { Session::with(&url.parse()?).await?.client.simple_query(statement).await };
+        async { Session::from_config(&url.parse()?).await?.client.simple_query(statement).await };
     let messages = messages.await.map_err(|error| with_causes(&error))?;
     let first = messages.iter().find_map(|message| match message {
         SimpleQueryMessage::Row(row) => row.try_get(0).ok().flatten(),
@@ -91,7 +92,7 @@ pub(crate) async fn query(url: &str, statement: &str) -> Result<String, String> 
     Ok(first.unwrap_or_default().to_owned())
 }
 
-/// A connection.
+/// A connection to one server.
 #[derive(Debug)]
 pub(crate) struct Session {
     client: Client,
@@ -115,10 +116,10 @@ impl Session {
             .dbname("postgres")
             .options(options)
             .target_session_attrs(target);
-        Session::with(&config).await
+        Session::from_config(&config).await
     }
 
-    async fn with(config: &Config) -> Result<Self, Error> {
+    async fn from_config(config: &Config) -> Result<Self, Error> {
         let (client, connection) = config.connect(NoTls).await?;
         let version = connection.parameter("server_version").unwrap_or_default();
         let major = version.split(|it: char| !it.is_ascii_digit()).next();
@@ -129,7 +130,8 @@ impl Session {
         Ok(Session { client, major, style, cache: BTreeMap::new() })
     }
 
-    /// Prepares a statement with `count` parameters, unless the transaction's style is not to.
+    /// Prepares a statement with `count` parameters. Returns `None` if the transaction uses
+    /// unprepared statements.
     async fn prepare(
         &mut self,
         text: &'static str,
@@ -160,10 +162,11 @@ impl sql::Session for Session {
         swap: "UPDATE store SET v = $1 WHERE k = $2 AND v = $3",
     };
 
-    /// The setting is the isolation level. A server that copies another is none: what it says may be old.
+    /// `level` is the isolation level, or comes from [`sql::url_settings`]. Without a URL, replicas
+    /// are rejected, because their data may be stale.
     async fn open(address: SocketAddr, level: &str) -> Result<Self, Error> {
         if let Some((level, url)) = sql::level_and_url(level) {
-            let session = Session::with(&url.parse()?).await?;
+            let session = Session::from_config(&url.parse()?).await?;
             let settings = format!(
                 "SET search_path = rashomon; SET default_transaction_isolation = '{}'",
                 level.to_lowercase()
@@ -209,24 +212,25 @@ impl sql::Session for Session {
         self.client.execute_typed(statement, &texts).await
     }
 
-    fn said(error: &Error) -> Said {
+    fn classify_error(error: &Error) -> ServerError {
         let why = error.as_db_error().map(|it| it.message().to_owned());
-        Said {
+        ServerError {
             why: why.unwrap_or_else(|| error.to_string()),
-            is_refusal: error
+            is_definite_abort: error
                 .as_db_error()
                 .is_some_and(|it| rejects_commit(it.parsed_severity(), it.code().code())),
-            is_elsewhere: error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION),
+            is_unavailable: error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION),
         }
     }
 }
 
-/// Returns whether this answer to `COMMIT` proves that the transaction was rolled back.
+/// Returns whether this error in response to `COMMIT` proves that the transaction was rolled back.
 ///
-/// Only serialization failures (40001), deadlocks (40P01) and violated constraints (class 23) do: see
-/// <https://www.postgresql.org/docs/current/mvcc-serialization-failure-handling.html> and
-/// <https://www.postgresql.org/docs/current/errcodes-appendix.html>. Any other error may follow the commit record.
-/// For example, a failed sync of the log is a PANIC (`issue_xlog_fsync` in `xlog.c`), and recovery may then commit.
+/// Only serialization failures (40001), deadlocks (40P01) and violated constraints (class 23) do:
+/// see <https://www.postgresql.org/docs/current/mvcc-serialization-failure-handling.html> and
+/// <https://www.postgresql.org/docs/current/errcodes-appendix.html>. Any other error may follow the
+/// commit record. For example, a failed sync of the log is a PANIC (`issue_xlog_fsync` in
+/// `xlog.c`), and recovery may then commit.
 fn rejects_commit(severity: Option<Severity>, code: &str) -> bool {
     severity == Some(Severity::Error)
         && (matches!(code, "40001" | "40P01") || code.starts_with("23"))

@@ -1,5 +1,5 @@
-%% Performs the administrative action that a client of port 5674 names in a line, and answers with its result: `ok`, or
-%% an error. It is evaluated after `status.erl`, which binds `Queue`.
+%% Reads the name of an administrative action from port 5674, performs it, and responds with `ok` or an error.
+%% This file is evaluated after `status.erl`, which binds `Queue`.
 
 Member = fun() ->
     {ok, Found} = rabbit_amqqueue:lookup(Queue),

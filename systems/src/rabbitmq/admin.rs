@@ -1,5 +1,5 @@
-//! Administrative actions on a quorum queue. `admin.erl` performs them inside the server, because RabbitMQ's
-//! command-line tools need a second of processor time for each.
+//! Administrative actions on a quorum queue. `admin.erl` performs them inside the server, because
+//! RabbitMQ's command-line tools take a second of CPU time per call.
 
 use std::io;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 use crate::api::unknown_action;
 
-/// What servers evaluate after the status script.
+/// Erlang code that servers evaluate after the status script.
 pub(super) const SCRIPT: &str = include_str!("admin.erl");
 
 /// The port that [`SCRIPT`] listens on.
@@ -23,19 +23,19 @@ pub(super) async fn administer(action: &str, address: SocketAddr) -> Result<Stri
     if !ACTIONS.contains(&action) {
         return Err(unknown_action(action));
     }
-    let answer = request(action, address).await.map_err(|error| error.to_string())?;
-    match &*answer {
+    let response = request(action, address).await.map_err(|error| error.to_string())?;
+    match &*response {
         "ok" => Ok(format!("performed {action}")),
         "undef" => Err(format!("this release of RabbitMQ cannot perform {action}")),
-        _ => Err(format!("the server answered {answer:?}")),
+        _ => Err(format!("the server returned {response:?}")),
     }
 }
 
 async fn request(action: &str, address: SocketAddr) -> io::Result<String> {
-    let (mut stream, mut answer) = (TcpStream::connect(address).await?, String::new());
+    let (mut stream, mut response) = (TcpStream::connect(address).await?, String::new());
     stream.write_all(format!("{action}\n").as_bytes()).await?;
-    stream.read_to_string(&mut answer).await?;
-    Ok(answer)
+    stream.read_to_string(&mut response).await?;
+    Ok(response)
 }
 
 #[cfg(test)]
@@ -49,16 +49,16 @@ mod tests {
     async fn only_ok_is_a_success() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        for (action, answer) in ACTIONS.into_iter().zip(["ok", "undef", "already_leader", ""]) {
+        for (action, response) in ACTIONS.into_iter().zip(["ok", "undef", "already_leader", ""]) {
             let server = async {
                 let mut stream = BufReader::new(listener.accept().await.unwrap().0);
                 let mut line = String::new();
                 stream.read_line(&mut line).await.unwrap();
                 assert!(SCRIPT.contains(&format!("({line:?}) ->")), "{line}");
-                stream.write_all(answer.as_bytes()).await.unwrap();
+                stream.write_all(response.as_bytes()).await.unwrap();
             };
             let (result, ()) = tokio::join!(administer(action, address), server);
-            assert_eq!(result.is_ok(), answer == "ok", "{result:?}");
+            assert_eq!(result.is_ok(), response == "ok", "{result:?}");
         }
     }
 }

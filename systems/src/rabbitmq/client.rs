@@ -1,8 +1,10 @@
-//! Clients of RabbitMQ: each speaks AMQP to the server at its node, which passes on what belongs elsewhere.
+//! Clients of RabbitMQ. Each client speaks AMQP to the server on its node, which forwards requests
+//! to other nodes as needed.
 //!
-//! A message is put in when the server has confirmed it, and not before. A message that was taken out is confirmed to
-//! the server afterwards; until then it belongs to the connection, and comes back when that ends. So a `dequeue`
-//! without an answer has taken nothing, and may be sent again.
+//! An `enqueue` succeeds only when the server has confirmed the message. A dequeued message is
+//! acknowledged after it is received. Until then it belongs to the connection, and is requeued if
+//! the connection closes. A `dequeue` without a response has therefore removed nothing, and can be
+//! retried.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -25,87 +27,94 @@ use rashomon_harness::system::BoxFuture;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::{QUEUE, status};
-use crate::api::{Connection, Place, Places, TIMEOUT, unanswered};
+use crate::api::{Connection, Endpoint, Endpoints, TIMEOUT, no_response};
 use crate::connecting::Connecting;
 
-/// How long an operation waits for a connection to one server.
-const CONNECT_LIMIT: Duration = Duration::from_millis(500);
-/// How long opening a connection may take in all.
-const OPEN_LIMIT: Duration = Duration::from_secs(5);
-/// How long it is waited for messages that are on their way back into the queue.
-const PAUSE: Duration = Duration::from_millis(20);
+/// Time for which an operation waits for a connection to one server.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Overall timeout for opening a connection.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval at which a drain polls for messages that are being requeued.
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What was taken out while the queue was drained, by whichever client. A drain that runs out of time leaves it to
-/// the next one.
+/// The messages that any client has removed while draining the queue. A drain that times out leaves
+/// them for the next drain to return.
 pub(super) type Drained = Arc<Mutex<Vec<Value>>>;
 
-/// A client.
-pub(super) struct Link {
-    /// Whether it waits until a message is confirmed.
+/// A client's connection state.
+pub(super) struct RabbitConnection {
+    /// Whether the client waits for publisher confirms.
     confirms: bool,
-    places: Places,
+    endpoints: Endpoints,
     drained: Drained,
-    line: Option<(SocketAddr, Line)>,
-    connecting: Connecting<Result<Line, Error>>,
-    /// Whether a message is under way that may arrive.
+    session: Option<(SocketAddr, Session)>,
+    connecting: Connecting<Result<Session, Error>>,
+    /// Whether a message has been sent and may be enqueued.
     is_sent: bool,
 }
 
-impl Connection for Link {
+impl Connection for RabbitConnection {
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
             self.is_sent = false;
-            let why = match tokio::time::timeout(within, self.perform(place, operation)).await {
+            let why = match tokio::time::timeout(timeout, self.perform(endpoint, operation)).await {
                 Ok(Ok(attempt)) => return attempt,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => TIMEOUT.into(),
             };
-            // What this connection holds goes back into the queue.
-            self.line = None;
-            unanswered(self.is_sent, why)
+            // Closing the connection requeues its unacknowledged messages.
+            self.session = None;
+            no_response(self.is_sent, why)
         })
     }
 }
 
-impl Link {
-    pub(super) fn new(confirms: bool, places: &Places, drained: &Drained) -> Self {
-        let (places, drained) = (places.clone(), drained.clone());
-        Link {
+impl RabbitConnection {
+    pub(super) fn new(confirms: bool, endpoints: &Endpoints, drained: &Drained) -> Self {
+        let (endpoints, drained) = (endpoints.clone(), drained.clone());
+        RabbitConnection {
             confirms,
-            places,
+            endpoints,
             drained,
-            line: None,
+            session: None,
             connecting: Connecting::default(),
             is_sent: false,
         }
     }
 
-    async fn perform(&mut self, place: Place, operation: &Operation) -> Result<Attempt, Error> {
-        if self.line.as_ref().is_none_or(|(address, _)| *address != place.address) {
-            // The old one ends first.
-            self.line = None;
-            let opened =
-                self.connecting.wait(place.address, CONNECT_LIMIT, Line::open(place.address));
-            self.line = Some((place.address, opened.await.ok_or_else(late)??));
+    async fn perform(
+        &mut self,
+        endpoint: Endpoint,
+        operation: &Operation,
+    ) -> Result<Attempt, Error> {
+        if self.session.as_ref().is_none_or(|(address, _)| *address != endpoint.address) {
+            // Close the old connection first.
+            self.session = None;
+            let opened = self.connecting.wait(
+                endpoint.address,
+                CONNECT_TIMEOUT,
+                Session::open(endpoint.address),
+            );
+            self.session = Some((endpoint.address, opened.await.ok_or_else(timeout_error)??));
         }
-        let (_, line) = self.line.as_mut().expect("it was just opened");
+        let (_, session) = self.session.as_mut().expect("the connection was just opened");
         match &*operation.f {
             "enqueue" => {
                 self.is_sent = true;
-                line.put(&operation.value).await?;
+                session.publish(&operation.value).await?;
                 match self.confirms {
-                    true => confirmation(&mut line.told, &operation.value).await,
+                    true => confirmation(&mut session.events, &operation.value).await,
                     false => Ok(Attempt::Done(operation.value.clone())),
                 }
             }
-            "dequeue" => Ok(Attempt::Done(line.take().await?.unwrap_or(Value::Nil))),
+            "dequeue" => Ok(Attempt::Done(session.get().await?.unwrap_or(Value::Nil))),
             "drain" => {
-                drain(line, &self.places, &self.drained).await?;
+                drain(session, &self.endpoints, &self.drained).await?;
                 let mut drained = self.drained.lock().unwrap_or_else(PoisonError::into_inner);
                 Ok(Attempt::Done(Value::list(std::mem::take(&mut *drained))))
             }
@@ -114,59 +123,60 @@ impl Link {
     }
 }
 
-/// Takes out messages until there are none, neither in the queue nor with a client that has not confirmed them.
-async fn drain(line: &Line, places: &Places, drained: &Drained) -> Result<(), Error> {
+/// Dequeues messages until none is left, either in the queue or unacknowledged at a client.
+async fn drain(session: &Session, endpoints: &Endpoints, drained: &Drained) -> Result<(), Error> {
     loop {
-        while let Some(message) = line.take().await? {
+        while let Some(message) = session.get().await? {
             drained.lock().unwrap_or_else(PoisonError::into_inner).push(message);
         }
-        if status::is_empty(places).await {
+        if status::is_empty(endpoints).await {
             return Ok(());
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
     }
 }
 
-fn late() -> Error {
+fn timeout_error() -> Error {
     Error::ConnectionOpenError(TIMEOUT.into())
 }
 
-/// An open connection.
-struct Line {
-    // Dropped first: closing the channel alone would leave it open.
+/// An open AMQP connection and its channel.
+struct Session {
+    // Dropped first, because closing only the channel would leave the connection open.
     connection: Amqp,
     channel: Channel,
-    told: UnboundedReceiver<Told>,
+    events: UnboundedReceiver<PublishEvent>,
 }
 
-impl Line {
+impl Session {
     async fn open(address: SocketAddr) -> Result<Self, Error> {
-        let opening = finish(async move {
+        let opening = detached(async move {
             let (host, port) = (address.ip().to_string(), address.port());
             let connection =
                 Amqp::open(&OpenConnectionArguments::new(&host, port, "guest", "guest")).await?;
             let channel = connection.open_channel(None).await?;
-            let (tell, told) = unbounded_channel();
-            channel.register_callback(Ear(tell)).await?;
+            let (sender, events) = unbounded_channel();
+            channel.register_callback(EventForwarder(sender)).await?;
             channel.confirm_select(ConfirmSelectArguments::default()).await?;
-            Ok(Line { connection, channel, told })
+            Ok(Session { connection, channel, events })
         });
-        tokio::time::timeout(OPEN_LIMIT, opening).await.map_err(|_| late())?
+        tokio::time::timeout(OPEN_TIMEOUT, opening).await.map_err(|_| timeout_error())?
     }
 
-    async fn put(&self, message: &Value) -> Result<(), Error> {
+    async fn publish(&self, message: &Value) -> Result<(), Error> {
         let body = serde_json::to_vec(message).expect("a value has a JSON form");
         let properties = BasicProperties::default().with_persistence(true).finish();
         let to = BasicPublishArguments::new("", QUEUE).mandatory(true).finish();
         self.channel.basic_publish(properties, body, to).await
     }
 
-    /// The next message, if there is one.
-    async fn take(&self) -> Result<Option<Value>, Error> {
+    /// Dequeues and acknowledges the next message, if there is one.
+    async fn get(&self) -> Result<Option<Value>, Error> {
         let channel = self.channel.clone();
-        let got = finish(async move { channel.basic_get(BasicGetArguments::new(QUEUE)).await });
-        let Some((delivery, _, body)) = got.await? else { return Ok(None) };
-        // Whether that arrives is not told. If it does not, the message comes once more.
+        let response =
+            detached(async move { channel.basic_get(BasicGetArguments::new(QUEUE)).await });
+        let Some((delivery, _, body)) = response.await? else { return Ok(None) };
+        // Acknowledgements get no response. If this one is lost, the message is delivered again.
         let _ =
             self.channel.basic_ack(BasicAckArguments::new(delivery.delivery_tag(), false)).await;
         let text = || Value::text(String::from_utf8_lossy(&body));
@@ -179,56 +189,57 @@ impl Line {
 /// Only `basic.return` proves that no queue has the message: see `process_routing_mandatory` in RabbitMQ's
 /// `rabbit_channel.erl`. It precedes the confirm.
 async fn confirmation(
-    events: &mut UnboundedReceiver<Told>,
+    events: &mut UnboundedReceiver<PublishEvent>,
     message: &Value,
 ) -> Result<Attempt, Error> {
     let closed = || Error::ChannelUseError("the server has closed the channel".into());
     let mut is_returned = false;
     loop {
         return Ok(match events.recv().await.ok_or_else(closed)? {
-            Told::Returned => {
+            PublishEvent::Returned => {
                 is_returned = true;
                 continue;
             }
-            Told::Confirmed if is_returned => {
-                unanswered(false, "the server does not know the queue".into())
+            PublishEvent::Confirmed if is_returned => {
+                no_response(false, "the server does not know the queue".into())
             }
-            Told::Confirmed => Attempt::Done(message.clone()),
-            // It may have been written before something went wrong.
-            Told::Refused => Attempt::Unsure("not confirmed (basic.nack)".into()),
+            PublishEvent::Confirmed => Attempt::Done(message.clone()),
+            // The message may have been written before the error occurred.
+            PublishEvent::Nacked => Attempt::Unsure("not confirmed (basic.nack)".into()),
         });
     }
 }
 
-/// Lets a request go on when nobody waits for its answer any more: the library panics if it cannot hand that over.
-async fn finish<T: Send + 'static>(
+/// Runs `request` to completion even if the caller is cancelled, because the library panics if it
+/// cannot deliver a response.
+async fn detached<T: Send + 'static>(
     request: impl Future<Output = Result<T, Error>> + Send + 'static,
 ) -> Result<T, Error> {
-    let done = tokio::spawn(request).await;
-    done.unwrap_or_else(|error| Err(Error::InternalChannelError(error.to_string())))
+    let result = tokio::spawn(request).await;
+    result.unwrap_or_else(|error| Err(Error::InternalChannelError(error.to_string())))
 }
 
-/// What a server tells without being asked.
-enum Told {
+/// A server's asynchronous notification about a published message.
+enum PublishEvent {
     Confirmed,
-    Refused,
-    /// No queue takes the message.
+    Nacked,
+    /// The message could not be routed to any queue.
     Returned,
 }
 
-struct Ear(UnboundedSender<Told>);
+struct EventForwarder(UnboundedSender<PublishEvent>);
 
-impl Ear {
-    fn hear(&self, told: Told) {
-        // Nobody listens when the connection is being given up.
-        let _ = self.0.send(told);
+impl EventForwarder {
+    fn forward(&self, event: PublishEvent) {
+        // The receiver is gone if the connection is being closed.
+        let _ = self.0.send(event);
     }
 }
 
 #[async_trait]
-impl ChannelCallback for Ear {
+impl ChannelCallback for EventForwarder {
     async fn close(&mut self, _: &Channel, why: CloseChannel) -> Result<(), Error> {
-        // An error ends the channel at once, and with it all requests that wait for an answer.
+        // Returning an error closes the channel at once, which fails all pending requests.
         Err(Error::ChannelCloseError(why.to_string()))
     }
 
@@ -241,28 +252,28 @@ impl ChannelCallback for Ear {
     }
 
     async fn publish_ack(&mut self, _: &Channel, _: Ack) {
-        self.hear(Told::Confirmed);
+        self.forward(PublishEvent::Confirmed);
     }
 
     async fn publish_nack(&mut self, _: &Channel, _: Nack) {
-        self.hear(Told::Refused);
+        self.forward(PublishEvent::Nacked);
     }
 
     async fn publish_return(&mut self, _: &Channel, _: Return, _: BasicProperties, _: Vec<u8>) {
-        self.hear(Told::Returned);
+        self.forward(PublishEvent::Returned);
     }
 }
 
 /// Returns the version that the server announces.
 pub(super) async fn version(address: SocketAddr) -> Result<String, Error> {
-    Ok(Line::open(address).await?.connection.server_properties().version().to_owned())
+    Ok(Session::open(address).await?.connection.server_properties().version().to_owned())
 }
 
-/// Creates the queue. `Err` says why it could not be done yet.
+/// Creates the queue. Fails if the cluster is not ready yet.
 pub(super) async fn declare(address: SocketAddr, arguments: FieldTable) -> Result<(), Error> {
-    let line = Line::open(address).await?;
+    let session = Session::open(address).await?;
     let queue = QueueDeclareArguments::durable_client_named(QUEUE).arguments(arguments).finish();
-    finish(async move { line.channel.queue_declare(queue).await }).await.map(|_| ())
+    detached(async move { session.channel.queue_declare(queue).await }).await.map(|_| ())
 }
 
 #[cfg(test)]
@@ -272,9 +283,9 @@ mod tests {
     #[tokio::test]
     async fn only_a_returned_message_has_certainly_failed() {
         for (events, expected) in [
-            (vec![Told::Confirmed], "Ok(Done"),
-            (vec![Told::Returned, Told::Confirmed], "Ok(Elsewhere"),
-            (vec![Told::Refused], "Ok(Unsure"),
+            (vec![PublishEvent::Confirmed], "Ok(Done"),
+            (vec![PublishEvent::Returned, PublishEvent::Confirmed], "Ok(Elsewhere"),
+            (vec![PublishEvent::Nacked], "Ok(Unsure"),
             (vec![], "Err"),
         ] {
             let (sender, mut receiver) = unbounded_channel();

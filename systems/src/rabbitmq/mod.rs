@@ -1,9 +1,10 @@
-//! RabbitMQ, as it is installed on this machine: one queue, replicated by Raft ("quorum queue") or mirrored.
+//! Tests the locally installed RabbitMQ with one queue, either replicated with Raft (a quorum
+//! queue) or mirrored.
 //!
-//! Its documentation says of quorum queues that a message is not lost once it was confirmed to the publisher, as long
-//! as a majority of the nodes comes back (rabbitmq.com/docs/quorum-queues), and that consumers get messages at least
-//! once, so some come twice (rabbitmq.com/docs/reliability). Classic queues can be mirrored until RabbitMQ 3.13; what
-//! they lose when the network is partitioned is said in rabbitmq.com/docs/3.13/partitions.
+//! According to its documentation, a quorum queue does not lose a confirmed message as long as a
+//! majority of the nodes recovers (rabbitmq.com/docs/quorum-queues). Delivery is at least once, so
+//! duplicates are allowed (rabbitmq.com/docs/reliability). Classic queues can be mirrored up to
+//! RabbitMQ 3.13, and may lose messages in a partition (rabbitmq.com/docs/3.13/partitions).
 
 mod admin;
 mod client;
@@ -29,16 +30,16 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{Launch, Node};
 
 use crate::Listed;
-use crate::api::{Api, Connection, Place, Places, Said};
+use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
 use crate::monitor::{ExpectedExit, Rules};
-use crate::program::{self, Choice, Program};
+use crate::program::{self, Binary, CommonSettings};
 use crate::stress::Stress;
-use client::{Drained, Link};
+use client::{Drained, RabbitConnection};
 use version::Version;
 
-/// RabbitMQ in the list of systems.
+/// The registry entry for RabbitMQ.
 pub(crate) const RABBITMQ: Listed = Listed {
     name: "rabbitmq",
     summary: "RabbitMQ as installed here (Debian: rabbitmq-server), a replicated queue",
@@ -47,32 +48,33 @@ pub(crate) const RABBITMQ: Listed = Listed {
     make: |text| Ok(Arc::new(text.parse::<RabbitMq>()?)),
 };
 
-const PROGRAM: Program = Program {
+const BINARY: Binary = Binary {
     title: "RabbitMQ",
     file: "rabbitmq-server",
     package: "rabbitmq-server",
     stresses: &[Stress::Snapshots],
 };
 
-/// Where Debian has the server itself. What it has on the path starts that as another user, in another folder.
-const DEBIAN: &str = "/usr/lib/rabbitmq/bin";
+/// The directory of Debian's real server script. The one in `PATH` is a wrapper that changes the
+/// user and the working directory.
+const DEBIAN_BIN_DIR: &str = "/usr/lib/rabbitmq/bin";
 
-const CLIENTS: u16 = 5672;
+const CLIENT_PORT: u16 = 5672;
 
 const QUEUE: &str = "rashomon";
 
-/// How long it may take until there is a queue. Servers start one after the other, each in ten seconds or more.
-const SET_UP_LIMIT: Duration = Duration::from_secs(240);
-const POLL: Duration = Duration::from_millis(200);
+/// Timeout for creating the queue. Servers start one at a time, and each takes ten seconds or more.
+const SET_UP_TIMEOUT: Duration = Duration::from_secs(240);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A cluster with these settings.
+/// The settings of a RabbitMQ cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct RabbitMq {
-    /// Whether the queue is a classic one with a copy at every node.
+    /// Whether the queue is a classic queue with a mirror on every node.
     is_mirrored: bool,
-    /// Whether clients take a message for enqueued when it is sent.
+    /// Whether clients treat a message as enqueued as soon as it is sent.
     unconfirmed: bool,
-    choice: Choice,
+    common: CommonSettings,
 }
 
 impl FromStr for RabbitMq {
@@ -86,12 +88,12 @@ impl FromStr for RabbitMq {
                 Some(("queue", "mirrored")) => rabbitmq.is_mirrored = true,
                 Some(("confirms", "on")) => rabbitmq.unconfirmed = false,
                 Some(("confirms", "off")) => rabbitmq.unconfirmed = true,
-                _ if rabbitmq.choice.take(setting, &PROGRAM)? => {}
+                _ if rabbitmq.common.parse_setting(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "{setting:?}: rabbitmq has the settings queue=quorum, queue=mirrored, confirms=on, \
                          confirms=off, {}",
-                        PROGRAM.settings()
+                        BINARY.settings()
                     ));
                 }
             }
@@ -102,14 +104,16 @@ impl FromStr for RabbitMq {
 
 impl RabbitMq {
     fn server(&self) -> Result<PathBuf, SystemError> {
-        let found = PROGRAM.find(&self.choice, vec![DEBIAN.into()])?;
-        // conda's wrapper chooses the script to run by its own name, which resolving the link has changed.
+        let found = BINARY.find(&self.common, vec![DEBIAN_BIN_DIR.into()])?;
+        // conda's wrapper picks the script to run from its own file name, which was changed by
+        // resolving the symbolic link.
         if found.ends_with("rabbitmq-script-wrapper") {
-            return Ok(found.with_file_name(PROGRAM.file));
+            return Ok(found.with_file_name(BINARY.file));
         }
-        let itself = Path::new(DEBIAN).join(PROGRAM.file);
-        let is_debians = found.parent() == Some(Path::new("/usr/sbin")) && itself.is_file();
-        Ok(if is_debians { itself } else { found })
+        let debian_server = Path::new(DEBIAN_BIN_DIR).join(BINARY.file);
+        let is_debian_wrapper =
+            found.parent() == Some(Path::new("/usr/sbin")) && debian_server.is_file();
+        Ok(if is_debian_wrapper { debian_server } else { found })
     }
 }
 
@@ -119,7 +123,10 @@ impl System for RabbitMq {
             self.is_mirrored.then(|| "queue=mirrored".to_owned()),
             self.unconfirmed.then(|| "confirms=off".to_owned()),
         ];
-        program::named("rabbitmq", own.into_iter().flatten().chain(self.choice.settings()))
+        program::name_with_settings(
+            "rabbitmq",
+            own.into_iter().flatten().chain(self.common.settings()),
+        )
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -128,8 +135,8 @@ impl System for RabbitMq {
 
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         let is_safe = !self.is_mirrored && !self.unconfirmed;
-        let lasting = is_safe.then_some(Guarantee::NoLostWrites);
-        let guaranteed = lasting.into_iter().chain([Guarantee::NoValuesFromNowhere]);
+        let durability = is_safe.then_some(Guarantee::NoLostWrites);
+        let guaranteed = durability.into_iter().chain([Guarantee::NoValuesFromNowhere]);
         Ok(Profile {
             name: self.name(),
             functions: &["enqueue", "dequeue", "drain"],
@@ -143,13 +150,13 @@ impl System for RabbitMq {
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        PROGRAM.variants(&self.name())
+        BINARY.variants(&self.name())
     }
 
     /// A quorum queue elects a leader within ten seconds. Mirrors wait for up to 1.25 times `net_ticktime`.
     fn election_time(&self) -> Duration {
-        let default = if self.choice.config.is_some() { 60 } else { 5 };
-        let tick = u64::from(self.choice.configured("net_ticktime").unwrap_or(default));
+        let default = if self.common.config.is_some() { 60 } else { 5 };
+        let tick = u64::from(self.common.configured("net_ticktime").unwrap_or(default));
         Duration::from_secs(if self.is_mirrored { (tick + tick / 4).max(10) } else { 10 } + 2)
     }
 
@@ -157,7 +164,8 @@ impl System for RabbitMq {
         true
     }
 
-    /// The folder of the release, whose name has the version: asked for that, the server would start.
+    /// Returns the release directory, whose name contains the version. Passing `--version` to the
+    /// server script would start the server.
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         let server = self.server()?;
         let server = std::fs::canonicalize(&server).unwrap_or(server);
@@ -165,7 +173,7 @@ impl System for RabbitMq {
     }
 
     fn inputs(&self) -> Inputs {
-        self.choice.inputs(self.server().map(Some))
+        self.common.inputs(self.server().map(Some))
     }
 
     fn start<'a>(
@@ -176,11 +184,11 @@ impl System for RabbitMq {
         Box::pin(async {
             let program = self.server()?;
             if let Some(why) =
-                Version::installed(&program).and_then(|it| it.obstacle(self.is_mirrored))
+                Version::installed(&program).and_then(|it| it.unsupported_reason(self.is_mirrored))
             {
                 return Err(SystemError::Missing(why));
             }
-            let config = self.choice.configuration()?;
+            let config = self.common.configuration()?;
             let drained = Drained::default();
             let servers = Servers { settings: self.clone(), program, config, drained };
             let cluster = Hosted::start(servers, plan, directory).await?;
@@ -189,7 +197,7 @@ impl System for RabbitMq {
     }
 }
 
-/// The servers of a cluster.
+/// A running RabbitMQ cluster.
 #[derive(Clone, Debug)]
 struct Servers {
     settings: RabbitMq,
@@ -198,16 +206,17 @@ struct Servers {
     drained: Drained,
 }
 
-/// What holds unless the user's configuration says something else: servers notice after five seconds that others are
-/// gone, and not after a minute, which is longer than most runs. Then nobody is there to start them again by hand.
+/// The settings that are used without a user configuration. Servers detect a lost peer after five
+/// seconds instead of a minute, which is longer than most runs. Partitions heal automatically,
+/// because no operator is there to restart nodes.
 const DEFAULTS: &str = "net_ticktime = 5\ncluster_partition_handling = autoheal\n";
 
 /// Small write-ahead logs and segments for quorum queues.
 const FREQUENT_ROTATION: &str = "raft.wal_max_size_bytes = 65536\nraft.segment_max_entries = 128\n";
 
-/// What a configuration says of places outside the run, of the cluster that it was written for, of who may connect,
-/// and of plugins, which are off.
-const ELSEWHERE: [&str; 20] = [
+/// Prefixes of the settings that are removed from the user's configuration: locations outside the
+/// run, the user's own cluster, access control, and plugins, which are disabled.
+const REMOVED_SETTINGS: [&str; 20] = [
     "amqp1_0.",
     "auth_",
     "cluster_formation.",
@@ -230,38 +239,44 @@ const ELSEWHERE: [&str; 20] = [
     "web_",
 ];
 
-/// The name of a server.
-fn name(place: &Place) -> String {
-    format!("rabbit@{}", place.address.ip())
+/// Returns the Erlang node name of a server.
+fn name(endpoint: &Endpoint) -> String {
+    format!("rabbit@{}", endpoint.address.ip())
 }
 
-/// The configuration of a node.
-fn configuration(node: Node, places: &Places, users: Option<&str>) -> String {
-    let own = places[usize::from(node.0) - 1].address;
-    let is_kept = |line: &&str| !ELSEWHERE.iter().any(|name| line.trim_start().starts_with(name));
-    let mut text: String =
-        users.unwrap_or(DEFAULTS).lines().filter(is_kept).map(|line| format!("{line}\n")).collect();
+/// Returns the configuration file of `node`.
+fn configuration(node: Node, endpoints: &Endpoints, user_config: Option<&str>) -> String {
+    let own = endpoints[usize::from(node.0) - 1].address;
+    let is_kept =
+        |line: &&str| !REMOVED_SETTINGS.iter().any(|name| line.trim_start().starts_with(name));
+    let mut text: String = user_config
+        .unwrap_or(DEFAULTS)
+        .lines()
+        .filter(is_kept)
+        .map(|line| format!("{line}\n"))
+        .collect();
     text += &format!(
         "listeners.tcp.1 = {own}\nloopback_users = none\nlog.file = false\nlog.console = true\n\
          cluster_formation.peer_discovery_backend = classic_config\n\
          cluster_formation.discovery_retry_interval = 100\n"
     );
-    for place in places.iter() {
-        let (number, name) = (place.node.0, name(place));
+    for endpoint in endpoints.iter() {
+        let (number, name) = (endpoint.node.0, name(endpoint));
         text += &format!("cluster_formation.classic_config.nodes.{number} = {name}\n");
     }
     text
 }
 
-/// Every node has a copy of every queue, unless that is of another kind.
+/// Erlang code that sets a policy to mirror every classic queue on all nodes.
 const MIRRORING: &str = r#"
 rabbit_policy:parse_set(<<"/">>, <<"all">>, <<".*">>, <<"{\"ha-mode\":\"all\",\"ha-sync-mode\":\"automatic\"}">>,
     <<"0">>, <<"queues">>, <<"rashomon">>).
 "#;
 
-/// Starts a server with nothing of the machine's own configuration. All of them must know the same word, the cookie.
-/// With `RUNNING_UNDER_SYSTEMD` the program is the server itself, and not a script that waits for it.
-const START: &str = r#"
+/// Shell script that starts a server, isolated from the machine's own configuration. All servers
+/// must share an Erlang cookie. `RUNNING_UNDER_SYSTEMD` makes the launcher replace itself with the
+/// server instead of waiting for it.
+const START_SCRIPT: &str = r#"
 data=$0 folder=$1 name=$2 program=$3
 for variable in $(env | sed -n 's/^\(RABBITMQ_[A-Z0-9_]*\)=.*/\1/p'); do unset "$variable"; done
 # conda has the matching Erlang beside the server.
@@ -277,7 +292,7 @@ exec "$program" +S 1 -eval "ok = file:eval(\"$folder/status.erl\")."
 "#;
 
 impl Database for Servers {
-    /// A server gives up its start by design if its peers stay unreachable.
+    /// A server aborts its start by design if its peers stay unreachable.
     fn rules(&self) -> Rules {
         Rules::default().expecting(ExpectedExit::after_logging("timeout_waiting_for_tables"))
     }
@@ -287,14 +302,14 @@ impl Database for Servers {
     }
 
     fn port(&self) -> u16 {
-        CLIENTS
+        CLIENT_PORT
     }
 
     fn caveats(&self) -> Vec<Caveat> {
         let mut caveats = Vec::new();
         if self.settings.unconfirmed {
             caveats.push(Caveat::lost_writes(
-                "a message that nobody has confirmed may be lost; wait for confirms \
+                "an unconfirmed message may be lost; wait for publisher confirms \
                  (https://www.rabbitmq.com/docs/confirms)",
             ));
         }
@@ -308,73 +323,75 @@ impl Database for Servers {
         caveats
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let data = hosted::data(directory, node);
-        let folder = std::path::absolute(directory.node(&node.to_string()))?;
-        let rest = if self.settings.is_mirrored { MIRRORING } else { admin::SCRIPT };
-        std::fs::write(folder.join("status.erl"), format!("{}{rest}", status::SCRIPT))?;
-        std::fs::write(folder.join("plugins"), "[].\n")?;
-        // There are no names in the network of a run, and a server would ask for some until it gives up.
-        std::fs::write(folder.join("inetrc"), "{lookup, [file]}.\n")?;
-        let mut config = configuration(node, places, self.config.as_ref().map(Configuration::text));
-        if self.settings.choice.has(Stress::Snapshots) {
+        let node_dir = std::path::absolute(directory.node(&node.to_string()))?;
+        let extra_script = if self.settings.is_mirrored { MIRRORING } else { admin::SCRIPT };
+        std::fs::write(node_dir.join("status.erl"), format!("{}{extra_script}", status::SCRIPT))?;
+        std::fs::write(node_dir.join("plugins"), "[].\n")?;
+        // The run's network has no DNS, and a server would otherwise retry lookups until they time
+        // out.
+        std::fs::write(node_dir.join("inetrc"), "{lookup, [file]}.\n")?;
+        let mut config =
+            configuration(node, endpoints, self.config.as_ref().map(Configuration::text));
+        if self.settings.common.has(Stress::Snapshots) {
             config += FREQUENT_ROTATION;
         }
-        std::fs::write(folder.join("rabbitmq.conf"), config)?;
-        let name = name(&places[usize::from(node.0) - 1]);
-        let mut args: Vec<OsString> = vec!["-c".into(), START.into(), data.clone().into()];
-        args.extend([folder.clone().into(), name.into(), self.program.clone().into()]);
-        Ok(Launch { program: "sh".into(), args, data, log: folder.join("log") })
+        std::fs::write(node_dir.join("rabbitmq.conf"), config)?;
+        let name = name(&endpoints[usize::from(node.0) - 1]);
+        let mut args: Vec<OsString> = vec!["-c".into(), START_SCRIPT.into(), data.clone().into()];
+        args.extend([node_dir.clone().into(), name.into(), self.program.clone().into()]);
+        Ok(Launch { program: "sh".into(), args, data, log: node_dir.join("log") })
     }
 
-    fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
-        let (places, is_mirrored) = (places.clone(), self.settings.is_mirrored);
+    fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
+        let (endpoints, is_mirrored) = (endpoints.clone(), self.settings.is_mirrored);
         Box::pin(async move {
-            let began = Instant::now();
+            let started = Instant::now();
             loop {
-                let why = match running_version(&places).await {
+                let why = match running_version(&endpoints).await {
                     Ok(version) => {
-                        if let Some(why) = version.obstacle(is_mirrored) {
+                        if let Some(why) = version.unsupported_reason(is_mirrored) {
                             return Err(SystemError::Missing(why));
                         }
-                        let Err(why) = create(&places, is_mirrored, version).await else {
+                        let Err(why) = create(&endpoints, is_mirrored, version).await else {
                             return Ok(());
                         };
                         why
                     }
                     Err(why) => why,
                 };
-                if began.elapsed() > SET_UP_LIMIT {
+                if started.elapsed() > SET_UP_TIMEOUT {
                     return Err(SystemError::TooLate {
                         what: format!("create a queue ({why})"),
-                        seconds: SET_UP_LIMIT.as_secs_f64(),
+                        seconds: SET_UP_TIMEOUT.as_secs_f64(),
                     });
                 }
-                tokio::time::sleep(POLL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         })
     }
 
-    /// A server needs ten seconds and more to start, and shows no progress meanwhile.
-    fn patience(&self) -> Duration {
+    /// A server takes ten seconds or more to start, and shows no progress meanwhile.
+    fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(120)
     }
 }
 
 /// Returns the servers' version once all of them run, so that each gets a replica of the queue.
-async fn running_version(places: &Places) -> Result<Version, String> {
-    for place in places.iter() {
-        let running = status::ask(*place).await.map_or(0, |status| status.running);
-        if running < places.len() {
-            return Err(format!("{} knows of {running} servers", place.node));
+async fn running_version(endpoints: &Endpoints) -> Result<Version, String> {
+    for endpoint in endpoints.iter() {
+        let running = status::query(*endpoint).await.map_or(0, |status| status.running);
+        if running < endpoints.len() {
+            return Err(format!("{} sees only {running} running servers", endpoint.node));
         }
     }
-    let text = client::version(places[0].address).await.map_err(|error| error.to_string())?;
+    let text = client::version(endpoints[0].address).await.map_err(|error| error.to_string())?;
     Version::parse(&text).ok_or_else(|| format!("the server reports the unknown version {text:?}"))
 }
 
-/// Creates the queue. `Err` says why that cannot be done yet.
-async fn create(places: &Places, is_mirrored: bool, version: Version) -> Result<(), String> {
+/// Creates the queue. Fails if the cluster is not ready yet.
+async fn create(endpoints: &Endpoints, is_mirrored: bool, version: Version) -> Result<(), String> {
     let mut arguments = FieldTable::new();
     let mut set = |name: &str, value: FieldValue| {
         arguments.insert(name.try_into().expect("a short name"), value);
@@ -383,36 +400,40 @@ async fn create(places: &Places, is_mirrored: bool, version: Version) -> Result<
         set("x-queue-type", "classic".into());
     } else {
         set("x-queue-type", "quorum".into());
-        // Three if nobody says.
-        set("x-quorum-initial-group-size", FieldValue::l(places.len() as i64));
+        // The default is three replicas.
+        set("x-quorum-initial-group-size", FieldValue::l(endpoints.len() as i64));
         if version.limits_deliveries() {
-            // Each timeout of a client returns its message, and a dropped message would count as lost.
+            // Each client timeout requeues its message, and a dropped message would count as lost.
             set("x-delivery-limit", FieldValue::l(-1));
         }
     }
-    client::declare(places[0].address, arguments).await.map_err(|error| error.to_string())?;
-    match status::ask(places[0]).await.and_then(|status| status.queue) {
+    client::declare(endpoints[0].address, arguments).await.map_err(|error| error.to_string())?;
+    match status::query(endpoints[0]).await.and_then(|status| status.queue) {
         None if is_mirrored => Err("the server has not applied the mirroring policy".into()),
         _ => Ok(()),
     }
 }
 
 impl Api for Servers {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
-        Box::pin(async move { status::ask(place).await?.queue.map(|(said, _)| said) })
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
+        Box::pin(async move { status::query(endpoint).await?.queue.map(|(node, _)| node) })
     }
 
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        _: &'a Places,
+        at: Endpoint,
+        _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(admin::administer(action, (at.address.ip(), admin::PORT).into()))
     }
 
-    fn connect(&self, _home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Link::new(!self.settings.unconfirmed, places, &self.drained)))
+    fn connect(
+        &self,
+        _home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        Ok(Box::new(RabbitConnection::new(!self.settings.unconfirmed, endpoints, &self.drained)))
     }
 }
 
@@ -421,13 +442,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_of_a_configuration_leads_out_of_the_run() {
-        let place = |node| Place { node: Node(node), address: ([10, 0, 0, node as u8], 1).into() };
-        let places: Places = [place(1), place(2)].into();
-        let users = "listeners.tcp.default = 5672\nnet_ticktime = 10\nmanagement.tcp.port = 15672\n\
+    fn external_settings_are_removed_from_the_configuration() {
+        let endpoint =
+            |node| Endpoint { node: Node(node), address: ([10, 0, 0, node as u8], 1).into() };
+        let endpoints: Endpoints = [endpoint(1), endpoint(2)].into();
+        let user_config = "listeners.tcp.default = 5672\nnet_ticktime = 10\nmanagement.tcp.port = 15672\n\
                      cluster_formation.classic_config.nodes.1 = rabbit@other\n";
         assert_eq!(
-            configuration(Node(2), &places, Some(users)),
+            configuration(Node(2), &endpoints, Some(user_config)),
             "net_ticktime = 10\nlisteners.tcp.1 = 10.0.0.2:1\nloopback_users = none\nlog.file = false\n\
              log.console = true\ncluster_formation.peer_discovery_backend = classic_config\n\
              cluster_formation.discovery_retry_interval = 100\n\
@@ -437,21 +459,21 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_those_of_rabbitmq() {
+    fn settings_round_trip_and_invalid_ones_are_rejected() {
         let text = "rabbitmq:queue=mirrored,confirms=off";
-        let rabbitmq: RabbitMq = text.parse().expect("its settings");
+        let rabbitmq: RabbitMq = text.parse().unwrap();
         assert_eq!(rabbitmq.name(), text);
         let error = "rabbitmq:queue=stream".parse::<RabbitMq>().unwrap_err();
         assert!(error.contains("queue=mirrored"), "{error}");
     }
 
     #[test]
-    fn only_confirmed_messages_of_replicated_queues_are_sure_to_last() {
-        let lasts = |text: &str| {
-            let profile = text.parse::<RabbitMq>().expect("its settings").profile(3);
+    fn only_confirmed_messages_in_quorum_queues_are_durable() {
+        let is_durable = |text: &str| {
+            let profile = text.parse::<RabbitMq>().unwrap().profile(3);
             profile.expect("three nodes").guarantees.others.contains(&Guarantee::NoLostWrites)
         };
-        assert!(lasts("rabbitmq"));
-        assert!(!lasts("rabbitmq:confirms=off") && !lasts("rabbitmq:queue=mirrored"));
+        assert!(is_durable("rabbitmq"));
+        assert!(!is_durable("rabbitmq:confirms=off") && !is_durable("rabbitmq:queue=mirrored"));
     }
 }

@@ -1,6 +1,6 @@
-%% Tells whoever connects to port 5673 how the queue is at this node, in a line: how many nodes run, the term, the
-%% last entry of the log that is applied here, whether this node leads, and how many messages there are. The server
-%% evaluates this when it has started. `rabbitmqctl` says the same, but takes a second of processor time each time.
+%% Serves this node's status on port 5673, as one line: the number of running nodes, the term, the last applied log
+%% index, whether this node is the leader, and the number of messages. The server evaluates this file at startup.
+%% `rabbitmqctl` reports the same, but takes a second of CPU time per call.
 
 Queue = rabbit_misc:r(<<"/">>, queue, <<"rashomon">>).
 
@@ -10,14 +10,14 @@ Quorum = fun(Name) ->
     [Term, Index, Leader == node(), Messages]
 end.
 
-%% A classic queue has no log. The node that it is at leads. Without the policy it has no mirrors, and is not reported.
+%% A classic queue has no log, and its home node is the leader. Without the policy it has no mirrors, and is not reported.
 Classic = fun(Found) ->
     <<"all">> = rabbit_policy:name(Found),
     [{messages, Messages}] = rabbit_amqqueue:info(Found, [messages]),
     [0, 0, node(amqqueue:get_pid(Found)) == node(), Messages]
 end.
 
-Say = fun() ->
+QueueStatus = fun() ->
     {ok, Found} = rabbit_amqqueue:lookup(Queue),
     case amqqueue:get_type(Found) of
         rabbit_quorum_queue -> Quorum(element(1, amqqueue:get_pid(Found)));
@@ -29,9 +29,9 @@ Serve = fun Serve(Listener) ->
     {ok, Socket} = gen_tcp:accept(Listener),
     spawn(fun() ->
         Running = length(rabbit_nodes:all_running()),
-        %% There may be no queue yet, or no majority to ask.
-        Said = try Say() catch _:_ -> [] end,
-        gen_tcp:send(Socket, lists:join(" ", [io_lib:format("~p", [It]) || It <- [Running | Said]])),
+        %% There may be no queue yet, or no reachable majority.
+        Status = try QueueStatus() catch _:_ -> [] end,
+        gen_tcp:send(Socket, lists:join(" ", [io_lib:format("~p", [It]) || It <- [Running | Status]])),
         gen_tcp:close(Socket)
     end),
     Serve(Listener)

@@ -1,4 +1,5 @@
-//! What a server tells of the queue: the answer of `status.erl`, which it evaluates when it has started.
+//! Queries the status of the queue. `status.erl`, which each server evaluates at startup, serves
+//! the requests.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,47 +7,49 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::api::{Place, Places, Said};
+use crate::api::{Endpoint, Endpoints, NodeStatus};
 
-/// What servers evaluate when they have started.
+/// Erlang code that servers evaluate at startup.
 pub(super) const SCRIPT: &str = include_str!("status.erl");
 
 const PORT: u16 = 5673;
 
-/// How long a node may take to say how it is.
-const LIMIT: Duration = Duration::from_millis(1_500);
+/// Timeout of a status query.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// How a server is.
+/// The status that a server reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Status {
-    /// How many servers run, as far as this one knows.
+    /// Number of running servers, according to this server.
     pub(super) running: usize,
-    /// What it says of the queue, and how many messages that has.
-    pub(super) queue: Option<(Said, u64)>,
+    /// The server's replica status and the number of messages, if the queue is available.
+    pub(super) queue: Option<(NodeStatus, u64)>,
 }
 
-pub(super) async fn ask(place: Place) -> Option<Status> {
-    let told = async {
+pub(super) async fn query(endpoint: Endpoint) -> Option<Status> {
+    let response = async {
         let mut text = String::new();
-        let mut stream = TcpStream::connect(SocketAddr::new(place.address.ip(), PORT)).await?;
+        let mut stream = TcpStream::connect(SocketAddr::new(endpoint.address.ip(), PORT)).await?;
         stream.read_to_string(&mut text).await.map(|_| text)
     };
-    parse(&tokio::time::timeout(LIMIT, told).await.ok()?.ok()?)
+    parse(&tokio::time::timeout(STATUS_TIMEOUT, response).await.ok()?.ok()?)
 }
 
-/// Whether there are no messages, also none that clients have not confirmed. Every server must say so: after a
-/// partition two may lead for a while, each with messages of its own.
-pub(super) async fn is_empty(places: &Places) -> bool {
-    let mut is_led = false;
-    for place in places.iter() {
-        match ask(*place).await {
-            Some(Status { queue: Some((said, messages)), .. }) if !said.leads || messages == 0 => {
-                is_led |= said.leads;
+/// Whether the queue has no messages, including unacknowledged ones. Every server is queried,
+/// because after a partition there may briefly be two leaders with different messages.
+pub(super) async fn is_empty(endpoints: &Endpoints) -> bool {
+    let mut has_leader = false;
+    for endpoint in endpoints.iter() {
+        match query(*endpoint).await {
+            Some(Status { queue: Some((replica, messages)), .. })
+                if !replica.leads || messages == 0 =>
+            {
+                has_leader |= replica.leads;
             }
             _ => return false,
         }
     }
-    is_led
+    has_leader
 }
 
 fn parse(text: &str) -> Option<Status> {
@@ -54,8 +57,9 @@ fn parse(text: &str) -> Option<Status> {
     let queue = match *queue.split(' ').collect::<Vec<_>>() {
         [term, index, leads, messages] => {
             let number = |text: &str| text.parse::<u64>().ok();
-            let said = Said { leads: leads == "true", term: number(term)?, index: number(index)? };
-            Some((said, number(messages)?))
+            let replica =
+                NodeStatus { leads: leads == "true", term: number(term)?, index: number(index)? };
+            Some((replica, number(messages)?))
         }
         _ => None,
     };
@@ -67,9 +71,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_tells_of_the_queue_if_there_is_one() {
-        let said = Said { leads: true, term: 2, index: 17 };
-        let status = Status { running: 3, queue: Some((said, 5)) };
+    fn the_queue_status_is_optional() {
+        let replica = NodeStatus { leads: true, term: 2, index: 17 };
+        let status = Status { running: 3, queue: Some((replica, 5)) };
         assert_eq!(parse("3 2 17 true 5"), Some(status));
         assert_eq!(parse("1"), Some(Status { running: 1, queue: None }));
         assert_eq!(parse(""), None);

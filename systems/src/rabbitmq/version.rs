@@ -20,7 +20,7 @@ impl Version {
     }
 
     /// Returns why this release cannot be tested with the chosen kind of queue, if it cannot.
-    pub(super) fn obstacle(self, is_mirrored: bool) -> Option<String> {
+    pub(super) fn unsupported_reason(self, is_mirrored: bool) -> Option<String> {
         let reason = if self < Version(3, 8) {
             "is too old to be tested; use 3.8 or newer"
         } else if is_mirrored && self >= Version(4, 0) {
@@ -51,11 +51,12 @@ mod tests {
             ("4.0.5", true, false, true),
         ] {
             let release = tempfile::tempdir().unwrap();
-            for folder in ["sbin/rabbitmq-server", &format!("plugins/rabbit_common-{text}")] {
-                std::fs::create_dir_all(release.path().join(folder)).unwrap();
+            for dir in ["sbin/rabbitmq-server", &format!("plugins/rabbit_common-{text}")] {
+                std::fs::create_dir_all(release.path().join(dir)).unwrap();
             }
             let version = Version::installed(&release.path().join("sbin/rabbitmq-server")).unwrap();
-            let works = [false, true].map(|is_mirrored| version.obstacle(is_mirrored).is_none());
+            let works =
+                [false, true].map(|is_mirrored| version.unsupported_reason(is_mirrored).is_none());
             assert_eq!((works, version.limits_deliveries()), ([quorum, mirrored], limit), "{text}");
         }
     }

@@ -6,7 +6,7 @@ use rand::RngExt;
 use redis::cmd;
 
 use super::Redis;
-use super::client::Link;
+use super::client::RedisConnection;
 use crate::api::unknown_action;
 use crate::stress;
 
@@ -26,16 +26,19 @@ impl Redis {
             "change-setting" => format!("CONFIG SET slowlog-max-len {length}"),
             _ => return Err(unknown_action(action)),
         }];
-        // A server that was started without a file has none to rewrite.
+        // `CONFIG REWRITE` fails on a server that was started without a configuration file.
         if action == "change-setting" && self.config.is_some() {
             commands.push("CONFIG REWRITE".into());
         }
-        let mut link = Link::new(self);
+        let mut client = RedisConnection::new(self);
         for command in &commands {
             let (name, arguments) = command.split_once(' ').unwrap_or((command, ""));
             let mut command = cmd(name);
             command.arg(arguments.split_whitespace().collect::<Vec<_>>());
-            link.ask::<String>(address, &mut command).await.map_err(|error| error.to_string())?;
+            client
+                .query::<String>(address, &mut command)
+                .await
+                .map_err(|error| error.to_string())?;
         }
         Ok(format!("ran {}", commands.join(" and ")))
     }

@@ -1,7 +1,8 @@
-//! Clients of Redis: each asks the sentinel of its node who takes writes, and speaks to that server.
+//! Clients of Redis. Each client asks the sentinel on its node for the master, and then talks to
+//! that server.
 //!
-//! Values are kept as JSON. What Redis has no command for is read first, and written by a script if nothing has
-//! changed.
+//! Values are stored as JSON. An operation without a native command reads its keys first, and then
+//! writes them with a script if none has changed.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,12 +16,15 @@ use rashomon_nemesis::Node;
 use redis::aio::MultiplexedConnection;
 use redis::{Client, Cmd, FromRedisValue, RedisError, cmd};
 
-use super::{Redis, SENTINEL, SERVER};
-use crate::api::{Api, Connection, Place, Places, Said, TIMEOUT, mismatch, unanswered};
-use crate::optimistic::{State, Work};
+use super::{Redis, SENTINEL_PORT, SERVER_PORT};
+use crate::api::{
+    Api, Connection, Endpoint, Endpoints, NodeStatus, TIMEOUT, mismatch, no_response,
+};
+use crate::optimistic::{OptimisticTransaction, State};
 
-/// Writes values if these keys still have the expected ones; an empty text is no value.
-const SWAP: &str = "
+/// Lua script that writes new values if all keys still have the expected ones. An empty string
+/// stands for a missing key.
+const SWAP_SCRIPT: &str = "
 for i, key in ipairs(KEYS) do
   if (redis.call('GET', key) or '') ~= ARGV[i] then return 0 end
 end
@@ -30,9 +34,10 @@ for i, key in ipairs(KEYS) do
 end
 return 1";
 
-/// Deletes a key, and changes the data even if it is missing. `WAIT` and `WAITAOF` cover only a client's own changes,
-/// so after a `DEL` without effect they would not wait for the earlier deletion.
-const DELETE: &str = "redis.call('SET', KEYS[1], '') return redis.call('DEL', KEYS[1])";
+/// Lua script that deletes a key, and counts as a write even if the key is missing. `WAIT` and
+/// `WAITAOF` cover only a client's own changes, so after a `DEL` without effect they would not wait
+/// for the earlier deletion.
+const DELETE_SCRIPT: &str = "redis.call('SET', KEYS[1], '') return redis.call('DEL', KEYS[1])";
 
 /// Errors with which a server rejects a command before it changes anything: see `processCommand` in Redis's
 /// `src/server.c`, and `clusterRedirectClient` in `src/cluster.c`. A script gets them only before its
@@ -49,49 +54,54 @@ const REJECTIONS: [&str; 9] = [
     "CLUSTERDOWN",
 ];
 
-/// Replaces the client library's limit of 500 ms for `WAIT`, so that the operation's own timeout ends it.
-const WAIT_LIMIT: Duration = Duration::from_secs(3_600);
+/// Replaces the client library's timeout of 500 ms for `WAIT`, so that the operation's own timeout
+/// applies.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// How long a node may take to say how it is.
-pub(super) const ASK_LIMIT: Duration = Duration::from_secs(2);
+/// Timeout of a status query.
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Api for Redis {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            if self.is_alone {
-                // It is refused while the server loads its data.
-                let (mut link, mut size) = (Link::new(self), cmd("DBSIZE"));
-                let size = link.ask::<u64>(place.address, &mut size);
-                tokio::time::timeout(ASK_LIMIT, size).await.ok()?.ok()?;
-                return Some(Said { leads: true, term: 0, index: 0 });
+            if self.is_standalone {
+                // `DBSIZE` is rejected while the server loads its data.
+                let (mut client, mut size) = (RedisConnection::new(self), cmd("DBSIZE"));
+                let size = client.query::<u64>(endpoint.address, &mut size);
+                tokio::time::timeout(STATUS_TIMEOUT, size).await.ok()?.ok()?;
+                return Some(NodeStatus { leads: true, term: 0, index: 0 });
             }
-            let said = async {
-                let mut link = Link::new(self);
-                let told: Vec<String> = link
-                    .ask(sentinel(place), cmd("SENTINEL").arg("MASTER").arg("rashomon"))
+            let queries = async {
+                let mut client = RedisConnection::new(self);
+                let master: Vec<String> = client
+                    .query(sentinel(endpoint), cmd("SENTINEL").arg("MASTER").arg("rashomon"))
                     .await?;
-                // An error unless enough sentinels see each other to choose another server.
-                let _: String = link
-                    .ask(sentinel(place), cmd("SENTINEL").arg("CKQUORUM").arg("rashomon"))
+                // `CKQUORUM` fails unless enough sentinels see each other for a failover.
+                let _: String = client
+                    .query(sentinel(endpoint), cmd("SENTINEL").arg("CKQUORUM").arg("rashomon"))
                     .await?;
-                let copying: String =
-                    link.ask(place.address, cmd("INFO").arg("replication")).await?;
-                Ok::<_, RedisError>((told, copying))
+                let replication: String =
+                    client.query(endpoint.address, cmd("INFO").arg("replication")).await?;
+                Ok::<_, RedisError>((master, replication))
             };
-            let (told, copying) = tokio::time::timeout(ASK_LIMIT, said).await.ok()?.ok()?;
-            let of = |name: &str| told.chunks(2).find(|pair| pair[0] == name).map(|pair| &*pair[1]);
-            let line = |name: &str| copying.lines().find_map(|line| line.strip_prefix(name));
-            let leads = line("role:") == Some("master");
-            // A server without a copy, or one that its sentinel does not know, cannot take over.
-            let has_copy = leads || line("master_link_status:") == Some("up");
-            if !has_copy || of("num-slaves") == Some("0") {
+            let (master, replication) =
+                tokio::time::timeout(STATUS_TIMEOUT, queries).await.ok()?.ok()?;
+            let master_field =
+                |name: &str| master.chunks(2).find(|pair| pair[0] == name).map(|pair| &*pair[1]);
+            let info_field =
+                |name: &str| replication.lines().find_map(|line| line.strip_prefix(name));
+            let leads = info_field("role:") == Some("master");
+            // A failover is impossible if the replica's link is down, or if the sentinel knows of
+            // no replica.
+            let is_replicating = leads || info_field("master_link_status:") == Some("up");
+            if !is_replicating || master_field("num-slaves") == Some("0") {
                 return None;
             }
             let offset = if leads { "master_repl_offset:" } else { "slave_repl_offset:" };
-            Some(Said {
-                leads: leads && of("ip") == Some(&*place.address.ip().to_string()),
-                term: of("config-epoch")?.parse().ok()?,
-                index: line(offset)?.parse().ok()?,
+            Some(NodeStatus {
+                leads: leads && master_field("ip") == Some(&*endpoint.address.ip().to_string()),
+                term: master_field("config-epoch")?.parse().ok()?,
+                index: info_field(offset)?.parse().ok()?,
             })
         })
     }
@@ -99,48 +109,53 @@ impl Api for Redis {
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        _: &'a Places,
+        at: Endpoint,
+        _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(self.administer(action, at.address))
     }
 
-    fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Link::new(self)))
+    fn connect(
+        &self,
+        _home: Endpoint,
+        _endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        Ok(Box::new(RedisConnection::new(self)))
     }
 }
 
-fn sentinel(place: Place) -> SocketAddr {
-    (place.address.ip(), SENTINEL).into()
+fn sentinel(endpoint: Endpoint) -> SocketAddr {
+    (endpoint.address.ip(), SENTINEL_PORT).into()
 }
 
-/// How often a server may send a client on to another one.
-const HOPS: usize = 5;
+/// Maximum number of redirects that a client follows.
+const MAX_REDIRECTS: usize = 5;
 
-/// A client's connections, by where they lead.
-pub(super) struct Link {
+/// A client's connections to servers and sentinels.
+pub(super) struct RedisConnection {
     wait: u16,
     waitaof: bool,
-    is_alone: bool,
-    /// The servers of a cluster, each of which says who has a key. Without one a sentinel says who takes writes.
-    cluster: Option<Places>,
-    /// The server that was asked last.
-    at: Option<SocketAddr>,
+    is_standalone: bool,
+    /// The servers of a Redis Cluster, which redirect the client to a key's owner. If `None`, a
+    /// sentinel names the master.
+    cluster: Option<Endpoints>,
+    /// The server that received the last request.
+    last_server: Option<SocketAddr>,
     connections: BTreeMap<SocketAddr, MultiplexedConnection>,
-    /// Whether a write is under way that may take effect.
+    /// Whether a write has been sent and may take effect.
     is_writing: bool,
 }
 
-impl Connection for Link {
+impl Connection for RedisConnection {
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
             self.is_writing = false;
-            let why = match tokio::time::timeout(within, self.perform(place, operation)).await {
+            let why = match tokio::time::timeout(timeout, self.perform(endpoint, operation)).await {
                 Ok(Ok(attempt)) => return attempt,
                 Ok(Err(error)) => {
                     self.is_writing &= !error.code().is_some_and(|code| REJECTIONS.contains(&code));
@@ -148,49 +163,52 @@ impl Connection for Link {
                 }
                 Err(_) => TIMEOUT.into(),
             };
-            // An answer that comes late must not be taken for that to the next request.
+            // Reconnect, so that a late response is not mistaken for the response to the next
+            // request.
             self.connections.clear();
-            unanswered(self.is_writing, why)
+            no_response(self.is_writing, why)
         })
     }
 
-    fn answered(&self) -> Option<Node> {
+    fn responding_node(&self) -> Option<Node> {
         let mut servers = self.cluster.as_ref()?.iter();
-        servers.find(|place| Some(place.address) == self.at).map(|place| place.node)
+        servers
+            .find(|endpoint| Some(endpoint.address) == self.last_server)
+            .map(|endpoint| endpoint.node)
     }
 }
 
-impl Link {
+impl RedisConnection {
     pub(super) fn new(redis: &Redis) -> Self {
         let connections = BTreeMap::new();
-        Link {
+        RedisConnection {
             wait: redis.wait,
             waitaof: redis.waitaof,
-            is_alone: redis.is_alone,
+            is_standalone: redis.is_standalone,
             cluster: None,
-            at: None,
+            last_server: None,
             connections,
             is_writing: false,
         }
     }
 
-    /// A client of a cluster.
-    pub(super) fn of_cluster(redis: &Redis, servers: &Places) -> Self {
-        Link { cluster: Some(servers.clone()), ..Link::new(redis) }
+    /// Creates a client of a Redis Cluster.
+    pub(super) fn for_cluster(redis: &Redis, servers: &Endpoints) -> Self {
+        RedisConnection { cluster: Some(servers.clone()), ..RedisConnection::new(redis) }
     }
 
     /// Sends a command to a server or a sentinel.
-    pub(super) async fn ask<T: FromRedisValue>(
+    pub(super) async fn query<T: FromRedisValue>(
         &mut self,
         address: SocketAddr,
         command: &mut Cmd,
     ) -> Result<T, RedisError> {
         let mut connection = self.connection(address).await?;
-        let answer = command.query_async(&mut connection).await;
-        if answer.is_err() {
+        let response = command.query_async(&mut connection).await;
+        if response.is_err() {
             self.connections.remove(&address);
         }
-        answer
+        response
     }
 
     /// Returns a handle to the connection to `address`, and connects if there is none.
@@ -207,43 +225,47 @@ impl Link {
         Ok(connection)
     }
 
-    /// Performs an operation at the server that takes writes, or at the one that has the key.
+    /// Performs an operation at the master, or in a cluster at the server that owns the key.
     async fn perform(
         &mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &Operation,
     ) -> Result<Attempt, RedisError> {
-        if self.is_alone {
-            return self.perform_at(place.address, operation).await;
+        if self.is_standalone {
+            return self.perform_at(endpoint.address, operation).await;
         }
         if self.cluster.is_none() {
-            return self.perform_at_master(place, operation).await;
+            return self.perform_at_master(endpoint, operation).await;
         }
-        let mut server = place.address;
-        for _ in 0..HOPS {
-            self.at = Some(server);
-            let done = self.perform_at(server, operation).await;
-            let next = done.as_ref().err().and_then(RedisError::redirect_node);
+        let mut server = endpoint.address;
+        for _ in 0..MAX_REDIRECTS {
+            self.last_server = Some(server);
+            let result = self.perform_at(server, operation).await;
+            let next = result.as_ref().err().and_then(RedisError::redirect_node);
             match next.and_then(|(address, _slot)| address.parse().ok()) {
                 Some(next) => server = next,
-                None => return done,
+                None => return result,
             }
         }
         self.is_writing = false;
-        Ok(Attempt::Elsewhere { leader: None, why: "servers send each other the client".into() })
+        Ok(Attempt::Elsewhere { leader: None, why: "too many redirects".into() })
     }
 
     async fn perform_at_master(
         &mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &Operation,
     ) -> Result<Attempt, RedisError> {
-        let whom = cmd("SENTINEL").arg("get-master-addr-by-name").arg("rashomon").clone();
-        let (ip, _): (String, String) = self.ask(sentinel(place), &mut whom.clone()).await?;
+        let get_master = cmd("SENTINEL").arg("get-master-addr-by-name").arg("rashomon").clone();
+        let (ip, _): (String, String) =
+            self.query(sentinel(endpoint), &mut get_master.clone()).await?;
         let Ok(ip) = ip.parse() else {
-            return Ok(Attempt::Elsewhere { leader: None, why: format!("no address: {ip}") });
+            return Ok(Attempt::Elsewhere {
+                leader: None,
+                why: format!("invalid master address: {ip}"),
+            });
         };
-        self.perform_at(SocketAddr::new(ip, SERVER), operation).await
+        self.perform_at(SocketAddr::new(ip, SERVER_PORT), operation).await
     }
 
     async fn perform_at(
@@ -253,78 +275,82 @@ impl Link {
     ) -> Result<Attempt, RedisError> {
         self.is_writing = false;
         let key = operation.key_name();
-        if let Some(work) = Work::of(operation) {
-            return self.transact(server, work).await;
+        if let Some(txn) = OptimisticTransaction::of(operation) {
+            return self.transact(server, txn).await;
         }
         match (&*operation.f, operation.expected_and_new()) {
             ("read", _) => {
-                let value: Option<String> = self.ask(server, cmd("GET").arg(&key)).await?;
-                return Ok(Attempt::Done(kept(value)));
+                let value: Option<String> = self.query(server, cmd("GET").arg(&key)).await?;
+                return Ok(Attempt::Done(decode(value)));
             }
             ("write", _) => {
                 let mut write = match &operation.value {
                     Value::Nil if self.wait > 0 || self.waitaof => {
-                        cmd("EVAL").arg(DELETE).arg(1).arg(&key).clone()
+                        cmd("EVAL").arg(DELETE_SCRIPT).arg(1).arg(&key).clone()
                     }
                     Value::Nil => cmd("DEL").arg(&key).clone(),
-                    value => cmd("SET").arg(&key).arg(json(value)).clone(),
+                    value => cmd("SET").arg(&key).arg(encode(value)).clone(),
                 };
                 self.is_writing = true;
-                let _: redis::Value = self.ask(server, &mut write).await?;
+                let _: redis::Value = self.query(server, &mut write).await?;
             }
             ("cas", Some((expected, new))) => {
-                if !self.swap(server, &[(key, json(expected), json(new))]).await? {
+                if !self.swap(server, &[(key, encode(expected), encode(new))]).await? {
                     return Ok(mismatch());
                 }
             }
             (f, _) => return Ok(Attempt::Refused(format!("redis has no operation `{f}`"))),
         }
-        self.copied(server, operation.value.clone()).await
+        self.wait_for_durability(server, operation.value.clone()).await
     }
 
-    /// Reads the keys of an operation, and writes what it makes of them.
+    /// Reads the keys of a transaction, and writes the results if no key has changed.
     async fn transact(
         &mut self,
         server: SocketAddr,
-        work: Work<'_>,
+        txn: OptimisticTransaction<'_>,
     ) -> Result<Attempt, RedisError> {
-        let keys = work.keys();
-        let found: Vec<Option<String>> = self.ask(server, cmd("MGET").arg(&keys)).await?;
-        let mut state: State = keys.iter().cloned().zip(found.into_iter().map(kept)).collect();
+        let keys = txn.keys();
+        let found: Vec<Option<String>> = self.query(server, cmd("MGET").arg(&keys)).await?;
+        let mut state: State = keys.iter().cloned().zip(found.into_iter().map(decode)).collect();
         let before = state.clone();
-        let (changed, told) = work.perform(&mut state);
+        let (changed, output) = txn.perform(&mut state);
         if changed.is_empty() {
-            return Ok(Attempt::Done(told));
+            return Ok(Attempt::Done(output));
         }
-        let change = |key: &String| (key.clone(), json(&before[key]), json(&state[key]));
+        let change = |key: &String| (key.clone(), encode(&before[key]), encode(&state[key]));
         match self.swap(server, &keys.iter().map(change).collect::<Vec<_>>()).await? {
-            true => self.copied(server, told).await,
+            true => self.wait_for_durability(server, output).await,
             false => Ok(Attempt::Refused("a key has changed since it was read".into())),
         }
     }
 
-    /// Replaces the values of keys if all are the expected ones.
+    /// Replaces the values of several keys, if all of them have the expected values.
     async fn swap(
         &mut self,
         server: SocketAddr,
         changes: &[(String, String, String)],
     ) -> Result<bool, RedisError> {
         let mut script = cmd("EVAL");
-        script.arg(SWAP).arg(changes.len());
+        script.arg(SWAP_SCRIPT).arg(changes.len());
         script.arg(changes.iter().map(|(key, ..)| key).collect::<Vec<_>>());
         script.arg(changes.iter().map(|(_, expected, _)| expected).collect::<Vec<_>>());
         script.arg(changes.iter().map(|(.., new)| new).collect::<Vec<_>>());
         self.is_writing = true;
-        self.ask(server, &mut script).await
+        self.query(server, &mut script).await
     }
 
-    /// Waits until what was written is synced and copied, as far as the settings ask for that.
-    async fn copied(&mut self, server: SocketAddr, told: Value) -> Result<Attempt, RedisError> {
+    /// Waits until the last write is synced and replicated, as far as the settings require.
+    async fn wait_for_durability(
+        &mut self,
+        server: SocketAddr,
+        output: Value,
+    ) -> Result<Attempt, RedisError> {
         if self.wait == 0 && !self.waitaof {
-            return Ok(Attempt::Done(told));
+            return Ok(Attempt::Done(output));
         }
         let mut connection = self.connection(server).await?;
-        connection.set_response_timeout(WAIT_LIMIT);
+        connection.set_response_timeout(WAIT_TIMEOUT);
         let shortfall = async {
             if self.waitaof {
                 let (local, _): (u16, u16) =
@@ -333,15 +359,17 @@ impl Link {
                     return Ok(Some("not synced".to_owned()));
                 }
             }
-            let copies: u16 = match self.wait {
+            let replicas: u16 = match self.wait {
                 0 => 0,
                 wait => cmd("WAIT").arg(wait).arg(0).query_async(&mut connection).await?,
             };
-            Ok::<_, RedisError>((copies < self.wait).then(|| format!("{copies} copies")))
+            Ok::<_, RedisError>(
+                (replicas < self.wait).then(|| format!("acknowledged by only {replicas} replicas")),
+            )
         };
         let shortfall = shortfall.await;
         Ok(match shortfall {
-            Ok(None) => Attempt::Done(told),
+            Ok(None) => Attempt::Done(output),
             Ok(Some(why)) => Attempt::Unsure(why),
             // The write has happened, so even one of `REJECTIONS` does not make the operation fail.
             Err(error) => {
@@ -352,15 +380,15 @@ impl Link {
     }
 }
 
-/// A value as it is kept; nothing for nil.
-fn json(value: &Value) -> String {
+/// Encodes a value as JSON. Nil is encoded as the empty string.
+fn encode(value: &Value) -> String {
     if value.is_nil() {
         return String::new();
     }
     serde_json::to_string(value).expect("a value has a JSON form")
 }
 
-fn kept(text: Option<String>) -> Value {
+fn decode(text: Option<String>) -> Value {
     text.map_or(Value::Nil, |text| {
         serde_json::from_str(&text).unwrap_or_else(|_| Value::text(text))
     })
@@ -372,21 +400,22 @@ mod tests {
 
     use super::*;
 
-    /// Performs a write with `wait=1` at a mock server that answers `SET` and `WAIT` as given, the latter late.
+    /// Performs a write with `wait=1` at a mock server that responds to `SET` with `set`, and after
+    /// a delay to `WAIT` with `wait`.
     async fn write(set: &'static str, wait: &'static str) -> Attempt {
         perform("write x 5", set, wait).await
     }
 
     async fn perform(operation: &str, set: &'static str, wait: &'static str) -> Attempt {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let place = Place { node: Node(1), address: listener.local_addr().unwrap() };
+        let endpoint = Endpoint { node: Node(1), address: listener.local_addr().unwrap() };
         tokio::spawn(async move {
             let (input, mut output) = listener.accept().await.unwrap().0.into_split();
             let mut lines = BufReader::new(input).lines();
             while let Ok(Some(line)) = lines.next_line().await {
-                let answer = match &*line {
+                let response = match &*line {
                     "CLIENT" => "+OK",
-                    "SET" | DELETE => set,
+                    "SET" | DELETE_SCRIPT => set,
                     "DEL" => "-ERR a DEL may change nothing",
                     "WAIT" => {
                         tokio::time::sleep(Duration::from_millis(700)).await;
@@ -394,12 +423,12 @@ mod tests {
                     }
                     _ => continue,
                 };
-                output.write_all(format!("{answer}\r\n").as_bytes()).await.unwrap();
+                output.write_all(format!("{response}\r\n").as_bytes()).await.unwrap();
             }
         });
         let redis = Redis { wait: 1, ..Redis::default() };
-        let mut link = Link::of_cluster(&redis, &[place].into_iter().collect());
-        link.send(place, &operation.parse().unwrap(), Duration::from_secs(60)).await
+        let mut client = RedisConnection::for_cluster(&redis, &[endpoint].into_iter().collect());
+        client.send(endpoint, &operation.parse().unwrap(), Duration::from_secs(60)).await
     }
 
     #[tokio::test]

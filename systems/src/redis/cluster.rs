@@ -1,8 +1,10 @@
-//! Redis Cluster: keys are spread over several servers that take writes, and each has copies that may take over.
+//! Tests Redis Cluster. Keys are sharded over several masters, and each master has replicas that
+//! can take over.
 //!
-//! The servers watch each other, and most of those that take writes must agree that one is gone. One that is cut off
-//! from most others stops after `cluster-node-timeout`. What it acknowledged until then is lost: the specification
-//! calls that a window (redis.io, "Redis cluster specification", "Write safety").
+//! The servers monitor each other, and a majority of the masters must agree that one has failed. A
+//! master on the minority side of a partition stops accepting writes after `cluster-node-timeout`.
+//! The writes that it acknowledged in that window are lost (redis.io, "Redis cluster
+//! specification", "Write safety").
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,40 +23,40 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::{Launch, Node};
 use redis::{Cmd, RedisError, cmd};
 
-use super::client::{ASK_LIMIT, Link};
-use super::{Redis, SERVER, START};
+use super::client::{RedisConnection, STATUS_TIMEOUT};
+use super::{Redis, SERVER_PORT, START_SCRIPT};
 use crate::Listed;
-use crate::api::{Api, Connection, Place, Places, Said};
+use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus};
 use crate::configuration::Configuration;
 use crate::hosted::{Database, Hosted};
 use crate::monitor::Rules;
 
-/// Redis Cluster in the list of systems.
+/// The registry entry for Redis Cluster.
 pub(crate) const REDIS_CLUSTER: Listed = Listed {
     name: "redis-cluster",
     summary: "Redis Cluster as installed here (Debian: redis-server), may lose acknowledged writes",
     settings: "min-replicas-to-write=1, wait=1, appendfsync=always, \
                waitaof=1, snapshots=frequent, program=PATH, config=FILE",
-    make: |text| Ok(Arc::new(Sharded(text.parse()?))),
+    make: |text| Ok(Arc::new(RedisCluster(text.parse()?))),
 };
 
-/// So many servers take writes: fewer could not agree that one of them is gone.
+/// Number of masters. With fewer, no majority could agree that one has failed.
 const SHARDS: usize = 3;
-/// All keys are in so many slots.
+/// Number of hash slots.
 const SLOTS: usize = 16_384;
-/// What has no more than one key: several may be at different servers.
+/// Only single-key operations are supported, because different keys may be on different servers.
 const FUNCTIONS: &[&str] = &["read", "get", "write", "cas", "append", "add", "increment"];
-/// How long the servers may take to find each other.
-const MEETING_LIMIT: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_millis(50);
+/// Timeout for the servers to form a cluster.
+const SET_UP_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A cluster with the settings that its servers have.
+/// A Redis Cluster, with the settings of its servers.
 #[derive(Clone, Debug)]
-struct Sharded(Redis);
+struct RedisCluster(Redis);
 
-impl System for Sharded {
+impl System for RedisCluster {
     fn name(&self) -> String {
-        self.0.named("redis-cluster")
+        self.0.full_name("redis-cluster")
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -65,7 +67,7 @@ impl System for Sharded {
         Ok(Profile {
             name: self.name(),
             functions: FUNCTIONS,
-            // That nodes agree in the end cannot be seen: one of them answers for each key.
+            // Convergence cannot be observed, because only one node serves each key.
             guarantees: Guarantees::these([Guarantee::NoValuesFromNowhere], Clocks::PERFECT),
             has_leader: false,
             ..self.0.profile(nodes)?
@@ -77,13 +79,13 @@ impl System for Sharded {
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        super::PROGRAM.variants(&self.name())
+        super::BINARY.variants(&self.name())
     }
 
     /// Servers agree on a failure within two node timeouts, and a replica then waits about a second.
     fn election_time(&self) -> Duration {
-        let default = if self.0.choice.config.is_some() { 15_000 } else { 1_500 };
-        let timeout = self.0.choice.configured("cluster-node-timeout").unwrap_or(default);
+        let default = if self.0.common.config.is_some() { 15_000 } else { 1_500 };
+        let timeout = self.0.common.configured("cluster-node-timeout").unwrap_or(default);
         Duration::from_millis(timeout.into()) * 2 + Duration::from_secs(2)
     }
 
@@ -105,13 +107,13 @@ impl System for Sharded {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let cluster = Hosted::start(Sharded(self.0.found()?), plan, directory).await?;
+            let cluster = Hosted::start(RedisCluster(self.0.resolved()?), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
 }
 
-impl Database for Sharded {
+impl Database for RedisCluster {
     fn rules(&self) -> Rules {
         self.0.rules()
     }
@@ -121,109 +123,123 @@ impl Database for Sharded {
     }
 
     fn port(&self) -> u16 {
-        SERVER
+        SERVER_PORT
     }
 
     fn caveats(&self) -> Vec<Caveat> {
         let caveat = Caveat::lost_writes(
-            "what a server acknowledges after it was cut off is lost when a copy takes over \
+            "writes that an isolated master acknowledges are lost when a replica takes over \
              (https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/#write-safety)",
         );
         vec![caveat.after(Trigger::Partition)]
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let mut options = self.0.options();
         let mut set = |name: &str, value: &str| options.extend([name.into(), value.into()]);
         set("--cluster-enabled", "yes");
-        if self.0.choice.config.is_none() {
+        if self.0.common.config.is_none() {
             set("--cluster-node-timeout", "1500");
         }
-        self.0.command(START, options, node, places, directory)
+        self.0.command(START_SCRIPT, options, node, endpoints, directory)
     }
 
-    fn set_up(&self, places: &Places) -> BoxFuture<'static, Result<(), SystemError>> {
-        let (places, mut link) = (places.clone(), Link::new(&self.0));
+    fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
+        let (endpoints, mut client) = (endpoints.clone(), RedisConnection::new(&self.0));
         Box::pin(async move {
-            let meeting = tokio::time::timeout(MEETING_LIMIT, meet(&mut link, &places));
-            meeting.await.map_err(|_| SystemError::TooLate {
-                what: "make its servers a cluster".into(),
-                seconds: MEETING_LIMIT.as_secs_f64(),
+            let formed =
+                tokio::time::timeout(SET_UP_TIMEOUT, form_cluster(&mut client, &endpoints));
+            formed.await.map_err(|_| SystemError::TooLate {
+                what: "form a cluster".into(),
+                seconds: SET_UP_TIMEOUT.as_secs_f64(),
             })
         })
     }
 }
 
-/// Makes the servers a cluster: the first take the keys, and the others copy them in turn.
-async fn meet(link: &mut Link, places: &Places) {
+/// Forms the cluster. The first servers become masters, and the rest are assigned to them as
+/// replicas in turn.
+async fn form_cluster(client: &mut RedisConnection, endpoints: &Endpoints) {
     let cluster = |what: &str| cmd("CLUSTER").arg(what).clone();
     let mut ids = Vec::new();
-    for (number, place) in places.iter().enumerate() {
-        // Different from the start, they need not find out whose word counts.
-        insist::<()>(link, place.address, cluster("SET-CONFIG-EPOCH").arg(number + 1)).await;
+    for (number, endpoint) in endpoints.iter().enumerate() {
+        // Distinct epochs save the servers from resolving collisions.
+        retry_command::<()>(client, endpoint.address, cluster("SET-CONFIG-EPOCH").arg(number + 1))
+            .await;
         if number < SHARDS {
             let slots = SLOTS * number / SHARDS..SLOTS * (number + 1) / SHARDS;
             let slots: Vec<usize> = slots.collect();
-            insist::<()>(link, place.address, cluster("ADDSLOTS").arg(slots)).await;
-            ids.push(insist::<String>(link, place.address, &mut cluster("MYID")).await);
+            retry_command::<()>(client, endpoint.address, cluster("ADDSLOTS").arg(slots)).await;
+            ids.push(retry_command::<String>(client, endpoint.address, &mut cluster("MYID")).await);
         }
     }
-    for place in &places[1..] {
+    for endpoint in &endpoints[1..] {
         let mut meet = cluster("MEET");
-        meet.arg(place.address.ip().to_string()).arg(place.address.port());
-        insist::<()>(link, places[0].address, &mut meet).await;
+        meet.arg(endpoint.address.ip().to_string()).arg(endpoint.address.port());
+        retry_command::<()>(client, endpoints[0].address, &mut meet).await;
     }
-    for (number, place) in places.iter().enumerate().skip(SHARDS) {
-        // They have to hear of each other first.
-        insist::<()>(link, place.address, cluster("REPLICATE").arg(&ids[number % SHARDS])).await;
+    for (number, endpoint) in endpoints.iter().enumerate().skip(SHARDS) {
+        // This fails until the replica has learnt about its master.
+        retry_command::<()>(
+            client,
+            endpoint.address,
+            cluster("REPLICATE").arg(&ids[number % SHARDS]),
+        )
+        .await;
     }
 }
 
-/// Sends a command again until it is carried out.
-async fn insist<T: redis::FromRedisValue>(
-    link: &mut Link,
+/// Retries a command until it succeeds.
+async fn retry_command<T: redis::FromRedisValue>(
+    client: &mut RedisConnection,
     address: SocketAddr,
     command: &mut Cmd,
 ) -> T {
     loop {
-        match link.ask(address, command).await {
-            Ok(answer) => return answer,
-            Err(_) => tokio::time::sleep(POLL).await,
+        match client.query(address, command).await {
+            Ok(response) => return response,
+            Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
         }
     }
 }
 
-impl Api for Sharded {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+impl Api for RedisCluster {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            let said = async {
-                let mut link = Link::new(&self.0);
-                let cluster: String = link.ask(place.address, cmd("CLUSTER").arg("INFO")).await?;
-                let copying: String =
-                    link.ask(place.address, cmd("INFO").arg("replication")).await?;
-                Ok::<_, RedisError>(cluster + &copying)
+            let queries = async {
+                let mut client = RedisConnection::new(&self.0);
+                let cluster: String =
+                    client.query(endpoint.address, cmd("CLUSTER").arg("INFO")).await?;
+                let replication: String =
+                    client.query(endpoint.address, cmd("INFO").arg("replication")).await?;
+                Ok::<_, RedisError>(cluster + &replication)
             };
-            let said = tokio::time::timeout(ASK_LIMIT, said).await.ok()?.ok()?;
-            let of = |name: &str| said.lines().find_map(|line| line.strip_prefix(name));
-            let has_copy = of("role:") == Some("master") || of("master_link_status:") == Some("up");
-            let serves = of("cluster_state:") == Some("ok") && has_copy;
-            let term = of("cluster_current_epoch:")?.parse().ok()?;
-            // Each has keys of its own, so how far it has come cannot be compared.
-            serves.then_some(Said { leads: false, term, index: 0 })
+            let info = tokio::time::timeout(STATUS_TIMEOUT, queries).await.ok()?.ok()?;
+            let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name));
+            let is_replicating =
+                field("role:") == Some("master") || field("master_link_status:") == Some("up");
+            let serves = field("cluster_state:") == Some("ok") && is_replicating;
+            let term = field("cluster_current_epoch:")?.parse().ok()?;
+            // Shards hold different keys, so their log positions cannot be compared.
+            serves.then_some(NodeStatus { leads: false, term, index: 0 })
         })
     }
 
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        _: &'a Places,
+        at: Endpoint,
+        _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(self.0.administer(action, at.address))
     }
 
-    fn connect(&self, _home: Place, places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Link::of_cluster(&self.0, places)))
+    fn connect(
+        &self,
+        _home: Endpoint,
+        endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        Ok(Box::new(RedisConnection::for_cluster(&self.0, endpoints)))
     }
 
     fn has_leader(&self) -> bool {

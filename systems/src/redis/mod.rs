@@ -1,9 +1,9 @@
-//! Redis with Sentinel, as it is installed on this machine: one server takes writes, the others copy them, and
-//! sentinels choose another when it does not answer.
+//! Tests the locally installed Redis with Sentinel. One master accepts writes, the other servers
+//! replicate it, and sentinels promote a replica when the master stops responding.
 //!
-//! A write is acknowledged before a copy of it exists. Redis's documentation says so: "acknowledged writes may be
-//! lost" (redis.io, "High availability with Redis Sentinel"). Two settings make that rarer: `min-replicas-to-write`
-//! lets a server that is cut off refuse writes, and `wait` lets clients ask for copies. Redis Cluster is in `cluster`.
+//! Replication is asynchronous, so "acknowledged writes may be lost" (redis.io, "High availability
+//! with Redis Sentinel"). Two settings make that rarer: `min-replicas-to-write` makes an isolated
+//! master reject writes, and `wait` makes clients wait for replicas. Redis Cluster is in `cluster`.
 
 mod admin;
 mod client;
@@ -28,14 +28,14 @@ use rashomon_nemesis::{Launch, Node};
 pub(crate) use cluster::REDIS_CLUSTER;
 
 use crate::Listed;
-use crate::api::{Places, for_size};
+use crate::api::{Endpoints, guarantees_for_size};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
 use crate::monitor::Rules;
-use crate::program::{self, Choice, Program};
+use crate::program::{self, Binary, CommonSettings};
 use crate::stress::{self, Stress};
 
-/// Redis in the list of systems.
+/// The registry entry for Redis.
 pub(crate) const REDIS: Listed = Listed {
     name: "redis",
     summary: "Redis with Sentinel as installed here (Debian: redis-server), may lose acknowledged writes",
@@ -44,37 +44,36 @@ pub(crate) const REDIS: Listed = Listed {
     make: |text| Ok(Arc::new(text.parse::<Redis>()?)),
 };
 
-const PROGRAM: Program = Program {
+const BINARY: Binary = Binary {
     title: "Redis",
     file: "redis-server",
     package: "redis-server",
     stresses: &[Stress::Snapshots],
 };
 
-/// The port of the servers, and that of the sentinels.
-const SERVER: u16 = 6379;
-const SENTINEL: u16 = 26379;
+const SERVER_PORT: u16 = 6379;
+const SENTINEL_PORT: u16 = 26379;
 
-/// A cluster with these settings.
+/// The settings of a Redis deployment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Redis {
-    /// How many copies a server must see alive to take writes.
+    /// Number of live replicas that a master needs to accept writes.
     min_replicas: Option<u16>,
-    /// How many copies of a write a client waits for.
+    /// Number of replicas that must acknowledge each write.
     wait: u16,
     /// Whether a client waits until the server has synced its write.
     waitaof: bool,
-    /// Whether there is one server and no sentinel, once the plan is known.
-    is_alone: bool,
-    /// When a server writes to its disk.
+    /// Whether there is a single server without a sentinel. Set when the run starts.
+    is_standalone: bool,
+    /// The `appendfsync` policy.
     fsync: Option<&'static str>,
-    choice: Choice,
-    /// The configuration, once it was read.
+    common: CommonSettings,
+    /// The user's configuration. Set by [`Self::resolved`].
     config: Option<Configuration>,
 }
 
-/// When a server may write to its disk.
-const FSYNC: [&str; 3] = ["always", "everysec", "no"];
+/// The valid values of `appendfsync`.
+const FSYNC_POLICIES: [&str; 3] = ["always", "everysec", "no"];
 
 impl std::str::FromStr for Redis {
     type Err = String;
@@ -91,15 +90,15 @@ impl std::str::FromStr for Redis {
                     redis.wait = number(count).unwrap_or(0);
                 }
                 Some(("waitaof", count @ ("0" | "1"))) => redis.waitaof = count == "1",
-                Some(("appendfsync", when)) if FSYNC.contains(&when) => {
-                    redis.fsync = FSYNC.into_iter().find(|known| *known == when);
+                Some(("appendfsync", policy)) if FSYNC_POLICIES.contains(&policy) => {
+                    redis.fsync = FSYNC_POLICIES.into_iter().find(|known| *known == policy);
                 }
-                _ if redis.choice.take(setting, &PROGRAM)? => {}
+                _ if redis.common.parse_setting(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "{setting:?}: redis has the settings min-replicas-to-write=NUMBER, wait=NUMBER, \
                          waitaof=1, appendfsync=always, everysec or no, {}",
-                        PROGRAM.settings()
+                        BINARY.settings()
                     ));
                 }
             }
@@ -115,7 +114,7 @@ impl std::str::FromStr for Redis {
 
 impl System for Redis {
     fn name(&self) -> String {
-        self.named("redis")
+        self.full_name("redis")
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -135,7 +134,7 @@ impl System for Redis {
         }
         Ok(Profile {
             name: self.name(),
-            guarantees: for_size(nodes, Guarantees::these(guarantees, Clocks::PERFECT)),
+            guarantees: guarantees_for_size(nodes, Guarantees::these(guarantees, Clocks::PERFECT)),
             ..hosted::profile()
         })
     }
@@ -145,14 +144,15 @@ impl System for Redis {
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        let mut variants = PROGRAM.variants(&self.name());
+        let mut variants = BINARY.variants(&self.name());
         if self.fsync != Some("no") && self.has_waitaof() {
             variants.extend(stress::variants(&self.name(), &["waitaof=1"]));
         }
         variants
     }
 
-    /// Sentinels give a server up after 1.5 s, wait up to a second, and then vote and promote a replica.
+    /// Sentinels declare a master down after 1.5 s, wait up to a second, and then vote and promote
+    /// a replica.
     fn election_time(&self) -> Duration {
         Duration::from_secs(5)
     }
@@ -162,11 +162,11 @@ impl System for Redis {
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        PROGRAM.find(&self.choice, Vec::new()).map(Some)
+        BINARY.find(&self.common, Vec::new()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
-        self.choice.inputs(self.program())
+        self.common.inputs(self.program())
     }
 
     fn start<'a>(
@@ -175,17 +175,18 @@ impl System for Redis {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let redis = Redis { is_alone: plan.nodes == 1, ..self.found()? };
+            let redis = Redis { is_standalone: plan.nodes == 1, ..self.resolved()? };
             let cluster = Hosted::start(redis, plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }
 }
 
-/// A sentinel for the server beside it. The first server takes writes until the sentinels choose another. A
-/// sentinel that is still there when its server starts again keeps its port, and the second one ends. It begins
-/// a second later than the servers: it looks for copies at once, and then every ten seconds.
-const SENTINEL_START: &str = r#"
+/// Shell script that starts a node's sentinel. The first server is the master until a failover. If
+/// the old sentinel is still running when its server restarts, it keeps the port and the new one
+/// exits. Sentinels start a second after the servers, because they discover replicas at startup and
+/// then only every ten seconds.
+const SENTINEL_SCRIPT: &str = r#"
 [ -f "$0/sentinel.conf" ] || cat > "$0/sentinel.conf" <<END
 port 26379
 bind $own
@@ -199,8 +200,8 @@ END
 [ "$own" = "$first" ] || follow="--replicaof $first 6379"
 "#;
 
-/// What every server is given.
-const ARGUMENTS: &str = r#"
+/// The start of every script, which reads the arguments and creates the data directory.
+const SCRIPT_PROLOGUE: &str = r#"
 own=$1 first=$2 majority=$3 program=$4 config=$5
 shift 5
 [ -d "$0" ] || mkdir -p "$0"
@@ -239,8 +240,9 @@ fn without_overridden(config: &str) -> String {
     config.lines().filter(is_kept).flat_map(|line| [line, "\n"]).collect()
 }
 
-/// Starts a server. Sentinels make it rewrite its configuration, so it gets a copy with its data.
-const START: &str = r#"
+/// Shell script that starts a server. Sentinels make the server rewrite its configuration file, so
+/// it gets a copy in its data directory.
+const START_SCRIPT: &str = r#"
 if [ -n "$config" ]; then
   [ -f "$0/redis.conf" ] || cp "$config" "$0/redis.conf"
   config=$0/redis.conf
@@ -260,113 +262,114 @@ impl Database for Redis {
     }
 
     fn port(&self) -> u16 {
-        SERVER
+        SERVER_PORT
     }
 
     fn caveats(&self) -> Vec<Caveat> {
         let caveat = Caveat::lost_writes(
-            "a server that is cut off goes on taking writes, which are lost; min-replicas-to-write=1 bounds that \
+            "an isolated master keeps accepting writes, which are lost; min-replicas-to-write=1 bounds that \
              (https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/)",
         );
-        let applies = self.min_replicas.is_none() && self.choice.config.is_none() && !self.is_alone;
+        let applies =
+            self.min_replicas.is_none() && self.common.config.is_none() && !self.is_standalone;
         Vec::from_iter(applies.then(|| caveat.after(Trigger::Partition)))
     }
 
     /// After a pause or a clock jump, a sentinel is in TILT mode for 30 s, and starts no failover.
-    fn patience(&self) -> Duration {
+    fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(75)
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
-        let script = [if self.is_alone { "" } else { SENTINEL_START }, START].concat();
-        self.command(&script, self.options(), node, places, directory)
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
+        let script = [if self.is_standalone { "" } else { SENTINEL_SCRIPT }, START_SCRIPT].concat();
+        self.command(&script, self.options(), node, endpoints, directory)
     }
 }
 
 impl Redis {
-    /// The name of a system with these settings.
-    fn named(&self, system: &str) -> String {
+    /// Returns the name of `system` with these settings.
+    fn full_name(&self, system: &str) -> String {
         let wait = (self.wait > 0).then(|| format!("wait={}", self.wait));
         let own = [
             self.min_replicas.map(|count| format!("min-replicas-to-write={count}")),
             wait,
-            self.fsync.map(|when| format!("appendfsync={when}")),
+            self.fsync.map(|policy| format!("appendfsync={policy}")),
         ];
         let waitaof = self.waitaof.then(|| "waitaof=1".to_owned());
-        program::named(
+        program::name_with_settings(
             system,
-            own.into_iter().flatten().chain(self.choice.settings()).chain(waitaof),
+            own.into_iter().flatten().chain(self.common.settings()).chain(waitaof),
         )
     }
 
     /// Returns whether the server's binary is 7.2 or newer.
     fn has_waitaof(&self) -> bool {
-        let program = PROGRAM.find(&self.choice, Vec::new());
+        let program = BINARY.find(&self.common, Vec::new());
         program.ok().and_then(|it| crate::program::version(&it, " v=")) >= Some((7, 2))
     }
 
-    /// The same with the program that is installed, unless another was asked for.
-    fn found(&self) -> Result<Redis, SystemError> {
-        let program = PROGRAM.find(&self.choice, Vec::new())?;
+    /// Returns a copy with the server binary located and the configuration loaded.
+    fn resolved(&self) -> Result<Redis, SystemError> {
+        let program = BINARY.find(&self.common, Vec::new())?;
         if self.waitaof && !self.has_waitaof() {
             let why = "waitaof=1 needs Redis 7.2 or newer";
             return Err(SystemError::Missing(format!("{}: {why}", program.display())));
         }
-        let choice = Choice { program: Some(program), ..self.choice.clone() };
-        Ok(Redis { config: choice.configuration()?, choice, ..self.clone() })
+        let common = CommonSettings { program: Some(program), ..self.common.clone() };
+        Ok(Redis { config: common.configuration()?, common, ..self.clone() })
     }
 
-    /// Starts a server by a script.
+    /// Returns the command that starts a server with `script`.
     fn command(
         &self,
         script: &str,
         options: Vec<String>,
         node: Node,
-        places: &Places,
+        endpoints: &Endpoints,
         directory: &RunDir,
     ) -> io::Result<Launch> {
         let data = hosted::data(directory, node);
-        let own = places[usize::from(node.0) - 1].address.ip().to_string();
-        let majority = (places.len() / 2 + 1).to_string();
-        let place = [own, places[0].address.ip().to_string(), majority].map(OsString::from);
-        let program = self.choice.program.clone().unwrap_or_default().into_os_string();
-        let script = format!("{ARGUMENTS}{script}");
-        let folder = directory.node(&node.to_string());
+        let own = endpoints[usize::from(node.0) - 1].address.ip().to_string();
+        let majority = (endpoints.len() / 2 + 1).to_string();
+        let topology = [own, endpoints[0].address.ip().to_string(), majority].map(OsString::from);
+        let program = self.common.program.clone().unwrap_or_default().into_os_string();
+        let script = format!("{SCRIPT_PROLOGUE}{script}");
+        let node_dir = directory.node(&node.to_string());
         let mut file = PathBuf::new();
         if let Some(config) = &self.config {
-            file = folder.join("redis.conf");
+            file = node_dir.join("redis.conf");
             std::fs::write(&file, without_overridden(config.text()))?;
         }
         let args = ["-c".into(), script.into(), data.clone().into_os_string()]
             .into_iter()
-            .chain(place)
+            .chain(topology)
             .chain([program, file.into_os_string()])
             .chain(options.into_iter().map(Into::into))
             .collect();
-        Ok(Launch { program: "sh".into(), args, data, log: folder.join("log") })
+        Ok(Launch { program: "sh".into(), args, data, log: node_dir.join("log") })
     }
 
-    /// What a server is started with: what was asked for, and without the user's own configuration a log of all
-    /// writes.
+    /// Returns the server options for these settings. Without a user configuration, the append-only
+    /// file is enabled.
     fn options(&self) -> Vec<String> {
         let mut options = Vec::new();
         let mut set = |name: &str, value: &str| {
             options.extend([format!("--{name}"), value.to_owned()]);
         };
-        if self.choice.config.is_none() {
+        if self.common.config.is_none() {
             set("save", "");
         }
-        if self.choice.config.is_none() || self.waitaof {
+        if self.common.config.is_none() || self.waitaof {
             set("appendonly", "yes");
         }
-        if self.choice.has(Stress::Snapshots) {
+        if self.common.has(Stress::Snapshots) {
             set("auto-aof-rewrite-min-size", "8kb");
             set("auto-aof-rewrite-percentage", "20");
             // A replica that has missed more than this gets a snapshot.
             set("repl-backlog-size", "16kb");
         }
-        if let Some(when) = self.fsync {
-            set("appendfsync", when);
+        if let Some(policy) = self.fsync {
+            set("appendfsync", policy);
         }
         if let Some(count) = self.min_replicas {
             set("min-replicas-to-write", &count.to_string());
@@ -391,8 +394,8 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_those_of_redis() {
-        let redis: Redis = "redis:min-replicas-to-write=1,wait=2".parse().expect("its settings");
+    fn settings_are_parsed_and_invalid_ones_are_rejected() {
+        let redis: Redis = "redis:min-replicas-to-write=1,wait=2".parse().unwrap();
         assert_eq!((redis.min_replicas, redis.wait, redis.fsync), (Some(1), 2, None));
         let error = "redis:wait=all".parse::<Redis>().unwrap_err();
         assert!(error.contains("wait=NUMBER"), "{error}");

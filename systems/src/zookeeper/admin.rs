@@ -6,7 +6,7 @@ use rashomon_nemesis::{Directive, FaultPlan};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, EnsembleUpdate, Error, Permission};
 
 use super::{client, server_line};
-use crate::api::{Place, unknown_action};
+use crate::api::{Endpoint, unknown_action};
 use crate::stress;
 
 pub(super) const ACTIONS: [&str; 2] = [RECONFIGURE, SCRATCH_TREE];
@@ -23,7 +23,7 @@ pub(super) fn settings(plan: &Plan) -> &'static str {
 }
 
 /// Performs one of [`ACTIONS`].
-pub(super) async fn administer(action: &str, at: Place) -> Result<String, String> {
+pub(super) async fn administer(action: &str, at: Endpoint) -> Result<String, String> {
     let result = match action {
         RECONFIGURE => reconfigure(at).await,
         SCRATCH_TREE => scratch_tree(at).await,
@@ -33,7 +33,7 @@ pub(super) async fn administer(action: &str, at: Place) -> Result<String, String
 }
 
 /// Adds a member again with the same addresses. Every server stores a new version of the configuration.
-async fn reconfigure(at: Place) -> Result<String, Error> {
+async fn reconfigure(at: Endpoint) -> Result<String, Error> {
     // An added server must name its client address too.
     let line = format!("{};{}", server_line(at), at.address);
     let client = client::open(at.address).await?;
@@ -42,12 +42,13 @@ async fn reconfigure(at: Place) -> Result<String, Error> {
     Ok(format!("added {} to the ensemble again", at.node))
 }
 
-/// Uses the kinds of transaction that no workload does: ephemeral and sequential znodes, ACLs and deletions.
-async fn scratch_tree(at: Place) -> Result<String, Error> {
+/// Exercises the transaction types that no workload uses: ephemeral and sequential znodes, ACLs and
+/// deletions.
+async fn scratch_tree(at: Endpoint) -> Result<String, Error> {
     let client = client::open(at.address).await?;
     let name: u64 = stress::rng().random();
     let root = format!("/scratch-{name:x}");
-    // Servers keep a table of the distinct ACLs, so each tree has its own.
+    // Servers keep a table of distinct ACLs, so give each tree a different one.
     let owner = AuthId::new("digest", &format!("user{name:x}:digest"));
     let acl = [Acl::new(Permission::ALL, AuthId::anyone()), Acl::new(Permission::READ, owner)];
     client.create(&root, b"", &CreateMode::Persistent.with_acls(Acls::new(&acl))).await?;

@@ -1,11 +1,13 @@
-//! Clients of ZooKeeper: a key is a node of its tree, and has a version that grows with each write.
+//! Clients of ZooKeeper. Each key is a znode, whose version increases with every write.
 //!
-//! Everything but plain reads and writes reads first, and writes if no version has changed. A transaction that only
-//! reads has its versions confirmed too, which makes all transactions strictly serializable.
+//! Operations other than plain reads and writes read their keys first, and write only if no version
+//! has changed. Read-only transactions validate their versions too, which makes all transactions
+//! strictly serializable.
 //!
-//! A client that goes to another server begins a new session there. ZooKeeper orders reads only within a session,
-//! and with `localSessionsEnabled` a follower opens one without the leader. So each session begins with a `sync`,
-//! after which the server has all that the client has seen before.
+//! A client that moves to another server opens a new session there. ZooKeeper orders reads only
+//! within a session, and with `localSessionsEnabled` a follower opens one without the leader. Each
+//! session therefore starts with a `sync`, after which the server has everything that the client
+//! has already seen.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,21 +19,22 @@ use rashomon_harness::pursuit::Attempt;
 use rashomon_harness::system::BoxFuture;
 use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
 
-use crate::api::{Connection, Place, TIMEOUT, mismatch, unanswered};
+use crate::api::{Connection, Endpoint, TIMEOUT, mismatch, no_response};
 use crate::connecting::Connecting;
-use crate::optimistic::{State, Work};
+use crate::optimistic::{OptimisticTransaction, State};
 
-/// How long an operation waits for a connection to one server. A server that has just lost the others accepts it and says nothing.
-const CONNECT_LIMIT: Duration = Duration::from_millis(700);
+/// Time for which an operation waits for a connection to one server. A server that has just lost
+/// its quorum accepts connections but does not respond.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// A client's connection.
 #[derive(Debug)]
-pub(super) struct Link {
-    /// Whether a server has to catch up before it answers a read.
+pub(super) struct ZooKeeperConnection {
+    /// Whether each read is preceded by a `sync`.
     sync: bool,
-    line: Option<(SocketAddr, Client)>,
+    session: Option<(SocketAddr, Client)>,
     connecting: Connecting<Result<Client, Error>>,
-    /// Whether a write is under way that may take effect.
+    /// Whether a write has been sent and may take effect.
     is_writing: bool,
 }
 
@@ -41,46 +44,56 @@ struct Entry {
     version: i32,
 }
 
-impl Connection for Link {
+impl Connection for ZooKeeperConnection {
     fn send<'a>(
         &'a mut self,
-        place: Place,
+        endpoint: Endpoint,
         operation: &'a Operation,
-        within: Duration,
+        timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
             self.is_writing = false;
-            let done = tokio::time::timeout(within, self.perform(place, operation)).await;
-            let why = match done {
+            let result = tokio::time::timeout(timeout, self.perform(endpoint, operation)).await;
+            let why = match result {
                 Ok(Ok(attempt)) => return attempt,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => TIMEOUT.into(),
             };
-            // The next request must not wait behind this one.
-            self.line = None;
-            unanswered(self.is_writing, why)
+            // Close the session, so that the next request does not queue behind this one.
+            self.session = None;
+            no_response(self.is_writing, why)
         })
     }
 }
 
-impl Link {
+impl ZooKeeperConnection {
     pub(super) fn new(sync: bool) -> Self {
-        Link { sync, line: None, connecting: Connecting::default(), is_writing: false }
+        ZooKeeperConnection {
+            sync,
+            session: None,
+            connecting: Connecting::default(),
+            is_writing: false,
+        }
     }
 
-    async fn perform(&mut self, place: Place, operation: &Operation) -> Result<Attempt, Error> {
+    async fn perform(
+        &mut self,
+        endpoint: Endpoint,
+        operation: &Operation,
+    ) -> Result<Attempt, Error> {
         let is_open = |(address, client): &(SocketAddr, Client)| {
-            *address == place.address && client.state() == SessionState::SyncConnected
+            *address == endpoint.address && client.state() == SessionState::SyncConnected
         };
-        if !self.line.as_ref().is_some_and(is_open) {
-            let opened = self.connecting.wait(place.address, CONNECT_LIMIT, open(place.address));
+        if !self.session.as_ref().is_some_and(is_open) {
+            let opened =
+                self.connecting.wait(endpoint.address, CONNECT_TIMEOUT, open(endpoint.address));
             let client = opened.await.ok_or(Error::Timeout)??;
             client.sync("/").await?;
-            self.line = Some((place.address, client));
+            self.session = Some((endpoint.address, client));
         }
         let key = operation.key_name();
-        if let Some(work) = Work::of(operation) {
-            return self.transact(work, operation.key.is_some()).await;
+        if let Some(txn) = OptimisticTransaction::of(operation) {
+            return self.transact(txn, operation.key.is_some()).await;
         }
         match (&*operation.f, operation.expected_and_new()) {
             ("read", _) => {
@@ -105,11 +118,15 @@ impl Link {
         }
     }
 
-    /// Reads the keys of an operation, and writes what it makes of them.
-    async fn transact(&mut self, work: Work<'_>, is_single: bool) -> Result<Attempt, Error> {
+    /// Reads the keys of a transaction, and writes the results if no version has changed.
+    async fn transact(
+        &mut self,
+        txn: OptimisticTransaction<'_>,
+        is_single_key: bool,
+    ) -> Result<Attempt, Error> {
         let (mut state, mut versions) = (State::new(), BTreeMap::new());
-        for key in work.keys() {
-            // What is not there has no version that could be checked.
+        for key in txn.keys() {
+            // Create a missing key, so that it has a version to check.
             let found = match self.read(&key).await? {
                 Some(found) => found,
                 None => {
@@ -120,42 +137,43 @@ impl Link {
             state.insert(key.clone(), found.value);
             versions.insert(key, found.version);
         }
-        let (changed, told) = work.perform(&mut state);
-        if changed.is_empty() && is_single {
-            return Ok(Attempt::Done(told));
+        let (changed, output) = txn.perform(&mut state);
+        if changed.is_empty() && is_single_key {
+            return Ok(Attempt::Done(output));
         }
         let client = self.client()?;
-        let mut all = client.new_multi_writer();
+        let mut multi = client.new_multi_writer();
         for (key, version) in versions {
             match changed.contains(&key) {
-                true => all.add_set_data(&path(&key), &json(&state[&key]), Some(version))?,
-                false => all.add_check_version(&path(&key), version)?,
+                true => multi.add_set_data(&path(&key), &encode(&state[&key]), Some(version))?,
+                false => multi.add_check_version(&path(&key), version)?,
             }
         }
-        match self.change(all.commit()).await? {
-            true => Ok(Attempt::Done(told)),
+        match self.await_write(multi.commit()).await? {
+            true => Ok(Attempt::Done(output)),
             false => Ok(Attempt::Refused("a key has changed since it was read".into())),
         }
     }
 
     fn client(&self) -> Result<Client, Error> {
-        self.line.as_ref().map(|(_, client)| client.clone()).ok_or(Error::ConnectionLoss)
+        self.session.as_ref().map(|(_, client)| client.clone()).ok_or(Error::ConnectionLoss)
     }
 
-    /// Waits for a request that changes something; `false` if it certainly did not.
-    async fn change<T>(
+    /// Awaits a write request. Returns `false` if the write was definitely rejected.
+    async fn await_write<T>(
         &mut self,
         request: impl Future<Output = Result<T, impl Into<Error>>>,
     ) -> Result<bool, Error> {
         self.is_writing = true;
-        let is_done = match request.await.map_err(Into::into) {
+        let is_applied = match request.await.map_err(Into::into) {
             Ok(_) => true,
-            // The leader finds these before it proposes a change: `PrepRequestProcessor` in ZooKeeper's source.
+            // The leader detects these errors before it proposes a change: see
+            // `PrepRequestProcessor` in ZooKeeper's source.
             Err(Error::NoNode | Error::NodeExists | Error::BadVersion) => false,
             Err(error) => return Err(error),
         };
         self.is_writing = false;
-        Ok(is_done)
+        Ok(is_applied)
     }
 
     async fn read(&self, key: &str) -> Result<Option<Entry>, Error> {
@@ -164,27 +182,28 @@ impl Link {
             client.sync(&path).await?;
         }
         match client.get_data(&path).await {
-            Ok((json, stat)) => Ok(Some(Entry { value: kept(&json), version: stat.version })),
+            Ok((json, stat)) => Ok(Some(Entry { value: decode(&json), version: stat.version })),
             Err(Error::NoNode) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
     async fn write(&mut self, key: &str, value: &Value) -> Result<(), Error> {
-        // Nobody removes keys, so the second attempt finds what the first one missed.
+        // Keys are never deleted, so if `create` finds that the key exists, the next `set`
+        // succeeds.
         while !self.set(key, value, None).await? && !self.create(key, value).await? {}
         Ok(())
     }
 
-    /// Writes a key; `false` if there is none, or it has another version.
+    /// Writes a key. Returns `false` if the key is missing or has a different version.
     async fn set(&mut self, key: &str, value: &Value, version: Option<i32>) -> Result<bool, Error> {
-        self.change(self.client()?.set_data(&path(key), &json(value), version)).await
+        self.await_write(self.client()?.set_data(&path(key), &encode(value), version)).await
     }
 
-    /// Creates a key; `false` if there is one.
+    /// Creates a key. Returns `false` if it already exists.
     async fn create(&mut self, key: &str, value: &Value) -> Result<bool, Error> {
         let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
-        self.change(self.client()?.create(&path(key), &json(value), &options)).await
+        self.await_write(self.client()?.create(&path(key), &encode(value), &options)).await
     }
 }
 
@@ -197,16 +216,16 @@ fn path(key: &str) -> String {
     format!("/{key}")
 }
 
-/// A value as it is kept. A key that is removed stays, without data: a new one would begin with the old versions
-/// again, and a client could take it for what it has read.
-fn json(value: &Value) -> Vec<u8> {
+/// Encodes a value as JSON. A deleted key remains as an empty znode, because a recreated znode
+/// would reuse old versions, which a client could mistake for the version that it read.
+fn encode(value: &Value) -> Vec<u8> {
     if value.is_nil() {
         return Vec::new();
     }
     serde_json::to_vec(value).expect("a value has a JSON form")
 }
 
-fn kept(json: &[u8]) -> Value {
+fn decode(json: &[u8]) -> Value {
     if json.is_empty() {
         return Value::Nil;
     }
@@ -228,10 +247,10 @@ mod tests {
             (Error::SessionMoved, false),
             (Error::Timeout, false),
         ] {
-            let (mut link, name) = (Link::new(false), error.to_string());
-            let outcome = link.change(async { Err::<(), _>(error) }).await.ok();
+            let (mut connection, name) = (ZooKeeperConnection::new(false), error.to_string());
+            let outcome = connection.await_write(async { Err::<(), _>(error) }).await.ok();
             let expected = (is_definite.then_some(false), !is_definite);
-            assert_eq!((outcome, link.is_writing), expected, "{name}");
+            assert_eq!((outcome, connection.is_writing), expected, "{name}");
         }
     }
 }

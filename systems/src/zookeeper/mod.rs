@@ -1,9 +1,10 @@
-//! ZooKeeper, as it is installed on this machine.
+//! Tests the locally installed ZooKeeper.
 //!
-//! Its documentation ("ZooKeeper Internals", consistency guarantees) says that writes are linearizable, and that reads
-//! are sequentially consistent but may be stale, since a server answers them from what it has. `sync=true` lets it
-//! catch up with the leader before each read. That "does not strictly guarantee up-to-date data" either, for the
-//! leader does not ask the others whether it still leads, so the guarantees stay the same.
+//! According to its documentation ("ZooKeeper Internals", consistency guarantees), writes are
+//! linearizable. Reads are sequentially consistent but may be stale, because a server serves them
+//! from its local data. `sync=true` makes the server catch up with the leader before each read.
+//! That "does not strictly guarantee up-to-date data" either, because the leader does not confirm
+//! that it still leads, so the guarantees stay the same.
 
 mod admin;
 mod client;
@@ -29,48 +30,48 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::Listed;
-use crate::api::{Api, Connection, Place, Places, Said, for_size};
+use crate::api::{Api, Connection, Endpoint, Endpoints, NodeStatus, guarantees_for_size};
 use crate::configuration::Configuration;
 use crate::hosted::{self, Database, Hosted};
-use crate::program::{self, Choice, Program};
+use crate::program::{self, Binary, CommonSettings};
 use crate::stress::Stress;
-use client::Link;
+use client::ZooKeeperConnection;
 
-/// ZooKeeper in the list of systems.
+/// The registry entry for ZooKeeper.
 pub(crate) const ZOOKEEPER: Listed = Listed {
     name: "zookeeper",
     summary: "ZooKeeper as installed here (Debian: zookeeper), reads may be stale",
     settings: "sync=true, \
-               snapshots=frequent, program=FOLDER, config=FILE",
+               snapshots=frequent, program=DIR, config=FILE",
     make: |text| Ok(Arc::new(text.parse::<ZooKeeper>()?)),
 };
 
-const PROGRAM: Program = Program {
+const BINARY: Binary = Binary {
     title: "ZooKeeper",
     file: "zookeeper.jar",
     package: "zookeeper",
     stresses: &[Stress::Snapshots],
 };
-const JAVA: Program = Program {
+const JAVA: Binary = Binary {
     title: "Java, which ZooKeeper needs,",
     file: "java",
     package: "default-jre-headless",
     stresses: &[],
 };
 
-const CLIENTS: u16 = 2181;
-/// Where followers find their leader, and where leaders are elected.
-const FOLLOWERS: u16 = 2888;
-const ELECTIONS: u16 = 3888;
+const CLIENT_PORT: u16 = 2181;
+/// The port on which followers connect to the leader.
+const QUORUM_PORT: u16 = 2888;
+const ELECTION_PORT: u16 = 3888;
 
-/// How long a node may take to say how it is: long, for Java is slow where others need the processor.
-const STATUS_LIMIT: Duration = Duration::from_millis(1_500);
+/// Timeout of a status query. It is long because the JVM is slow on a busy machine.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// A cluster with these settings.
+/// The settings of a ZooKeeper ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct ZooKeeper {
     sync: bool,
-    choice: Choice,
+    common: CommonSettings,
 }
 
 impl FromStr for ZooKeeper {
@@ -82,18 +83,20 @@ impl FromStr for ZooKeeper {
             match setting.split_once('=') {
                 Some(("sync", "true")) => zookeeper.sync = true,
                 Some(("sync", "false")) => zookeeper.sync = false,
-                Some(("program", folder)) if Path::new(folder).is_dir() => {
-                    let jar = released(Path::new(folder)).ok_or_else(|| {
-                        format!("{setting}: there is no lib/zookeeper-VERSION.jar in this folder")
+                Some(("program", dir)) if Path::new(dir).is_dir() => {
+                    let jar = release_jar(Path::new(dir)).ok_or_else(|| {
+                        format!(
+                            "{setting}: this directory does not contain lib/zookeeper-VERSION.jar"
+                        )
                     })?;
                     let jar = format!("program={}", jar.display());
-                    zookeeper.choice.take(&jar, &PROGRAM)?;
+                    zookeeper.common.parse_setting(&jar, &BINARY)?;
                 }
-                _ if zookeeper.choice.take(setting, &PROGRAM)? => {}
+                _ if zookeeper.common.parse_setting(setting, &BINARY)? => {}
                 _ => {
                     return Err(format!(
                         "{setting:?}: zookeeper has the settings sync=true, sync=false, snapshots=frequent, \
-                         program=FOLDER of a release, config=FILE"
+                         program=DIR of a release, config=FILE"
                     ));
                 }
             }
@@ -102,9 +105,9 @@ impl FromStr for ZooKeeper {
     }
 }
 
-/// The server's file in an unpacked release of the Apache project.
-fn released(folder: &Path) -> Option<PathBuf> {
-    let files = std::fs::read_dir(folder.join("lib")).ok()?.flatten().map(|entry| entry.path());
+/// Returns the server's JAR file in an unpacked Apache release.
+fn release_jar(dir: &Path) -> Option<PathBuf> {
+    let files = std::fs::read_dir(dir.join("lib")).ok()?.flatten().map(|entry| entry.path());
     let is_server = |path: &PathBuf| {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let version = name.strip_prefix("zookeeper-").and_then(|rest| rest.strip_suffix(".jar"));
@@ -116,7 +119,7 @@ fn released(folder: &Path) -> Option<PathBuf> {
 impl System for ZooKeeper {
     fn name(&self) -> String {
         let sync = self.sync.then(|| "sync=true".to_owned());
-        program::named("zookeeper", sync.into_iter().chain(self.choice.settings()))
+        program::name_with_settings("zookeeper", sync.into_iter().chain(self.common.settings()))
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -124,8 +127,8 @@ impl System for ZooKeeper {
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
-        let mut guarantees = for_size(nodes, Guarantees::lasting());
-        // What sequential consistency means for a session, whatever the keys hold.
+        let mut guarantees = guarantees_for_size(nodes, Guarantees::lasting());
+        // Sequential consistency implies the session guarantees, for any data type.
         guarantees.others.extend([
             Guarantee::ReadYourWrites,
             Guarantee::MonotonicReads,
@@ -141,12 +144,13 @@ impl System for ZooKeeper {
     }
 
     fn stress_variants(&self) -> Vec<String> {
-        PROGRAM.variants(&self.name())
+        BINARY.variants(&self.name())
     }
 
-    /// Followers give a leader up after `syncLimit` ticks. Three more allow for the vote and for catching up.
+    /// Followers abandon a leader after `syncLimit` ticks. Three more ticks allow for the vote and
+    /// for catching up.
     fn election_time(&self) -> Duration {
-        let setting = |name, default| u64::from(self.choice.configured(name).unwrap_or(default));
+        let setting = |name, default| u64::from(self.common.configured(name).unwrap_or(default));
         Duration::from_millis(
             setting("tickTime", 1_000).saturating_mul(setting("syncLimit", 5) + 3),
         )
@@ -167,11 +171,11 @@ impl System for ZooKeeper {
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {
         java()?;
-        PROGRAM.find(&self.choice, folders()).map(Some)
+        BINARY.find(&self.common, search_dirs()).map(Some)
     }
 
     fn inputs(&self) -> Inputs {
-        self.choice.inputs(self.program())
+        self.common.inputs(self.program())
     }
 
     fn start<'a>(
@@ -180,9 +184,9 @@ impl System for ZooKeeper {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let (java, jar) = (java()?, PROGRAM.find(&self.choice, folders())?);
-            let config = self.choice.configuration()?;
-            let tuning = if self.choice.has(Stress::Snapshots) { FREQUENT_SNAPSHOTS } else { "" };
+            let (java, jar) = (java()?, BINARY.find(&self.common, search_dirs())?);
+            let config = self.common.configuration()?;
+            let tuning = if self.common.has(Stress::Snapshots) { FREQUENT_SNAPSHOTS } else { "" };
             let tuning = [tuning, admin::settings(plan)].concat();
             let servers = Servers { sync: self.sync, tuning, java, jar, config };
             let cluster = Hosted::start(servers, plan, directory).await?;
@@ -193,26 +197,27 @@ impl System for ZooKeeper {
 
 fn java() -> Result<PathBuf, SystemError> {
     let home = std::env::var_os("JAVA_HOME").map(|home| PathBuf::from(home).join("bin"));
-    JAVA.find(&Choice::default(), home.into_iter().collect())
+    JAVA.find(&CommonSettings::default(), home.into_iter().collect())
 }
 
-/// Where Debian has the server's file.
-fn folders() -> Vec<PathBuf> {
+/// Returns the directory of Debian's `zookeeper.jar`.
+fn search_dirs() -> Vec<PathBuf> {
     vec!["/usr/share/java".into()]
 }
 
-/// The servers of a cluster.
+/// A running ZooKeeper ensemble.
 #[derive(Clone, Debug)]
 struct Servers {
     sync: bool,
-    /// Lines that end each server's configuration.
+    /// Lines that are appended to each server's configuration.
     tuning: String,
     java: PathBuf,
     jar: PathBuf,
     config: Option<Configuration>,
 }
 
-/// Small, because several servers run on one machine. Performance counters would add crash points of the JVM's own.
+/// JVM options for a small footprint, because several servers share one machine. Performance
+/// counters are off, because their disk writes would add crash points.
 const JAVA_OPTIONS: [&str; 6] = [
     "-XX:-UsePerfData",
     "-Xmx96m",
@@ -222,17 +227,17 @@ const JAVA_OPTIONS: [&str; 6] = [
     "-Dorg.slf4j.simpleLogger.showDateTime=true",
 ];
 
-/// What holds unless the user's configuration says something else: half the times of the example that comes with
-/// ZooKeeper, so a server notices after five seconds that it is alone.
+/// The settings that are used without a user configuration. The timeouts are half those of
+/// ZooKeeper's sample configuration, so a server detects a lost quorum after five seconds.
 const DEFAULTS: &str = "tickTime=1000\ninitLimit=10\nsyncLimit=5\n";
 
-/// A snapshot and a new log after 50 to 100 transactions. Logs grow in steps of 64 KB instead of 64 MB. Each
-/// start purges all but the last three snapshots, and their logs.
+/// Settings for a snapshot and a new log after every 50 to 100 transactions. Logs grow in steps of
+/// 64 KB instead of 64 MB. Each start purges all but the last three snapshots, and their logs.
 const FREQUENT_SNAPSHOTS: &str = "snapCount=100\npreAllocSize=64\nautopurge.purgeInterval=1\n";
 
-/// What a configuration says of places outside the run, of the cluster that it was written for, and of who may
-/// connect.
-const ELSEWHERE: [&str; 12] = [
+/// Prefixes of the settings that are removed from the user's configuration: locations outside the
+/// run, the user's own cluster, and access control.
+const REMOVED_SETTINGS: [&str; 12] = [
     "admin.",
     "authProvider",
     "client",
@@ -247,28 +252,35 @@ const ELSEWHERE: [&str; 12] = [
     "weight.",
 ];
 
-/// The configuration of a node.
-fn configuration(node: Node, places: &Places, data: &Path, users: Option<&str>) -> String {
-    let own = places[usize::from(node.0) - 1].address.ip();
-    let is_kept = |line: &&str| !ELSEWHERE.iter().any(|name| line.trim_start().starts_with(name));
-    let mut text: String = users.map_or(DEFAULTS.to_owned(), |users| {
-        users.lines().filter(is_kept).map(|line| format!("{line}\n")).collect()
+/// Returns the configuration file of `node`.
+fn configuration(
+    node: Node,
+    endpoints: &Endpoints,
+    data: &Path,
+    user_config: Option<&str>,
+) -> String {
+    let own = endpoints[usize::from(node.0) - 1].address.ip();
+    let is_kept =
+        |line: &&str| !REMOVED_SETTINGS.iter().any(|name| line.trim_start().starts_with(name));
+    let mut text: String = user_config.map_or(DEFAULTS.to_owned(), |user_config| {
+        user_config.lines().filter(is_kept).map(|line| format!("{line}\n")).collect()
     });
     text += &format!(
-        "dataDir={}\nclientPort={CLIENTS}\nclientPortAddress={own}\nadmin.enableServer=false\n",
+        "dataDir={}\nclientPort={CLIENT_PORT}\nclientPortAddress={own}\nadmin.enableServer=false\n",
         data.display()
     );
-    text.extend(places.iter().map(|place| server_line(*place) + "\n"));
+    text.extend(endpoints.iter().map(|endpoint| server_line(*endpoint) + "\n"));
     text
 }
 
 /// Returns the line that declares a member of the ensemble.
-fn server_line(place: Place) -> String {
-    format!("server.{}={}:{FOLLOWERS}:{ELECTIONS}", place.node.0, place.address.ip())
+fn server_line(endpoint: Endpoint) -> String {
+    format!("server.{}={}:{QUORUM_PORT}:{ELECTION_PORT}", endpoint.node.0, endpoint.address.ip())
 }
 
-/// The number of a server must lie in its data.
-const START: &str =
+/// Shell script that writes the server's id to `myid` in its data directory, and then starts the
+/// server.
+const START_SCRIPT: &str =
     r#"[ -s "$0/myid" ] || { mkdir -p "$0" && echo "$1" > "$0/myid"; } && shift && exec "$@""#;
 
 impl Database for Servers {
@@ -277,12 +289,12 @@ impl Database for Servers {
     }
 
     fn port(&self) -> u16 {
-        CLIENTS
+        CLIENT_PORT
     }
 
     /// An election shows no progress. Servers repeat their votes at intervals that grow to a minute
     /// (`fastleader.maxNotificationInterval`), and a failed attempt to follow a leader takes `initLimit` ticks.
-    fn patience(&self) -> Duration {
+    fn recovery_timeout(&self) -> Duration {
         Duration::from_secs(120)
     }
 
@@ -295,77 +307,84 @@ impl Database for Servers {
         Vec::from_iter(applies.then_some(caveat))
     }
 
-    fn launch(&self, node: Node, places: &Places, directory: &RunDir) -> io::Result<Launch> {
+    fn launch(&self, node: Node, endpoints: &Endpoints, directory: &RunDir) -> io::Result<Launch> {
         let data = hosted::data(directory, node);
-        let folder = directory.node(&node.to_string());
-        let file = folder.join("zoo.cfg");
+        let node_dir = directory.node(&node.to_string());
+        let file = node_dir.join("zoo.cfg");
         std::fs::write(
             &file,
-            configuration(node, places, &data, self.config.as_ref().map(Configuration::text))
+            configuration(node, endpoints, &data, self.config.as_ref().map(Configuration::text))
                 + &self.tuning,
         )?;
-        let mut args: Vec<OsString> = vec!["-c".into(), START.into(), data.clone().into()];
+        let mut args: Vec<OsString> = vec!["-c".into(), START_SCRIPT.into(), data.clone().into()];
         args.push(node.0.to_string().into());
         args.push(self.java.clone().into());
         args.extend(JAVA_OPTIONS.map(Into::into));
         args.extend(["-cp".into(), self.class_path()]);
         args.push("org.apache.zookeeper.server.quorum.QuorumPeerMain".into());
         args.push(file.into());
-        Ok(Launch { program: "sh".into(), args, data, log: folder.join("log") })
+        Ok(Launch { program: "sh".into(), args, data, log: node_dir.join("log") })
     }
 }
 
 impl Servers {
-    /// A release has all that it needs in one folder. Debian's file names what it needs, but for where to log.
+    /// Returns the class path. A release has all dependencies in one directory. Debian's JAR file
+    /// references its dependencies, except for a logging backend.
     fn class_path(&self) -> OsString {
-        let folder = self.jar.parent().unwrap_or(Path::new(""));
-        if folder.ends_with("lib") {
-            return folder.join("*").into();
+        let dir = self.jar.parent().unwrap_or(Path::new(""));
+        if dir.ends_with("lib") {
+            return dir.join("*").into();
         }
         let mut path = self.jar.clone().into_os_string();
         path.push(":");
-        path.push(folder.join("slf4j-simple.jar"));
+        path.push(dir.join("slf4j-simple.jar"));
         path
     }
 }
 
 impl Api for Servers {
-    fn ask(&self, place: Place) -> BoxFuture<'_, Option<Said>> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, Option<NodeStatus>> {
         Box::pin(async move {
-            let said = status(place);
-            parsed(&tokio::time::timeout(STATUS_LIMIT, said).await.ok()?.ok()?)
+            parse_status(&tokio::time::timeout(STATUS_TIMEOUT, srvr(endpoint)).await.ok()?.ok()?)
         })
     }
 
     fn admin<'a>(
         &'a self,
         action: &'a str,
-        at: Place,
-        _: &'a Places,
+        at: Endpoint,
+        _: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(admin::administer(action, at))
     }
 
-    fn connect(&self, _home: Place, _places: &Places) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Link::new(self.sync)))
+    fn connect(
+        &self,
+        _home: Endpoint,
+        _endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        Ok(Box::new(ZooKeeperConnection::new(self.sync)))
     }
 }
 
-/// A server's answer to the command `srvr`, which is for operators and no part of the clients' protocol.
-async fn status(place: Place) -> io::Result<String> {
-    let mut stream = TcpStream::connect(place.address).await?;
+/// Returns a server's response to the admin command `srvr`, which is not part of the client
+/// protocol.
+async fn srvr(endpoint: Endpoint) -> io::Result<String> {
+    let mut stream = TcpStream::connect(endpoint.address).await?;
     stream.write_all(b"srvr").await?;
-    let mut said = String::new();
-    stream.read_to_string(&mut said).await?;
-    Ok(said)
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    Ok(response)
 }
 
-/// What a server says of itself. The number of its last transaction begins with that of its leader.
-fn parsed(said: &str) -> Option<Said> {
-    let line = |name: &str| said.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
-    let last = u64::from_str_radix(line("Zxid: 0x")?, 16).ok()?;
+/// Parses a response to `srvr`. The upper half of the last transaction id (zxid) is the leader's
+/// epoch.
+fn parse_status(response: &str) -> Option<NodeStatus> {
+    let line =
+        |name: &str| response.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+    let zxid = u64::from_str_radix(line("Zxid: 0x")?, 16).ok()?;
     let leads = matches!(line("Mode:")?, "leader" | "standalone");
-    Some(Said { leads, term: last >> 32, index: last & u64::from(u32::MAX) })
+    Some(NodeStatus { leads, term: zxid >> 32, index: zxid & u64::from(u32::MAX) })
 }
 
 #[cfg(test)]
@@ -373,27 +392,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_of_a_configuration_leads_out_of_the_run() {
-        let place = |node| Place { node: Node(node), address: ([10, 0, 0, node as u8], 1).into() };
-        let places: Places = [place(1), place(2)].into();
-        let users = "dataDir=/var/lib/zookeeper\nsyncLimit=2\nserver.9=a:1:2\nclientPort=9\nmaxClientCnxns=0\n";
+    fn external_settings_are_removed_from_the_configuration() {
+        let endpoint =
+            |node| Endpoint { node: Node(node), address: ([10, 0, 0, node as u8], 1).into() };
+        let endpoints: Endpoints = [endpoint(1), endpoint(2)].into();
+        let user_config = "dataDir=/var/lib/zookeeper\nsyncLimit=2\nserver.9=a:1:2\nclientPort=9\nmaxClientCnxns=0\n";
         assert_eq!(
-            configuration(Node(2), &places, Path::new("/run/n2"), Some(users)),
+            configuration(Node(2), &endpoints, Path::new("/run/n2"), Some(user_config)),
             "syncLimit=2\nmaxClientCnxns=0\ndataDir=/run/n2\nclientPort=2181\nclientPortAddress=10.0.0.2\n\
              admin.enableServer=false\nserver.1=10.0.0.1:2888:3888\nserver.2=10.0.0.2:2888:3888\n"
         );
     }
 
     #[test]
-    fn a_server_tells_whether_it_leads() {
-        let said = "Zookeeper version: 3.8.0\nZxid: 0x300000007\nMode: leader\nNode count: 5\n";
-        assert_eq!(parsed(said), Some(Said { leads: true, term: 3, index: 7 }));
-        assert_eq!(parsed("This ZooKeeper instance is not currently serving requests\n"), None);
+    fn srvr_responses_are_parsed() {
+        let response = "Zookeeper version: 3.8.0\nZxid: 0x300000007\nMode: leader\nNode count: 5\n";
+        assert_eq!(parse_status(response), Some(NodeStatus { leads: true, term: 3, index: 7 }));
+        assert_eq!(
+            parse_status("This ZooKeeper instance is not currently serving requests\n"),
+            None
+        );
     }
 
     #[test]
-    fn settings_are_those_of_zookeeper() {
-        let zookeeper: ZooKeeper = "zookeeper:sync=true".parse().expect("its settings");
+    fn settings_round_trip_and_invalid_ones_are_rejected() {
+        let zookeeper: ZooKeeper = "zookeeper:sync=true".parse().unwrap();
         assert_eq!(zookeeper.name(), "zookeeper:sync=true");
         let error = "zookeeper:sync=yes".parse::<ZooKeeper>().unwrap_err();
         assert!(error.contains("sync=true"), "{error}");

@@ -1,5 +1,5 @@
-//! What clients have seen of nodes that may learn late of things: what every node must know in the end, and how
-//! long it took until all did.
+//! Tracks acknowledged writes in eventually consistent workloads: the data that every node must
+//! eventually have, and how long it took to propagate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,25 +10,25 @@ use tokio::time::Instant;
 
 use super::successes::Successes;
 
-/// What was added, and which reads missed it.
+/// The acknowledged writes, and the reads that missed them.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Observations {
     pub(super) successes: Successes,
     elements: BTreeMap<Value, Element>,
-    /// The messages of each log.
+    /// The acknowledged messages of each log.
     logs: BTreeMap<Value, BTreeSet<Value>>,
 }
 
 #[derive(Debug)]
 struct Element {
     acknowledged: Instant,
-    /// When the last read began that missed it.
+    /// Invocation time of the last read that missed the element.
     missed: Option<Instant>,
 }
 
-impl Seen {
-    /// An operation that began then has ended.
-    pub(super) fn ended(&mut self, operation: &Operation, outcome: &Outcome, began: Instant) {
+impl Observations {
+    /// Records a completed operation.
+    pub(super) fn record(&mut self, operation: &Operation, outcome: &Outcome, invoked_at: Instant) {
         match (&*operation.f, outcome) {
             ("add", Outcome::Ok(_)) => {
                 let element = Element { acknowledged: Instant::now(), missed: None };
@@ -41,8 +41,8 @@ impl Seen {
             ("read", Outcome::Ok(value)) => {
                 let present: BTreeSet<&Value> = value.as_list().into_iter().flatten().collect();
                 for (value, element) in &mut self.elements {
-                    if element.acknowledged < began && !present.contains(value) {
-                        element.missed = element.missed.max(Some(began));
+                    if element.acknowledged < invoked_at && !present.contains(value) {
+                        element.missed = element.missed.max(Some(invoked_at));
                     }
                 }
             }
@@ -50,21 +50,23 @@ impl Seen {
         }
     }
 
-    /// The keys under which something was added.
+    /// Returns the keys of the logs that have acknowledged messages.
     pub(super) fn keys(&self) -> Vec<Value> {
         self.logs.keys().cloned().collect()
     }
 
-    /// Describes the acknowledged messages that `answer`, a read of a whole log, lacks.
-    pub(super) fn missing(&self, read: &Operation, answer: &Value) -> Option<String> {
+    /// Describes the acknowledged messages that are missing from `result`, the result of reading a
+    /// whole log.
+    pub(super) fn missing(&self, read: &Operation, result: &Value) -> Option<String> {
         let key = read.key.as_ref()?;
-        let messages = answer.as_list().into_iter().flatten();
+        let messages = result.as_list().into_iter().flatten();
         let present = messages.filter_map(|pair| pair.as_list()?.last()).collect();
-        let missing = without(self.logs.get(key).into_iter().flatten(), &present);
+        let missing = describe_missing(self.logs.get(key).into_iter().flatten(), &present);
         missing.map(|missing| format!("{missing} in the log {}", key.name()))
     }
 
-    /// How long it took from an acknowledgement until no read missed the element any more.
+    /// Returns the distribution of the time from an element's acknowledgement to the last read that
+    /// missed it.
     pub(super) fn delays(&self) -> Option<Latency> {
         let delay = |element: &Element| {
             let missed = element.missed?;
@@ -75,8 +77,8 @@ impl Seen {
     }
 }
 
-/// Names the first of these values that is not present.
-fn without<'a>(
+/// Describes the `values` that are not in `present`, naming the first.
+fn describe_missing<'a>(
     values: impl Iterator<Item = &'a Value>,
     present: &BTreeSet<&Value>,
 ) -> Option<String> {
@@ -96,18 +98,18 @@ mod tests {
 
     #[test]
     fn a_read_that_misses_an_acknowledged_element_counts_as_a_delay() {
-        let mut seen = Seen::default();
-        let (began, later) = (Instant::now(), Instant::now() + Duration::from_secs(3));
+        let mut observations = Observations::default();
+        let (invoked_at, later) = (Instant::now(), Instant::now() + Duration::from_secs(3));
         let list = |items: &[i64]| Value::list(items.iter().copied().map(Value::Int));
         for (text, outcome) in [
             ("add 1", Outcome::Ok(Value::Int(1))),
             ("add 2", Outcome::Ok(Value::Int(2))),
             ("add 3", Outcome::Info("slow".into())),
         ] {
-            seen.ended(&text.parse().expect(text), &outcome, began);
+            observations.record(&text.parse().expect(text), &outcome, invoked_at);
         }
-        seen.ended(&"read".parse().expect("a read"), &Outcome::Ok(list(&[2])), later);
-        let delays = seen.delays().expect("there are elements");
+        observations.record(&"read".parse().expect("a read"), &Outcome::Ok(list(&[2])), later);
+        let delays = observations.delays().expect("there are elements");
         assert!(delays.p50_ns == 0 && delays.max_ns > 2_000_000_000, "{delays:?}");
     }
 }

@@ -1,0 +1,108 @@
+//! The exchange of messages that makes up one operation. Most operations need a single request and
+//! response.
+
+use std::time::Duration;
+
+use rashomon_harness::operation::{Operation, Outcome};
+use serde_json::Value as Json;
+
+use super::client::{Caller, NoResponse};
+use super::kafka::KafkaClient;
+use super::network::Router;
+use super::protocol::Protocol;
+
+/// The next step of an exchange.
+#[derive(Debug, PartialEq)]
+pub(super) enum ExchangeStep {
+    /// Send this request.
+    Send(Json),
+    /// The operation is complete.
+    Complete(Outcome),
+}
+
+/// The client side of a workload's protocol. It may keep state between operations.
+pub(super) trait Exchange: Send {
+    /// Starts an operation.
+    fn begin(&mut self, operation: &Operation) -> ExchangeStep;
+
+    /// Handles a node's response.
+    ///
+    /// # Errors
+    /// When the response is invalid. The message describes the expected response.
+    fn on_response(
+        &mut self,
+        operation: &Operation,
+        response: &Json,
+    ) -> Result<ExchangeStep, String>;
+}
+
+impl Exchange for Protocol {
+    fn begin(&mut self, operation: &Operation) -> ExchangeStep {
+        ExchangeStep::Send(self.request(operation))
+    }
+
+    fn on_response(
+        &mut self,
+        operation: &Operation,
+        response: &Json,
+    ) -> Result<ExchangeStep, String> {
+        self.parse_response(operation, response).map(ExchangeStep::Complete)
+    }
+}
+
+/// A client session, which performs operations at nodes.
+pub(super) struct Session {
+    caller: Caller,
+    protocol: Protocol,
+    exchange: Box<dyn Exchange>,
+    /// A warning about the latest response that was usable but that Maelstrom would reject.
+    pub(super) warning: Option<String>,
+}
+
+impl Session {
+    pub(super) fn new(router: &Router, protocol: Protocol) -> Self {
+        Session {
+            caller: Caller::new(router),
+            protocol,
+            exchange: exchange_for(protocol),
+            warning: None,
+        }
+    }
+
+    /// Resets the client's state.
+    pub(super) fn renew(&mut self) {
+        self.exchange = exchange_for(self.protocol);
+    }
+
+    /// Performs an operation at `node`. `timeout` applies to each request. The inner error
+    /// describes an invalid response.
+    pub(super) async fn perform(
+        &mut self,
+        node: &str,
+        operation: &Operation,
+        timeout: Duration,
+    ) -> Result<Result<Outcome, String>, NoResponse> {
+        let mut step = self.exchange.begin(operation);
+        loop {
+            let request = match step {
+                ExchangeStep::Send(request) => request,
+                ExchangeStep::Complete(outcome) => return Ok(Ok(outcome)),
+            };
+            let response = self.caller.call(node, request, timeout).await?;
+            step = match self.exchange.on_response(operation, &response) {
+                Ok(step) => step,
+                Err(error) => return Ok(Err(error)),
+            };
+            if let Some(warning) = self.protocol.unexpected_field(&response) {
+                self.warning = Some(warning);
+            }
+        }
+    }
+}
+
+fn exchange_for(protocol: Protocol) -> Box<dyn Exchange> {
+    match protocol {
+        Protocol::Kafka => Box::new(KafkaClient::default()),
+        protocol => Box::new(protocol),
+    }
+}
