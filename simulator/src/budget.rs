@@ -1,29 +1,30 @@
-//! What one run may cost. A core that sends ever more messages would take all memory long before its run ends.
+//! Resource limits for one run. Without them, a core that sends more and more messages would
+//! exhaust memory long before the run ends.
 //!
-//! Events are counted, not bytes or seconds, so a seed has the same verdict on every machine.
+//! The limits count events, not bytes or seconds, so a seed has the same verdict on every machine.
 
 use crate::Scenario;
 
-/// So many events may be on their way at a time. A busy run has a few thousand.
-const WAITING_MAX: usize = 500_000;
+/// Maximum number of queued events. A busy run has a few thousand.
+const MAX_QUEUED_EVENTS: usize = 500_000;
 
-/// The number of events that a run may take.
+/// Maximum number of events that a run may process.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget(u64);
 
 impl Budget {
-    /// About a thousand times what a usual run of Raft takes.
+    /// Returns the budget for `scenario`: about a thousand times what a typical Raft run needs.
     pub(crate) fn of(scenario: &Scenario) -> Self {
         let work =
             scenario.operations.operations().len() as u64 + 100 * scenario.time_limit.as_secs();
         Budget(20_000_000 + work * u64::from(scenario.nodes) * 1_000)
     }
 
-    /// Why the run must end, after so many events and with so many more on their way.
+    /// Returns the reason to abort the run if it has processed or queued too many events.
     #[inline]
-    pub(crate) fn exceeded(self, events: u64, waiting: usize) -> Option<String> {
-        if waiting > WAITING_MAX {
-            return Some(format!("more than {WAITING_MAX} messages and timers were waiting"));
+    pub(crate) fn exceeded(self, events: u64, queued: usize) -> Option<String> {
+        if queued > MAX_QUEUED_EVENTS {
+            return Some(format!("more than {MAX_QUEUED_EVENTS} messages and timers were waiting"));
         }
         (events > self.0).then(|| format!("it took more than {} events", self.0))
     }

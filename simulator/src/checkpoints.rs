@@ -1,8 +1,10 @@
-//! Copies of runs in their middle, so that a scenario which begins like an earlier one goes on from there.
+//! Checkpoints of partly finished runs, so that a scenario can skip the prefix that it shares with
+//! an earlier one.
 //!
-//! Shrinking tries thousands of scenarios that differ from the best so far in a few operations or faults, and goes from
-//! early ones to late ones. So each run leaves a checkpoint where it parts from the best, and the next one begins there.
-//! What a run records is the same with and without them.
+//! Shrinking tries thousands of scenarios that differ from the current best in a few operations or
+//! faults, working from early changes to late ones. Each run therefore saves a checkpoint where it
+//! diverges from the best scenario, and the next run resumes there. Checkpoints do not change what
+//! a run records.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -14,22 +16,22 @@ use rashomon_nemesis::Schedule;
 
 use crate::{Scenario, churn};
 
-/// So many are kept: a scenario is tried with several seeds, and each needs its own.
-const KEPT: usize = 16;
-/// Fewer events than these are simulated faster than a run is copied.
-pub(crate) const DISTANCE: u64 = 400;
+/// Maximum number of checkpoints. A scenario is tried with several seeds, and each needs its own.
+const MAX_CHECKPOINTS: usize = 16;
+/// Minimum number of events between checkpoints. Simulating fewer is faster than cloning a run.
+pub(crate) const MIN_CHECKPOINT_EVENTS: u64 = 400;
 
 /// Checkpoints of the runs of one system.
 #[derive(Debug)]
 pub struct Checkpoints {
-    /// The scenario that the next ones are expected to begin like.
+    /// The scenario with which later scenarios are expected to share a prefix.
     pub base: Scenario,
-    /// How many events did not have to be simulated again.
+    /// Number of events that did not have to be simulated again.
     pub skipped: u64,
-    kept: VecDeque<Checkpoint>,
+    saved: VecDeque<Checkpoint>,
 }
 
-/// A run after all that happens before a time.
+/// The state of a run after all events before time `at`.
 #[derive(Debug)]
 struct Checkpoint {
     scenario: Scenario,
@@ -38,62 +40,65 @@ struct Checkpoint {
 }
 
 impl Checkpoints {
-    /// None yet, for scenarios that begin like this one.
+    /// Creates an empty set of checkpoints for scenarios that share a prefix with `base`.
     pub fn new(base: Scenario) -> Self {
-        Checkpoints { base, skipped: 0, kept: VecDeque::new() }
+        Checkpoints { base, skipped: 0, saved: VecDeque::new() }
     }
 
-    /// The latest run that a scenario can go on from.
+    /// Returns the latest saved run from which `scenario` can resume.
     pub(crate) fn latest<Run: Any>(&self, scenario: &Scenario) -> Option<&Run> {
-        let mut kept: Vec<_> =
-            self.kept.iter().filter(|it| it.scenario.seed == scenario.seed).collect();
-        kept.sort_by_key(|it| it.at);
-        kept.into_iter()
-            .rfind(|it| it.at <= alike_until(&it.scenario, scenario))?
+        let mut saved: Vec<_> =
+            self.saved.iter().filter(|it| it.scenario.seed == scenario.seed).collect();
+        saved.sort_by_key(|it| it.at);
+        saved
+            .into_iter()
+            .rfind(|it| it.at <= common_prefix_end(&it.scenario, scenario))?
             .run
             .downcast_ref()
     }
 
-    /// When a run that has come so far is to leave a checkpoint.
-    pub(crate) fn next(&self, scenario: &Scenario, now: u64) -> Option<u64> {
-        Some(alike_until(&self.base, scenario)).filter(|at| *at > now)
+    /// Returns the time at which `scenario` diverges from the base, if that is after `now`. The run
+    /// should save a checkpoint then.
+    pub(crate) fn next_checkpoint_time(&self, scenario: &Scenario, now: u64) -> Option<u64> {
+        Some(common_prefix_end(&self.base, scenario)).filter(|at| *at > now)
     }
 
-    /// Keeps a run in place of the oldest.
-    pub(crate) fn keep(&mut self, scenario: &Scenario, at: u64, run: impl Any) {
-        self.kept.truncate(KEPT - 1);
-        self.kept.push_front(Checkpoint { scenario: scenario.clone(), at, run: Box::new(run) });
+    /// Saves `run` as a checkpoint, evicting the oldest one if necessary.
+    pub(crate) fn save(&mut self, scenario: &Scenario, at: u64, run: impl Any) {
+        self.saved.truncate(MAX_CHECKPOINTS - 1);
+        self.saved.push_front(Checkpoint { scenario: scenario.clone(), at, run: Box::new(run) });
     }
 }
 
-/// A time before which two scenarios run alike, if they have the same seed.
-fn alike_until(one: &Scenario, other: &Scenario) -> u64 {
-    if setting(one) != setting(other) {
+/// Returns a time before which the two scenarios run identically, given the same seed.
+fn common_prefix_end(one: &Scenario, other: &Scenario) -> u64 {
+    if initial_conditions(one) != initial_conditions(other) {
         return 0;
     }
-    // The work must not be over, and a plan may round its end.
+    // The workload must still be running, and a plan may round its time limit.
     let end = one.time_limit.min(other.time_limit).saturating_sub(Duration::from_micros(1));
     let steps = [one, other].map(|it| it.schedule.steps());
-    let first = common(steps);
+    let first_difference = common_prefix_len(steps);
     let is_scoped_differently =
         |step: &usize| one.schedule.scope(*step) != other.schedule.scope(*step);
-    let first = (0..first).find(is_scoped_differently).unwrap_or(first);
+    let first_difference =
+        (0..first_difference).find(is_scoped_differently).unwrap_or(first_difference);
     let mut until = steps
         .iter()
-        .filter_map(|steps| steps.get(first))
+        .filter_map(|steps| steps.get(first_difference))
         .map(|step| step.at)
         .fold(end, Duration::min);
     let operations = [one, other].map(|it| it.operations.operations());
-    let same = common(operations);
-    if operations.iter().any(|all| all.len() > same) {
-        // When an operation is due, the alarm for the next one is set.
-        until = until.min(operations[0][..same].last().map_or(Duration::ZERO, |last| last.at));
+    let shared = common_prefix_len(operations);
+    if operations.iter().any(|all| all.len() > shared) {
+        // The timer for an operation is set when the previous operation is due.
+        until = until.min(operations[0][..shared].last().map_or(Duration::ZERO, |last| last.at));
     }
     nanoseconds(until)
 }
 
-/// All of a scenario that matters from its first moment, but for its seed.
-fn setting(scenario: &Scenario) -> impl PartialEq + use<> {
+/// Returns the parts of a scenario that affect a run from its start, except for the seed.
+fn initial_conditions(scenario: &Scenario) -> impl PartialEq + use<> {
     let rest = Scenario {
         seed: 0,
         time_limit: Duration::ZERO,
@@ -105,7 +110,7 @@ fn setting(scenario: &Scenario) -> impl PartialEq + use<> {
     (rest, clients, churn::changes_members(&scenario.schedule))
 }
 
-/// With how many items two lists begin alike.
-fn common<T: PartialEq>([one, other]: [&[T]; 2]) -> usize {
+/// Returns the length of the common prefix of two slices.
+fn common_prefix_len<T: PartialEq>([one, other]: [&[T]; 2]) -> usize {
     one.iter().zip(other).take_while(|(one, other)| one == other).count()
 }

@@ -1,7 +1,9 @@
-//! What a seed draws beside its faults, with `--workload any`: the store's settings, nodes, workload, clients, values.
+//! Random test parameters for `--workload any`: store settings, cluster size, workload, clients and
+//! value encoding.
 //!
-//! A bug that needs a full table, a value in several bytes or a client without a session is found by no schedule of
-//! faults. So runs differ in all of that, and each has little of it (Groce et al., "Swarm Testing", ISSTA 2012).
+//! No fault schedule finds a bug that needs a full table, a multi-byte value or a client without a
+//! session. Seeds therefore vary all of these, and each run enables only a few (Groce et al.,
+//! "Swarm Testing", ISSTA 2012).
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -16,41 +18,45 @@ use rashomon_systems::builtin;
 
 use crate::{Scenario, Settings, Values};
 
-/// What is left to the seed. Of each list it draws one; the workload is any that the system can have.
+/// Parameters that the seed decides. Each seed picks one item from each list, and any workload that
+/// the store supports.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Choices {
-    /// The store as it was named.
+    /// The store's name as the user gave it.
     store: String,
-    /// Its variants, each with a number of nodes.
+    /// The store's variants, each paired with a cluster size.
     systems: Vec<(Profile, u16)>,
     concurrency: Vec<u16>,
     rates: Vec<f64>,
 }
 
-/// The name that stands for every workload.
+/// The workload name that lets the seed pick any workload.
 pub const ANY: &str = "any";
 
-/// So many different values are written where values repeat.
-const FEW: i64 = 5;
+/// Number of distinct values in runs that write the same values repeatedly.
+const DISTINCT_VALUES: i64 = 5;
 
 impl Choices {
-    /// All that is not given, for a built-in store. One that is named with settings keeps them. `None` if there is no
-    /// such store, or it cannot run on so many nodes.
+    /// Creates choices for a built-in store, leaving every `None` parameter to the seed. A store
+    /// name that includes settings keeps them.
+    ///
+    /// Returns `None` if the store is unknown or does not support `nodes` nodes.
     pub fn new(
         store: &str,
         nodes: Option<u16>,
         concurrency: Option<u16>,
         rate: Option<f64>,
     ) -> Option<Self> {
-        let named: Store = store.parse().ok()?;
-        let stores = if store.contains(':') { vec![named] } else { named.variants() };
-        let sizes = given_or(nodes.or(named.is_alone().then_some(1)), &[2, 3, 3, 3, 4, 5, 5, 5, 7]);
-        let sized = |store: Store| {
+        let parsed: Store = store.parse().ok()?;
+        let stores = if store.contains(':') { vec![parsed] } else { parsed.variants() };
+        let sizes =
+            given_or(nodes.or(parsed.is_alone().then_some(1)), &[2, 3, 3, 3, 4, 5, 5, 5, 7]);
+        let with_sizes = |store: Store| {
             sizes
                 .iter()
                 .filter_map(move |&nodes| Some((builtin::profile(store, nodes).ok()?, nodes)))
         };
-        let systems: Vec<_> = stores.into_iter().flat_map(sized).collect();
+        let systems: Vec<_> = stores.into_iter().flat_map(with_sizes).collect();
         (!systems.is_empty()).then(|| Choices {
             store: store.to_owned(),
             systems,
@@ -59,17 +65,18 @@ impl Choices {
         })
     }
 
-    /// The scenario of a seed, with the faults, the bug and the time of these settings.
+    /// Generates the scenario for `seed`. The faults, planted bug and time limit come from
+    /// `settings`.
     pub(crate) fn scenario(&self, seed: u64, settings: &Settings) -> Scenario {
         let rng = &mut stream(seed, Stream::Choices);
-        let (profile, nodes) = one_of(&self.systems, rng);
-        let fitting: Vec<_> =
+        let (profile, nodes) = pick(&self.systems, rng);
+        let supported: Vec<_> =
             WorkloadName::all().filter(|it| profile.check_workload(*it).is_ok()).collect();
-        let workload = one_of(&fitting, rng);
-        let (concurrency, rate) = (one_of(&self.concurrency, rng), one_of(&self.rates, rng));
-        // Weaker guarantees can be judged only where a value tells which write it is.
+        let workload = pick(&supported, rng);
+        let (concurrency, rate) = (pick(&self.concurrency, rng), pick(&self.rates, rng));
+        // The weaker guarantees can be checked only if each value identifies a single write.
         let can_repeat = workload == WorkloadName::default() && profile.guarantees.linearizable;
-        let drawn = Settings {
+        let chosen = Settings {
             profile,
             nodes,
             workload,
@@ -78,8 +85,8 @@ impl Choices {
             choices: None,
             ..settings.clone()
         };
-        let mut scenario = Scenario::generate(seed, &drawn);
-        let kinds = [
+        let mut scenario = Scenario::generate(seed, &chosen);
+        let encodings = [
             Values::Integers,
             Values::Integers,
             Values::Integers,
@@ -87,16 +94,16 @@ impl Choices {
             Values::Unicode,
             Values::Large,
         ];
-        scenario.values = one_of(&kinds, rng);
-        scenario.sessionless = one_of(&[0, 0, 0, concurrency / 2, concurrency], rng);
+        scenario.values = pick(&encodings, rng);
+        scenario.sessionless = pick(&[0, 0, 0, concurrency / 2, concurrency], rng);
         scenario.small_limits = rng.random_bool(0.25);
         if can_repeat && rng.random_bool(0.3) {
-            scenario.operations = repeating(&scenario.operations);
+            scenario.operations = with_repeated_values(&scenario.operations);
         }
         scenario
     }
 
-    /// The options that ask for these choices.
+    /// Returns the command-line options that select these choices.
     pub(crate) fn options(&self) -> String {
         fn given<T: PartialEq + ToString>(option: &str, all: &[T]) -> String {
             let is_given = all.iter().all(|it| *it == all[0]);
@@ -112,26 +119,26 @@ impl Choices {
     }
 }
 
-fn given_or<T: Clone>(given: Option<T>, usual: &[T]) -> Vec<T> {
-    given.map_or_else(|| usual.to_vec(), |given| vec![given])
+fn given_or<T: Clone>(given: Option<T>, defaults: &[T]) -> Vec<T> {
+    given.map_or_else(|| defaults.to_vec(), |given| vec![given])
 }
 
-fn one_of<T: Clone>(all: &[T], rng: &mut ChaCha8Rng) -> T {
+fn pick<T: Clone>(all: &[T], rng: &mut ChaCha8Rng) -> T {
     all.choose(rng).expect("no list of choices is empty").clone()
 }
 
-/// The same operations of registers with a few values, again and again.
-fn repeating(script: &Script) -> Script {
-    fn few(value: &Value) -> Value {
+/// Maps the values in a register script onto a small set, so that they repeat.
+fn with_repeated_values(script: &Script) -> Script {
+    fn reduce(value: &Value) -> Value {
         match value {
-            Value::Int(number) => Value::Int(number % FEW),
-            Value::List(pair) => Value::list(pair.iter().map(few)),
+            Value::Int(number) => Value::Int(number % DISTINCT_VALUES),
+            Value::List(pair) => Value::list(pair.iter().map(reduce)),
             other => other.clone(),
         }
     }
     let mut operations: Vec<Planned> = script.operations().to_vec();
     for Planned { operation, .. } in &mut operations {
-        operation.value = few(&operation.value);
+        operation.value = reduce(&operation.value);
     }
     Script::new(operations)
 }

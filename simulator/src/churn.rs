@@ -1,9 +1,9 @@
-//! Churn: members that come and go during a run, and leadership handed over.
+//! Churn: random membership changes and leadership transfers during a run.
 //!
-//! Most bugs in changes of membership need two of them close together, or one that meets a change of
-//! leader or a cut (Ongaro, "bug in single-server membership changes", raft-dev, 2015); so they come
-//! in bursts as other short strikes do, what is removed is often the leader, and where there are
-//! cuts some come with a change.
+//! Most membership bugs need two changes close together, or a change that coincides with a leader
+//! change or a partition (Ongaro, "bug in single-server membership changes", raft-dev, 2015).
+//! Changes therefore come in bursts and often remove the leader. If partitions are enabled, some
+//! bursts include one.
 
 use std::time::Duration;
 
@@ -11,65 +11,71 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{Fault, NodeSet, Partition, Pick, Schedule, Step};
 
-use super::strikes;
+use super::schedules;
 
-/// What happens together: steps whose times count from its beginning.
+/// A group of related steps, with times relative to the start of the group.
 type Burst = Vec<Step>;
 
-/// A fault so many hundredths of a second after the beginning of its burst.
-fn after(hundredths: u64, fault: Fault) -> Step {
+/// Returns a step that injects `fault` at `hundredths` * 10 ms into its burst.
+fn step_at(hundredths: u64, fault: Fault) -> Step {
     Step::at(Duration::from_millis(hundredths * 10), fault)
 }
 
-/// The schedule with changes of membership among its steps, up to one a second, for a run of so
-/// many nodes at first, of which one leads or none.
+/// Adds bursts of membership changes to `schedule`, up to one per second. `nodes` is the initial
+/// cluster size.
 pub(super) fn with_churn(
     schedule: &Schedule,
-    run: Duration,
-    (nodes, leads): (u16, bool),
-    cuts: bool,
+    duration: Duration,
+    (nodes, has_leader): (u16, bool),
+    has_partitions: bool,
     rng: &mut ChaCha8Rng,
 ) -> Schedule {
-    // In half of the runs nothing else strikes, and bursts come one after the other: they need their
-    // cuts as they are.
-    let alone = cuts && rng.random_bool(0.5);
-    let mut steps = if alone { Vec::new() } else { schedule.steps().to_vec() };
-    let latest = strikes::latest(run);
-    let changes =
-        if alone { run.as_secs() / 3 } else { rng.random_range(1..=run.as_secs().max(1)) };
-    let (first, last) = strikes::storm(latest, rng);
+    // Half of the runs with partitions have no other scheduled faults, and their bursts do not
+    // overlap, so that nothing disturbs a burst's own partitions.
+    let churn_only = has_partitions && rng.random_bool(0.5);
+    let mut steps = if churn_only { Vec::new() } else { schedule.steps().to_vec() };
+    let latest_start = schedules::latest_start(duration);
+    let changes = if churn_only {
+        duration.as_secs() / 3
+    } else {
+        rng.random_range(1..=duration.as_secs().max(1))
+    };
+    let (first, last) = schedules::fault_window(latest_start, rng);
     for number in 0..changes {
-        let in_turn = (60 + number * 300).min(latest);
-        let at = if alone { in_turn } else { rng.random_range(first..=last) };
-        // Halves that are majorities of their own need an even number to begin with.
-        let halves = alone && nodes.is_multiple_of(2) && rng.random_bool(0.6);
+        let sequential = (60 + number * 300).min(latest_start);
+        let at = if churn_only { sequential } else { rng.random_range(first..=last) };
+        // Both halves can only become majorities of their own configuration if the initial size is
+        // even.
+        let split_evenly = churn_only && nodes.is_multiple_of(2) && rng.random_bool(0.6);
         let burst = match rng.random_range(0..16) {
-            _ if halves => changes_of_two_leaders(nodes, rng),
-            0..2 => vec![after(0, Fault::Add(None))],
-            2..4 => vec![after(0, Fault::Remove(whom(rng)))],
-            4..6 => vec![after(0, Fault::Retire(whom(rng)))],
+            _ if split_evenly => changes_by_two_leaders(nodes, rng),
+            0..2 => vec![step_at(0, Fault::Add(None))],
+            2..4 => vec![step_at(0, Fault::Remove(random_targets(rng)))],
+            4..6 => vec![step_at(0, Fault::Retire(random_targets(rng)))],
             6..8 => {
                 let gap = rng.random_range(0..60);
-                vec![after(0, Fault::Add(None)), after(gap, Fault::Retire(whom(rng)))]
+                vec![step_at(0, Fault::Add(None)), step_at(gap, Fault::Retire(random_targets(rng)))]
             }
-            8..10 if cuts && leads => handover_in_a_cut(rng),
-            10..14 if cuts => changes_of_two_leaders(nodes, rng),
-            14 if cuts => changes_in_a_minority(nodes, rng),
-            15 if cuts => removed_leader_in_company(rng),
-            _ if leads => vec![after(0, handover())],
-            // Where nobody leads, two orders that meet.
+            8..10 if has_partitions && has_leader => handover_during_partition(rng),
+            10..14 if has_partitions => changes_by_two_leaders(nodes, rng),
+            14 if has_partitions => changes_in_minority(nodes, rng),
+            15 if has_partitions => remove_and_partition_leader(rng),
+            _ if has_leader => vec![step_at(0, handover())],
+            // A leaderless store gets two nearly simultaneous changes instead of a transfer.
             _ => vec![
-                after(0, Fault::Remove(whom(rng))),
-                after(rng.random_range(0..30), Fault::Add(None)),
+                step_at(0, Fault::Remove(random_targets(rng))),
+                step_at(rng.random_range(0..30), Fault::Add(None)),
             ],
         };
         let start = Duration::from_millis(at * 10);
-        steps.extend(burst.into_iter().map(|step| Step { at: (start + step.at).min(run), ..step }));
+        steps.extend(
+            burst.into_iter().map(|step| Step { at: (start + step.at).min(duration), ..step }),
+        );
     }
     Schedule::new(schedule.seed(), steps)
 }
 
-fn whom(rng: &mut ChaCha8Rng) -> NodeSet {
+fn random_targets(rng: &mut ChaCha8Rng) -> NodeSet {
     let picks = [Pick::Leader, Pick::Leader, Pick::Random(1), Pick::Random(1), Pick::Random(2)];
     picks[rng.random_range(0..picks.len())].into()
 }
@@ -78,21 +84,22 @@ fn handover() -> Fault {
     Fault::Transfer(Pick::Random(1).into())
 }
 
-/// Leadership handed over when the leader hears nobody any more, or followers hear it late.
-fn handover_in_a_cut(rng: &mut ChaCha8Rng) -> Burst {
-    let trouble = match rng.random_range(0..3) {
-        0 => return vec![after(0, handover())],
+/// Transfers leadership, usually while the leader receives no messages or its messages to a
+/// minority are held.
+fn handover_during_partition(rng: &mut ChaCha8Rng) -> Burst {
+    let fault = match rng.random_range(0..3) {
+        0 => return vec![step_at(0, handover())],
         1 => Fault::cut(Partition::one_way(Pick::Rest, Pick::Leader)),
         _ => Fault::hold(Partition::one_way(Pick::Leader, Pick::Minority)),
     };
-    vec![after(0, trouble), after(0, handover()), after(rng.random_range(20..150), Fault::Heal)]
+    vec![step_at(0, fault), step_at(0, handover()), step_at(rng.random_range(20..150), Fault::Heal)]
 }
 
-/// A change that only an isolated leader knows, another by its successor, and a cut through the
-/// middle when that one has just been elected.
-fn changes_of_two_leaders(nodes: u16, rng: &mut ChaCha8Rng) -> Burst {
+/// Makes an isolated leader start one change and its successor another, then splits the cluster in
+/// half just after the successor is elected.
+fn changes_by_two_leaders(nodes: u16, rng: &mut ChaCha8Rng) -> Burst {
     let half = NodeSet(vec![Pick::Leader, Pick::Random((nodes / 2).saturating_sub(1).max(1))]);
-    let middle = match rng.random_bool(0.8) {
+    let even_split = match rng.random_bool(0.8) {
         true => Partition::one_way(Pick::Rest, half),
         false => Partition::both(half, Pick::Rest),
     };
@@ -100,40 +107,41 @@ fn changes_of_two_leaders(nodes: u16, rng: &mut ChaCha8Rng) -> Burst {
     let delay = Duration::from_micros(1 << rng.random_range(0..16));
     let end = rng.random_range(120..220);
     vec![
-        after(0, Fault::cut(Partition::both(Pick::Leader, Pick::Rest))),
-        after(0, Fault::Remove(Pick::Random(1).into())),
-        after(rng.random_range(1..4), Fault::Remove(Pick::Leader.into())),
+        step_at(0, Fault::cut(Partition::both(Pick::Leader, Pick::Rest))),
+        step_at(0, Fault::Remove(Pick::Random(1).into())),
+        step_at(rng.random_range(1..4), Fault::Remove(Pick::Leader.into())),
         Step::upon_leader(armed, delay, Fault::Heal),
-        Step::upon_leader(armed, delay, Fault::cut(middle)),
-        after(end, Fault::Heal),
-        // As many as before, for what comes next.
-        after(end + 10, Fault::Add(None)),
-        after(end + 11, Fault::Add(None)),
+        Step::upon_leader(armed, delay, Fault::cut(even_split)),
+        step_at(end, Fault::Heal),
+        // Restore the cluster size for the next burst.
+        step_at(end + 10, Fault::Add(None)),
+        step_at(end + 11, Fault::Add(None)),
     ]
 }
 
-/// Several changes ordered from a leader that has lost its majority.
-fn changes_in_a_minority(nodes: u16, rng: &mut ChaCha8Rng) -> Burst {
+/// Requests several changes from a leader that has lost its majority.
+fn changes_in_minority(nodes: u16, rng: &mut ChaCha8Rng) -> Burst {
     let minority = NodeSet(vec![Pick::Leader, Pick::Random((nodes / 2).saturating_sub(1).max(1))]);
     vec![
-        after(0, Fault::cut(Partition::both(minority, Pick::Rest))),
-        after(0, Fault::Remove(Pick::Random(2).into())),
-        after(rng.random_range(80..250), Fault::Heal),
+        step_at(0, Fault::cut(Partition::both(minority, Pick::Rest))),
+        step_at(0, Fault::Remove(Pick::Random(2).into())),
+        step_at(rng.random_range(80..250), Fault::Heal),
     ]
 }
 
-/// A leader removed and left running, and cut off with some of the others.
-fn removed_leader_in_company(rng: &mut ChaCha8Rng) -> Burst {
-    let company = NodeSet(vec![Pick::Leader, Pick::Random(rng.random_range(1..3))]);
+/// Removes the leader but leaves it running, then partitions it and a few other nodes from the
+/// rest.
+fn remove_and_partition_leader(rng: &mut ChaCha8Rng) -> Burst {
+    let group = NodeSet(vec![Pick::Leader, Pick::Random(rng.random_range(1..3))]);
     let cut = rng.random_range(1..30);
     vec![
-        after(0, Fault::Remove(Pick::Leader.into())),
-        after(cut, Fault::cut(Partition::both(company, Pick::Rest))),
-        after(cut + rng.random_range(80..250), Fault::Heal),
+        step_at(0, Fault::Remove(Pick::Leader.into())),
+        step_at(cut, Fault::cut(Partition::both(group, Pick::Rest))),
+        step_at(cut + rng.random_range(80..250), Fault::Heal),
     ]
 }
 
-/// Whether a schedule changes who belongs to the cluster.
+/// Returns `true` if `schedule` changes the cluster's membership.
 pub(super) fn changes_members(schedule: &Schedule) -> bool {
     let changes =
         |step: &Step| matches!(step.fault, Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_));
@@ -149,24 +157,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bursts_are_sound_for_every_length_and_size() {
-        let mut written = BTreeSet::new();
+    fn bursts_are_valid_for_every_duration_and_cluster_size() {
+        let mut generated = BTreeSet::new();
         for seed in 0..300 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let run = Duration::from_millis(rng.random_range(1_000..30_000));
+            let duration = Duration::from_millis(rng.random_range(1_000..30_000));
             let nodes = rng.random_range(1..=7);
-            let (cuts, leads) = (rng.random(), rng.random());
-            let schedule = with_churn(&Schedule::default(), run, (nodes, leads), cuts, &mut rng);
+            let (has_partitions, has_leader) = (rng.random(), rng.random());
+            let schedule = with_churn(
+                &Schedule::default(),
+                duration,
+                (nodes, has_leader),
+                has_partitions,
+                &mut rng,
+            );
             assert_eq!(schedule.check(nodes), Ok(()));
-            assert!(schedule.steps().iter().all(|step| step.at <= run), "{run:?}\n{schedule}");
-            let read: Schedule = schedule.to_string().parse().expect("its text is read back");
-            assert_eq!(read, schedule);
+            assert!(
+                schedule.steps().iter().all(|step| step.at <= duration),
+                "{duration:?}\n{schedule}"
+            );
+            let parsed: Schedule = schedule.to_string().parse().expect("the schedule parses");
+            assert_eq!(parsed, schedule);
             let names = schedule.steps().iter().map(|step| step.fault.name());
             let names: BTreeSet<&str> = names.collect();
-            assert!(cuts || !names.contains("cut") && !names.contains("hold"), "{schedule}");
-            written.extend(names);
+            assert!(
+                has_partitions || !names.contains("cut") && !names.contains("hold"),
+                "{schedule}"
+            );
+            generated.extend(names);
         }
         let all = ["add", "cut", "heal", "hold", "remove", "retire", "transfer"];
-        assert_eq!(written.into_iter().collect::<Vec<_>>(), all);
+        assert_eq!(generated.into_iter().collect::<Vec<_>>(), all);
     }
 }

@@ -1,67 +1,69 @@
-//! Clocks of nodes: monotonic, each with an offset and a rate of its own, which may change.
+//! Simulated node clocks. Each is monotonic and has its own offset and rate, which may change.
 
 use std::time::Duration;
 
 use rashomon_stores::replica::Time;
 
-/// A node's clock. Since a time of the world, at which it showed some time, it goes `ppm` millionths
-/// faster than the world's time.
+/// A node's clock. It read `reading` at virtual time `since`, and from then on runs `ppm` parts per
+/// million faster than virtual time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     since: u64,
-    shown: u64,
+    reading: u64,
     ppm: i64,
 }
 
 const MILLION: i128 = 1_000_000;
 
 impl Clock {
-    /// A clock that shows so many nanoseconds at time zero and goes so many millionths faster.
+    /// Creates a clock that reads `offset` nanoseconds at time zero and runs `ppm` parts per
+    /// million fast.
     pub(super) fn new(offset: u64, ppm: i64) -> Self {
-        Clock { since: 0, shown: offset, ppm }
+        Clock { since: 0, reading: offset, ppm }
     }
 
-    /// What it shows at a time of the world that is not before its latest change.
-    pub(super) fn shows(self, world: u64) -> Time {
-        Duration::from_nanos(self.nanoseconds(world))
+    /// Returns the reading at virtual time `time`, which must not precede the clock's last change.
+    pub(super) fn read(self, time: u64) -> Time {
+        Duration::from_nanos(self.nanoseconds(time))
     }
 
-    fn nanoseconds(self, world: u64) -> u64 {
-        let passed = world - self.since;
-        // A clock that is slow shows less, but never goes back: the rate is above -100 %.
-        let gained = match (passed as i64).checked_mul(self.ppm) {
+    fn nanoseconds(self, time: u64) -> u64 {
+        let elapsed = time - self.since;
+        // A slow clock never goes backwards, because the rate is above -100 %.
+        let gained = match (elapsed as i64).checked_mul(self.ppm) {
             Some(product) => product / MILLION as i64,
-            // Only after hours.
-            None => (i128::from(passed) * i128::from(self.ppm) / MILLION) as i64,
+            // The product overflows only after hours.
+            None => (i128::from(elapsed) * i128::from(self.ppm) / MILLION) as i64,
         };
-        (self.shown + passed).wrapping_add_signed(gained)
+        (self.reading + elapsed).wrapping_add_signed(gained)
     }
 
-    /// The first time of the world, from its latest change on, at which it shows this or more.
-    pub(super) fn when(self, shown: Time) -> u64 {
-        let left = shown.as_nanos() as i128 - i128::from(self.shown);
-        let guess = match u64::try_from(left * MILLION) {
+    /// Returns the earliest virtual time, not before the clock's last change, at which the clock
+    /// reads at least `reading`.
+    pub(super) fn time_of(self, reading: Time) -> u64 {
+        let remaining = reading.as_nanos() as i128 - i128::from(self.reading);
+        let guess = match u64::try_from(remaining * MILLION) {
             Ok(product) => product / (MILLION as i64 + self.ppm) as u64,
-            // What is past, or hours away.
-            Err(_) => (left * MILLION / (MILLION + i128::from(self.ppm))).max(0) as u64,
+            // The reading is in the past, or hours away.
+            Err(_) => (remaining * MILLION / (MILLION + i128::from(self.ppm))).max(0) as u64,
         };
-        // Rounding is off by one at most, either way.
-        let mut world = self.since + guess.saturating_sub(1);
-        while self.shows(world) < shown {
-            world += 1;
+        // Rounding is off by at most one in either direction.
+        let mut time = self.since + guess.saturating_sub(1);
+        while self.read(time) < reading {
+            time += 1;
         }
-        world
+        time
     }
 
-    /// Lets it leap forward by so many nanoseconds, now.
+    /// Makes the clock jump forward by `by` nanoseconds at time `now`.
     pub(super) fn jump(&mut self, now: u64, by: u64) {
         self.change_rate(now, self.ppm);
-        self.shown += by;
+        self.reading += by;
     }
 
-    /// Lets it go so many millionths faster from now on.
+    /// Makes the clock run `ppm` parts per million fast from time `now` on.
     pub(super) fn change_rate(&mut self, now: u64, ppm: i64) {
-        *self = Clock { since: now, shown: self.nanoseconds(now), ppm };
+        *self = Clock { since: now, reading: self.nanoseconds(now), ppm };
     }
 }
 
@@ -73,46 +75,46 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_found_again_and_never_early() {
+    fn time_of_returns_the_earliest_matching_time() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for _ in 0..10_000 {
             let ppm = rng.random_range(-500_000..=500_000);
             let mut clock = Clock::new(rng.random_range(0..1 << 40), ppm);
             let changed = rng.random_range(0..2) * rng.random_range(0..1 << 40);
             clock.change_rate(changed, rng.random_range(-500_000..=500_000));
-            let shown = clock.shows(changed) + Duration::from_nanos(rng.random_range(0..1 << 42));
-            let world = clock.when(shown);
-            assert!(clock.shows(world) >= shown);
-            assert!(world == changed || clock.shows(world - 1) < shown, "{clock:?} {shown:?}");
+            let reading = clock.read(changed) + Duration::from_nanos(rng.random_range(0..1 << 42));
+            let time = clock.time_of(reading);
+            assert!(clock.read(time) >= reading);
+            assert!(time == changed || clock.read(time - 1) < reading, "{clock:?} {reading:?}");
         }
     }
 
     #[test]
-    fn what_is_past_is_now() {
+    fn past_reading_maps_to_the_last_change() {
         let clock = Clock::new(1_000, 0);
-        assert_eq!(clock.when(Duration::from_nanos(400)), 0);
-        assert_eq!(clock.when(Duration::from_nanos(1_400)), 400);
+        assert_eq!(clock.time_of(Duration::from_nanos(400)), 0);
+        assert_eq!(clock.time_of(Duration::from_nanos(1_400)), 400);
     }
 
     #[test]
-    fn a_clock_never_goes_back_and_leaps_as_far_as_it_is_told() {
+    fn clock_is_monotonic_and_jumps_by_the_given_amount() {
         let mut rng = ChaCha8Rng::seed_from_u64(2);
         let (mut clock, mut now) = (Clock::new(5, 0), 0);
         for _ in 0..10_000 {
-            let before = clock.shows(now);
+            let before = clock.read(now);
             match rng.random_range(0..3) {
                 0 => {
                     let by = rng.random_range(0..1 << 32);
                     clock.jump(now, by);
-                    assert_eq!(clock.shows(now), before + Duration::from_nanos(by));
+                    assert_eq!(clock.read(now), before + Duration::from_nanos(by));
                 }
                 1 => {
                     clock.change_rate(now, rng.random_range(-999_999..=2_000_000));
-                    assert_eq!(clock.shows(now), before, "only the rate changes");
+                    assert_eq!(clock.read(now), before, "only the rate changes");
                 }
                 _ => now += rng.random_range(0..1 << 20),
             }
-            assert!(clock.shows(now) >= before);
+            assert!(clock.read(now) >= before);
         }
     }
 }

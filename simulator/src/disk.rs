@@ -1,9 +1,9 @@
-//! A disk that forgets what was not synced; see the storage contract of
+//! A simulated disk that loses unsynced writes in a crash. See the storage contract of
 //! [`rashomon_stores::replica`].
 //!
-//! A batch is atomic by that contract, because live nodes keep theirs in a transactional store: a
-//! batch that a crash tore is one that is gone. So what a crash leaves is a prefix of the batches,
-//! however long, from what is synced on; the same goes for an fsync that failed.
+//! The contract makes a batch atomic, because live nodes use a transactional store that discards a
+//! torn batch. A crash or a failed fsync therefore leaves all synced batches and an arbitrary
+//! prefix of the unsynced ones.
 
 use std::collections::VecDeque;
 
@@ -17,99 +17,104 @@ use rustc_hash::FxHashMap;
 #[derive(Clone, Debug)]
 pub(super) struct Disk<Record> {
     synced: FxHashMap<Slot, Record>,
-    /// A copy of what it held once, if one was made.
-    saved: Option<FxHashMap<Slot, Record>>,
+    /// A backup of the synced records, if one was saved.
+    backup: Option<FxHashMap<Slot, Record>>,
     /// Batches that are written but not synced, oldest first.
-    written: VecDeque<(Ticket, Vec<Write<Record>>)>,
-    /// Whether an fsync is under way.
+    unsynced: VecDeque<(Ticket, Vec<Write<Record>>)>,
+    /// Whether an fsync is in progress.
     syncing: bool,
 }
 
 impl<Record: Clone> Disk<Record> {
-    /// An empty disk.
+    /// Creates an empty disk.
     pub(super) fn new() -> Self {
-        Disk { synced: FxHashMap::default(), saved: None, written: VecDeque::new(), syncing: false }
+        Disk {
+            synced: FxHashMap::default(),
+            backup: None,
+            unsynced: VecDeque::new(),
+            syncing: false,
+        }
     }
 
-    /// Writes a batch.
+    /// Writes a batch without syncing it.
     pub(super) fn write(&mut self, ticket: Ticket, batch: Vec<Write<Record>>) {
-        self.written.push_back((ticket, batch));
+        self.unsynced.push_back((ticket, batch));
     }
 
-    /// Begins to sync all that is written, unless there is nothing or an fsync is under way; says
-    /// up to which ticket.
+    /// Starts an fsync of all written batches and returns the last ticket that it covers. Returns
+    /// `None` if there is nothing to sync or an fsync is in progress.
     pub(super) fn begin_sync(&mut self) -> Option<Ticket> {
         if self.syncing {
             return None;
         }
-        let last = self.written.back()?.0;
+        let last = self.unsynced.back()?.0;
         self.syncing = true;
         Some(last)
     }
 
-    /// The fsync is done: everything up to the ticket will survive.
+    /// Completes the fsync, making all batches up to ticket `last` durable.
     pub(super) fn end_sync(&mut self, last: Ticket) {
-        while self.written.front().is_some_and(|(ticket, _)| *ticket <= last) {
-            self.keep_one();
+        while self.unsynced.front().is_some_and(|(ticket, _)| *ticket <= last) {
+            self.persist_oldest();
         }
         self.syncing = false;
     }
 
-    /// Everything that is written is durable at once.
+    /// Makes all written batches durable immediately.
     pub(super) fn flush(&mut self) {
-        while !self.written.is_empty() {
-            self.keep_one();
+        while !self.unsynced.is_empty() {
+            self.persist_oldest();
         }
         self.syncing = false;
     }
 
-    /// Loses power. Of the batches not synced any number from the first on may have reached the
-    /// disk all the same; says how many did not.
+    /// Simulates a power loss, which a random prefix of the unsynced batches survives. Returns the
+    /// number of lost batches.
     pub(super) fn crash(&mut self, rng: &mut ChaCha8Rng) -> usize {
-        let kept = rng.random_range(0..=self.written.len());
+        let kept = rng.random_range(0..=self.unsynced.len());
         for _ in 0..kept {
-            self.keep_one();
+            self.persist_oldest();
         }
-        let lost = self.written.len();
-        self.written.clear();
+        let lost = self.unsynced.len();
+        self.unsynced.clear();
         self.syncing = false;
         lost
     }
 
-    /// Makes a copy of what survives a crash.
+    /// Saves a backup of the synced records.
     pub(super) fn save(&mut self) {
-        self.saved = Some(self.synced.clone());
+        self.backup = Some(self.synced.clone());
     }
 
-    /// Puts the copy back in place of all that is newer; says whether there is one.
+    /// Replaces the synced records with the backup. Returns `false` if there is no backup.
     pub(super) fn roll_back(&mut self) -> bool {
-        self.saved.as_ref().map(|saved| self.synced = saved.clone()).is_some()
+        self.backup.as_ref().map(|backup| self.synced = backup.clone()).is_some()
     }
 
-    /// What a new incarnation finds, in the order of slots.
+    /// Returns the synced records in slot order, as a restarting node reads them.
     pub(super) fn read(&self) -> Vec<(Slot, Record)> {
         self.slots().map(|slot| (slot.clone(), self.synced[slot].clone())).collect()
     }
 
-    /// The slots of the records that survive a crash, in order.
+    /// Returns the slots of the synced records, in order.
     fn slots(&self) -> impl Iterator<Item = &Slot> {
         let mut slots: Vec<&Slot> = self.synced.keys().collect();
         slots.sort_unstable();
         slots.into_iter()
     }
 
-    /// The slot of one of the records that survive a crash, drawn evenly; none if there is none.
-    pub(super) fn some_slot(&self, rng: &mut ChaCha8Rng) -> Option<&Slot> {
+    /// Returns the slot of a uniformly random synced record, or `None` if the disk is empty.
+    pub(super) fn random_slot(&self, rng: &mut ChaCha8Rng) -> Option<&Slot> {
         self.slots().choose(rng)
     }
 
-    /// What survives a crash for sure.
+    /// Returns the synced records, which are certain to survive a crash.
     pub(super) fn synced(&self) -> &FxHashMap<Slot, Record> {
         &self.synced
     }
 
-    fn keep_one(&mut self) {
-        let Some((_, batch)) = self.written.pop_front() else { return };
+    fn persist_oldest(&mut self) {
+        let Some((_, batch)) = self.unsynced.pop_front() else { return };
         for write in batch {
             match write {
                 Write::Put(slot, record) => {
@@ -139,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_keeps_what_is_synced_and_any_prefix_of_the_rest() {
+    fn crash_keeps_synced_batches_and_any_prefix_of_the_rest() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut seen = BTreeSet::new();
         for _ in 0..100 {
@@ -147,7 +152,7 @@ mod tests {
             disk.write(Ticket(1), put(1));
             assert_eq!(disk.begin_sync(), Some(Ticket(1)));
             disk.write(Ticket(2), put(2));
-            assert_eq!(disk.begin_sync(), None, "one at a time");
+            assert_eq!(disk.begin_sync(), None, "only one fsync runs at a time");
             disk.end_sync(Ticket(1));
             disk.write(Ticket(3), put(3));
             let lost = disk.crash(&mut rng);
@@ -160,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn erasing_takes_both_ends_and_what_is_between() {
+    fn erase_range_is_inclusive() {
         let mut disk = Disk::new();
         disk.write(Ticket(1), (1..=5).flat_map(put).collect());
         let erase = Write::Erase(Slot::Numbered(0, 2), Slot::Numbered(0, 4));

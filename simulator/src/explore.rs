@@ -1,8 +1,8 @@
-//! Many seeds, on several threads, one run a thread: what is found, and what was really tested.
+//! Runs many seeds in parallel, and reports the violations found and the coverage reached.
 //!
-//! Seeds are handed out in order, and what is told of an exploration depends on the seeds alone,
-//! not on how many threads ran them: when it stops at the first violation, that is the violation
-//! of the least seed, and seeds beyond it count for nothing even if they were run.
+//! The result depends only on the seeds, not on the number of threads. Seeds start in order. An
+//! exploration that stops at the first violation reports the lowest violating seed, and discards
+//! the results of higher seeds that have already run.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -18,42 +18,42 @@ use super::{Hardship, RecordOptions, Settings, Traffic, pool};
 use rashomon_harness::guarantees::{self, Row};
 use rashomon_harness::results::VerdictWord;
 
-/// What was really tested, summed over seeds.
+/// Test coverage, summed over seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
-    /// Seeds that were run.
+    /// Number of seeds run.
     pub seeds: u64,
-    /// Seeds without a violation, in which something was tested.
+    /// Number of seeds that tested something and found no violation.
     pub valid: u64,
-    /// Seeds with a violation.
+    /// Number of seeds with a violation.
     pub violations: u64,
-    /// Seeds that could not be decided.
+    /// Number of seeds whose check was undecided.
     pub unknown: u64,
-    /// Seeds in which nothing was tested: no read succeeded, or no fault took effect.
+    /// Number of seeds that tested nothing, because no read succeeded or no fault took effect.
     pub untested: u64,
-    /// Guarantees that the store does not give, and how many seeds show that it breaks them.
+    /// Number of seeds that violate each guarantee that the store does not claim.
     pub not_guaranteed: BTreeMap<Cow<'static, str>, u64>,
-    /// Operations.
+    /// Total number of operations.
     pub operations: u64,
-    /// Operations that happened.
+    /// Number of operations that succeeded.
     pub ok: u64,
-    /// Operations that certainly did not happen.
+    /// Number of operations that definitely failed.
     pub fail: u64,
-    /// Operations of unknown fate.
+    /// Number of indeterminate operations.
     pub info: u64,
-    /// Operations that were under way while a fault stood.
+    /// Number of operations that overlapped an active fault.
     pub overlapping: u64,
-    /// Faults by kind: how many struck, and how many of them bit.
+    /// For each fault kind, the number of faults injected and the number that took effect.
     pub faults: BTreeMap<String, (u64, u64)>,
-    /// What the network did.
+    /// Network statistics.
     pub traffic: Traffic,
-    /// What the nodes went through.
+    /// Statistics on node faults.
     pub hardship: Hardship,
-    /// What was looked out for, and how often it was seen.
+    /// Coverage counters: how often each situation of interest occurred.
     pub sometimes: BTreeMap<Cow<'static, str>, u64>,
-    /// The worlds' time, in nanoseconds.
+    /// Total virtual time, in nanoseconds.
     pub virtual_ns: u64,
-    /// Simulated events.
+    /// Number of simulated events.
     pub events: u64,
 }
 
@@ -64,15 +64,16 @@ impl Coverage {
         let is = |word: VerdictWord| u64::from(results.verdict == word);
         let mut faults: BTreeMap<String, (u64, u64)> = BTreeMap::new();
         for fault in &results.coverage.faults {
-            let (struck, bit) = faults.entry(fault.kind.clone()).or_default();
-            *struck += 1;
-            *bit += u64::from(fault.took_effect);
+            let (injected, effective) = faults.entry(fault.kind.clone()).or_default();
+            *injected += 1;
+            *effective += u64::from(fault.took_effect);
         }
-        let is_unkept = |row: &&Row| !row.given && row.verdict == guarantees::Kept::Violated;
-        let unkept = results.guarantees.iter().filter(is_unkept);
+        let is_unclaimed_violation =
+            |row: &&Row| !row.given && row.verdict == guarantees::Kept::Violated;
+        let unclaimed = results.guarantees.iter().filter(is_unclaimed_violation);
         let sightings = seed.recorded.sightings.iter();
         Coverage {
-            not_guaranteed: unkept.map(|row| (row.guarantee.clone(), 1)).collect(),
+            not_guaranteed: unclaimed.map(|row| (row.guarantee.clone(), 1)).collect(),
             seeds: 1,
             valid: is(VerdictWord::Valid),
             violations: is(VerdictWord::Violation),
@@ -86,13 +87,13 @@ impl Coverage {
             faults,
             traffic: seed.recorded.traffic,
             hardship: seed.recorded.hardship,
-            sometimes: sightings.map(|(what, count)| (Cow::from(*what), *count)).collect(),
+            sometimes: sightings.map(|(name, count)| (Cow::from(*name), *count)).collect(),
             virtual_ns: seed.recorded.virtual_ns,
             events: seed.recorded.simulated,
         }
     }
 
-    /// Adds what was tested by others.
+    /// Adds the counts of `other` to `self`.
     pub fn add(&mut self, other: Coverage) {
         self.seeds += other.seeds;
         self.valid += other.valid;
@@ -107,35 +108,36 @@ impl Coverage {
         self.fail += other.fail;
         self.info += other.info;
         self.overlapping += other.overlapping;
-        for (kind, (struck, bit)) in other.faults {
+        for (kind, (injected, effective)) in other.faults {
             let sum = self.faults.entry(kind).or_default();
-            *sum = (sum.0 + struck, sum.1 + bit);
+            *sum = (sum.0 + injected, sum.1 + effective);
         }
         self.traffic.add(other.traffic);
         self.hardship.add(other.hardship);
-        for (what, count) in other.sometimes {
-            *self.sometimes.entry(what).or_default() += count;
+        for (name, count) in other.sometimes {
+            *self.sometimes.entry(name).or_default() += count;
         }
         self.virtual_ns += other.virtual_ns;
         self.events += other.events;
     }
 }
 
-/// What came out of many seeds.
+/// The combined result of many seeds.
 #[derive(Debug, Default)]
 pub struct Exploration {
-    /// What was really tested.
+    /// Coverage summed over the seeds.
     pub coverage: Coverage,
-    /// The seeds with a violation, in order; one of them if it was stopped at the first.
+    /// The seeds with a violation, in order. Has at most one element unless [`Manner::keep_going`]
+    /// is set.
     pub violations: Vec<u64>,
-    /// The seeds that could not be decided, with why.
+    /// The undecided seeds, each with the reason.
     pub unknown: Vec<(u64, String)>,
-    /// The run of the least seed with a violation.
+    /// The run of the lowest seed with a violation.
     pub first: Option<Box<Seed>>,
 }
 
 impl Exploration {
-    /// Adds a run, under a number of its own: that of its seed, or of its place in a search.
+    /// Adds a run, identified by `number`: its seed, or its position in a search.
     pub fn add(&mut self, number: u64, run: Seed) {
         let results = &run.judged.results;
         self.coverage.add(Coverage::of(&run));
@@ -159,62 +161,63 @@ impl Exploration {
     }
 }
 
-/// How to go about it.
+/// Options for [`explore`].
 #[derive(Clone, Copy, Debug)]
 pub struct Manner<'a> {
-    /// How many threads run seeds.
+    /// Number of threads that run seeds.
     pub jobs: usize,
-    /// Whether to go on after a violation.
+    /// Whether to continue after a violation.
     pub keep_going: bool,
-    /// Turns true when it is to stop early.
+    /// Set this flag to stop the exploration early.
     pub stop: &'a AtomicBool,
-    /// Counts the seeds that were run, for whoever watches.
+    /// Number of finished seeds, updated for progress reporting.
     pub done: &'a AtomicU64,
 }
 
-/// Runs seeds of a store of the project and sums up what came out.
+/// Runs `seeds` against a built-in store and combines the results.
 ///
 /// # Errors
-/// When a seed could not be run or judged, which would be a bug; that of the least such seed.
+/// If a seed cannot be simulated or checked, which indicates a bug. Returns the error of the lowest
+/// such seed.
 pub fn explore(
     settings: &Settings,
     seeds: RangeInclusive<u64>,
-    manner: Manner<'_>,
+    options: Manner<'_>,
 ) -> Result<Exploration, SeedError> {
-    explore_of(&Stores, settings, seeds, manner)
+    explore_of(&Stores, settings, seeds, options)
 }
 
-/// [`explore`] for any system.
+/// Like [`explore`], but for any system.
 ///
 /// # Errors
-/// As there.
+/// See [`explore`].
 pub fn explore_of(
     system: &dyn Simulated,
     settings: &Settings,
     seeds: RangeInclusive<u64>,
-    manner: Manner<'_>,
+    options: Manner<'_>,
 ) -> Result<Exploration, SeedError> {
-    // Seeds start in order, so once one has ended the exploration, all that count have started.
+    // Seeds start in order, so when one ends the exploration, all lower seeds have already started.
     let has_ended = AtomicBool::new(false);
-    let stop = || manner.stop.load(Ordering::Relaxed) || has_ended.load(Ordering::Relaxed);
-    let is_last = |one: &Exploration| !manner.keep_going && !one.violations.is_empty();
-    let least_violation = AtomicU64::new(u64::MAX);
+    let stop = || options.stop.load(Ordering::Relaxed) || has_ended.load(Ordering::Relaxed);
+    let is_last = |partial: &Exploration| !options.keep_going && !partial.violations.is_empty();
+    let lowest_violation = AtomicU64::new(u64::MAX);
     let explore_seed = |seed| {
         let result = run_seed_of(system, settings, seed, RecordOptions::NOTHING).map(|run| {
-            let mut one = Exploration::default();
-            one.add(seed, run);
+            let mut partial = Exploration::default();
+            partial.add(seed, run);
             // Results may wait for earlier seeds. Keep a whole run only if it may be the first.
-            one.first.take_if(|_| least_violation.fetch_min(seed, Ordering::Relaxed) < seed);
-            one
+            partial.first.take_if(|_| lowest_violation.fetch_min(seed, Ordering::Relaxed) < seed);
+            partial
         });
-        manner.done.fetch_add(1, Ordering::Relaxed);
+        options.done.fetch_add(1, Ordering::Relaxed);
         has_ended.fetch_or(result.as_ref().map_or(true, is_last), Ordering::Relaxed);
         result
     };
     let mut sum = Exploration::default();
-    let outcome = pool::ordered(manner.jobs, seeds, stop, explore_seed, |result| match result {
-        Ok(one) => {
-            sum.append(one);
+    let outcome = pool::ordered(options.jobs, seeds, stop, explore_seed, |result| match result {
+        Ok(partial) => {
+            sum.append(partial);
             if is_last(&sum) { Break(Ok(())) } else { Continue(()) }
         }
         Err(error) => Break(Err(error)),
@@ -282,14 +285,22 @@ mod tests {
         for jobs in [1, 2, 7] {
             let parallel = |failing, keep_going| {
                 let (stop, done) = (&AtomicBool::new(false), &AtomicU64::new(0));
-                let manner = Manner { jobs, keep_going, stop, done };
-                explore_of(&FailsFrom(failing), &settings, 1..=12, manner).map(|it| {
-                    (it.coverage, it.violations, it.unknown, it.first.map(|run| run.seed))
+                let options = Manner { jobs, keep_going, stop, done };
+                explore_of(&FailsFrom(failing), &settings, 1..=12, options).map(|found| {
+                    (
+                        found.coverage,
+                        found.violations,
+                        found.unknown,
+                        found.first.map(|run| run.seed),
+                    )
                 })
             };
             assert_eq!(parallel(13, true).expect("no seed fails"), all);
             // An error after the first violation counts only if the exploration keeps going.
-            assert_eq!(parallel(first + 1, false).expect("it ends earlier"), sequential(first));
+            assert_eq!(
+                parallel(first + 1, false).expect("stops at the violation"),
+                sequential(first)
+            );
             let failed = parallel(first + 1, true);
             assert!(matches!(failed, Err(SeedError::Simulate(seed, _)) if seed == first + 1));
         }

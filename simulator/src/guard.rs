@@ -1,11 +1,11 @@
-//! A core that panics is a finding of the run, not the end of the simulator.
+//! Catches panics and hangs in protocol cores.
 //!
-//! What it says is kept for the verdict instead of being printed; panics elsewhere are printed and
-//! end the process, as ever: they are bugs of ours.
+//! A panic in a core is a finding of the run, so its message is captured for the verdict instead of
+//! being printed. Any other panic is a bug in the simulator and goes to the previous panic hook.
 //!
-//! A call that never returns can only be ended with the process. A watchdog checks all guarded calls
-//! every second, and exits with a message that names the seed when one hangs. It has no influence on
-//! other runs.
+//! A call that never returns can only be stopped by ending the process. A watchdog checks all
+//! guarded calls every second. If one hangs, it exits with a message that names the seed. It has no
+//! effect on runs that do not hang.
 
 use std::cell::{Cell, RefCell};
 use std::fs;
@@ -21,130 +21,137 @@ use rashomon_stores::replica::NodeId;
 thread_local! {
     /// Whether this thread is in a guarded call.
     static GUARDED: Cell<bool> = const { Cell::new(false) };
-    /// What the last guarded call of this thread said that panicked.
-    static SAID: RefCell<String> = const { RefCell::new(String::new()) };
-    /// The state of this thread for the watchdog.
-    static POST: Arc<Post> = Post::new();
+    /// The message of the last panic in a guarded call on this thread.
+    static PANIC_MESSAGE: RefCell<String> = const { RefCell::new(String::new()) };
+    /// This thread's state, shared with the watchdog.
+    static THREAD_STATE: Arc<ThreadState> = ThreadState::new();
 }
 
-/// The state of a thread for the watchdog.
+/// Per-thread state that the watchdog reads.
 #[derive(Debug, Default)]
-struct Post {
-    /// The seed of its run.
+struct ThreadState {
+    /// The seed that the thread is running.
     seed: AtomicU64,
-    /// The node whose core is called.
+    /// The node whose core was called last.
     node: AtomicU64,
-    /// The number of beginnings and ends of guarded calls: odd during a call.
-    turns: AtomicU64,
+    /// Incremented on entering and on leaving a guarded call, so it is odd during a call.
+    transitions: AtomicU64,
 }
 
 /// The threads that have made guarded calls.
-static POSTS: Mutex<Vec<Weak<Post>>> = Mutex::new(Vec::new());
+static THREADS: Mutex<Vec<Weak<ThreadState>>> = Mutex::new(Vec::new());
 
-/// The time between two checks of the watchdog, in milliseconds.
-static CHECK_MS: AtomicU64 = AtomicU64::new(1_000);
-/// A call hangs if it is still the same after this many checks. Checks are counted instead of time,
-/// because a machine that is suspended or overloaded delays the watchdog, too.
-const CHECKS: u32 = 30;
-/// The same for a process with more memory than this: the call may be what takes it.
-const CHECKS_OF_LARGE: u32 = 3;
-const LARGE_KB: u64 = 4 << 20;
-/// The exit code for a bug in the program, as `sysexits.h` has it.
-const SOFTWARE: i32 = 70;
+/// Interval between watchdog checks, in milliseconds.
+static CHECK_INTERVAL_MS: AtomicU64 = AtomicU64::new(1_000);
+/// Number of consecutive checks after which a call counts as hung. The watchdog counts checks
+/// instead of time, because a suspended or overloaded machine delays it too.
+const MAX_CHECKS: u32 = 30;
+/// The lower limit that applies when the process uses more than [`HIGH_MEMORY_KB`], because the
+/// hung call may be allocating the memory.
+const MAX_CHECKS_HIGH_MEMORY: u32 = 3;
+const HIGH_MEMORY_KB: u64 = 4 << 20;
+/// Exit code for an internal error: `EX_SOFTWARE` in `sysexits.h`.
+const EX_SOFTWARE: i32 = 70;
 
-impl Post {
+impl ThreadState {
     fn new() -> Arc<Self> {
         static WATCHDOG: Once = Once::new();
-        WATCHDOG.call_once(|| drop(thread::spawn(watch)));
-        keep_what_is_said();
-        let post = Arc::default();
-        let mut posts = POSTS.lock().expect("no thread panics with the lock held");
-        posts.retain(|post| post.strong_count() > 0);
-        posts.push(Arc::downgrade(&post));
-        post
+        WATCHDOG.call_once(|| drop(thread::spawn(run_watchdog)));
+        install_panic_hook();
+        let state = Arc::default();
+        let mut threads = THREADS.lock().expect("no thread panics with the lock held");
+        threads.retain(|state| state.strong_count() > 0);
+        threads.push(Arc::downgrade(&state));
+        state
     }
 }
 
-/// Ends the process when a guarded call does not return.
-fn watch() {
-    let mut hanging: Vec<(Weak<Post>, u64, u32)> = Vec::new();
+/// Runs the watchdog, which exits the process if a guarded call does not return.
+fn run_watchdog() {
+    let mut active_calls: Vec<(Weak<ThreadState>, u64, u32)> = Vec::new();
     loop {
-        thread::sleep(Duration::from_millis(CHECK_MS.load(Ordering::Relaxed)));
-        let posts = POSTS.lock().expect("no thread panics with the lock held").clone();
-        let before = std::mem::take(&mut hanging);
-        for post in posts {
-            let Some(found) = post.upgrade() else { continue };
-            let turn = found.turns.load(Ordering::Relaxed);
-            if turn % 2 == 0 {
+        thread::sleep(Duration::from_millis(CHECK_INTERVAL_MS.load(Ordering::Relaxed)));
+        let threads = THREADS.lock().expect("no thread panics with the lock held").clone();
+        let previous_calls = std::mem::take(&mut active_calls);
+        for state in threads {
+            let Some(live) = state.upgrade() else { continue };
+            let transition = live.transitions.load(Ordering::Relaxed);
+            if transition % 2 == 0 {
                 continue;
             }
-            let same = before.iter().find(|(it, then, _)| it.ptr_eq(&post) && *then == turn);
+            let same = previous_calls
+                .iter()
+                .find(|(it, earlier, _)| it.ptr_eq(&state) && *earlier == transition);
             let checks = same.map_or(1, |(_, _, checks)| checks + 1);
-            if checks >= CHECKS || checks >= CHECKS_OF_LARGE && memory_kb() > LARGE_KB {
-                end(&found);
+            if checks >= MAX_CHECKS
+                || checks >= MAX_CHECKS_HIGH_MEMORY && memory_kb() > HIGH_MEMORY_KB
+            {
+                exit_on_hang(&live);
             }
-            hanging.push((post, turn, checks));
+            active_calls.push((state, transition, checks));
         }
     }
 }
 
-/// The resident memory of the process; 0 if it is unknown.
+/// Returns the resident memory of the process, or 0 if it is unknown.
 fn memory_kb() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or_default()
 }
 
-fn end(post: &Post) -> ! {
-    let (seed, node) = (post.seed.load(Ordering::Relaxed), post.node.load(Ordering::Relaxed));
+fn exit_on_hang(state: &ThreadState) -> ! {
+    let (seed, node) = (state.seed.load(Ordering::Relaxed), state.node.load(Ordering::Relaxed));
     eprintln!(
         "\nerror: seed {seed} hangs: the core of n{node} does not return from a step.\n\
-         Run that seed alone, and attach a debugger to see the loop that it is in."
+         Run only that seed, and attach a debugger to find the loop."
     );
-    process::exit(SOFTWARE)
+    process::exit(EX_SOFTWARE)
 }
 
 /// Sets the seed that this thread runs, for the watchdog.
-pub(super) fn runs(seed: u64) {
-    POST.with(|post| post.seed.store(seed, Ordering::Relaxed));
+pub(super) fn set_seed(seed: u64) {
+    THREAD_STATE.with(|state| state.seed.store(seed, Ordering::Relaxed));
 }
 
-/// [`guarded`] for a call of a node's core.
+/// Like [`guarded`], but also records `node` for the watchdog's message.
 #[inline(always)]
 pub(super) fn guarded_at<T>(node: NodeId, call: impl FnOnce() -> T) -> Result<T, String> {
-    POST.with(|post| post.node.store(node.0.into(), Ordering::Relaxed));
+    THREAD_STATE.with(|state| state.node.store(node.0.into(), Ordering::Relaxed));
     guarded(call)
 }
 
-/// Makes the call; if it panics, says where and why.
+/// Runs `call`. If it panics, returns the panic's location and message.
 ///
-/// What it was working on is in no known state then, and must not be used again.
+/// After a panic, any state that `call` modified is unspecified and must not be used again.
 #[inline(always)]
 pub(super) fn guarded<T>(call: impl FnOnce() -> T) -> Result<T, String> {
-    turn();
+    toggle_guarded();
     let result = panic::catch_unwind(AssertUnwindSafe(call));
-    turn();
-    result.map_err(|_| SAID.take().replace('\n', " "))
+    toggle_guarded();
+    result.map_err(|_| PANIC_MESSAGE.take().replace('\n', " "))
 }
 
-/// A guarded call begins or ends.
+/// Records that a guarded call starts or ends.
 #[inline]
-fn turn() {
-    // Only this thread writes it.
-    POST.with(|post| post.turns.store(post.turns.load(Ordering::Relaxed) + 1, Ordering::Relaxed));
+fn toggle_guarded() {
+    // Only this thread writes the counter, so a load and a store suffice.
+    THREAD_STATE.with(|state| {
+        state.transitions.store(state.transitions.load(Ordering::Relaxed) + 1, Ordering::Relaxed)
+    });
     GUARDED.set(!GUARDED.get());
 }
 
-/// Lets panics of guarded calls be kept instead of printed.
-fn keep_what_is_said() {
+/// Installs a panic hook that captures the panics of guarded calls instead of printing them.
+fn install_panic_hook() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        let usual = panic::take_hook();
+        let previous_hook = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             if GUARDED.get() {
-                SAID.set(info.to_string());
+                PANIC_MESSAGE.set(info.to_string());
             } else {
-                usual(info);
+                previous_hook(info);
             }
         }));
     });
@@ -152,8 +159,8 @@ fn keep_what_is_said() {
 
 /// Makes the watchdog check more often, for a test.
 #[cfg(test)]
-pub(super) fn hasten() {
-    CHECK_MS.store(10, Ordering::Relaxed);
+pub(super) fn speed_up_watchdog() {
+    CHECK_INTERVAL_MS.store(10, Ordering::Relaxed);
 }
 
 #[cfg(test)]
@@ -161,10 +168,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_panic_says_where_and_why() {
+    fn panic_is_reported_with_location_and_message() {
         assert_eq!(guarded(|| 5), Ok(5));
-        let said = guarded(|| -> u8 { panic!("no room in {}", "the log") }).unwrap_err();
-        assert!(said.contains("guard.rs") && said.contains("no room in the log"), "{said}");
-        assert_eq!(guarded(|| 6), Ok(6), "the next call is no worse for it");
+        let message = guarded(|| -> u8 { panic!("no room in {}", "the log") }).unwrap_err();
+        assert!(
+            message.contains("guard.rs") && message.contains("no room in the log"),
+            "{message}"
+        );
+        assert_eq!(guarded(|| 6), Ok(6), "a panic does not affect the next call");
     }
 }

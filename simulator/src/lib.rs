@@ -1,27 +1,27 @@
-//! Simulated runs: protocol cores, clients and faults in virtual time. One seed decides everything, and
-//! the same seed gives the same history, byte for byte.
+//! Deterministic simulation of protocol cores, clients and faults in virtual time. The same seed
+//! always produces the same history, byte for byte.
 //!
-//! Begin with [`explore::explore`] for many seeds, [`verdict::run_seed`] for one, and [`shrink`] for the
-//! smallest run that shows the same violation. A core of your own becomes a [`Subject`];
-//! `examples/primary_backup.rs` has one.
+//! Start with [`explore::explore`] to run many seeds, [`verdict::run_seed`] to run one, and
+//! [`shrink`] to minimise a failing run. To simulate your own core, implement [`Subject`], as
+//! `examples/primary_backup.rs` does.
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | [`scenario`] | a run as data that people can read and edit |
-//! | [`system`] | what can be simulated: the built-in stores, or any core |
-//! | `run` | the driver in virtual time of the harness's [`Run`](rashomon_harness::run::Run) |
-//! | `world`, `network`, `disk`, `clock` | nodes, and what they run on |
-//! | [`environment`], [`random_faults`], `churn`, `strikes` | the faults that a seed draws |
-//! | [`choices`], `values` | all else that it draws: nodes, workload, clients, values |
-//! | `cuts` | consistent snapshots during a run |
-//! | [`verdict`], [`explore`] | one run with its verdict, and many on all processors |
-//! | [`replay`] | stored runs, which another version may run differently |
+//! | [`scenario`] | a readable, editable description of a run |
+//! | [`system`] | the systems that can be simulated: built-in stores and custom cores |
+//! | `run` | drives the harness's [`Run`](rashomon_harness::run::Run) in virtual time |
+//! | `world`, `network`, `disk`, `clock` | simulated nodes, network, disks and clocks |
+//! | [`environment`], [`random_faults`], `churn`, `schedules` | faults generated from a seed |
+//! | [`choices`], `values` | other random parameters: nodes, workload, clients, values |
+//! | `snapshots` | consistent snapshots during a run |
+//! | [`verdict`], [`explore`] | checks one run, or many in parallel |
+//! | [`replay`] | replays stored runs, which may behave differently in another version |
 //! | [`pool`] | the threads that run seeds in parallel |
-//! | [`shrink`], [`checkpoints`] | smaller scenarios with the same violation, and runs that begin in the middle |
-//! | `labs` | the lab tests of MIT's course on distributed systems; needs the feature `labs` |
+//! | [`shrink`], [`checkpoints`] | minimises a failing scenario, resuming runs from checkpoints |
+//! | `labs` | the lab tests of MIT's distributed systems course; needs the feature `labs` |
 //!
-//! No clock of the machine, no thread within a run, no order of addresses or hashes, and no
-//! floating-point function that differs between machines has any influence.
+//! A run never depends on the system clock, thread scheduling, the order of addresses or hashes, or
+//! floating-point functions that differ between machines.
 
 mod budget;
 pub mod checkpoints;
@@ -29,11 +29,11 @@ pub mod choices;
 mod churn;
 mod client;
 mod clock;
-mod cuts;
 #[doc(hidden)]
 pub mod deprecated;
 mod disk;
 pub mod environment;
+mod event_log;
 pub mod explore;
 mod guard;
 #[cfg(any(test, feature = "labs"))]
@@ -42,12 +42,13 @@ mod network;
 pub mod pool;
 mod queue;
 pub mod random_faults;
+mod recorded;
 pub mod replay;
 mod run;
 pub mod scenario;
+mod schedules;
 pub mod shrink;
-mod story;
-mod strikes;
+mod snapshots;
 mod suspects;
 pub mod system;
 #[cfg(test)]
@@ -64,46 +65,46 @@ use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
 
 pub use choices::Choices;
-pub use cuts::Snapshots;
 pub use network::Traffic;
-pub use run::{RecordOptions, Recorded};
+pub use recorded::{RecordOptions, Recorded};
 pub use scenario::Scenario;
+pub use snapshots::Snapshots;
 pub use system::{Simulated, Stores, Subject};
 pub use values::Values;
 pub use world::{Hardship, Stretch};
 
-/// What a user asks of the simulator, for any number of seeds: [`Scenario::generate`] makes a
-/// scenario of it and a seed.
+/// Simulation settings shared by all seeds. [`Scenario::generate`] combines them with a seed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
-    /// What the system under test can do; its name is that of the store.
+    /// The name and capabilities of the store under test.
     pub profile: Profile,
     /// The planted bug, if any.
     pub bug: Option<String>,
-    /// What the clients do.
+    /// The workload that the clients run.
     pub workload: WorkloadName,
-    /// The kinds of trouble that a seed may have.
+    /// The fault kinds that a seed may enable.
     pub nemesis: FaultKinds,
-    /// Which fault strikes when, if not every seed is to draw that; what is after the time limit
-    /// does not strike.
+    /// A fixed fault schedule to use instead of a generated one. Steps after the time limit are
+    /// dropped.
     pub schedule: Option<Schedule>,
-    /// Whether every seed's schedule is that of a live run of a [`Mixture`](rashomon_nemesis::Mixture)
-    /// of its own.
+    /// Whether each seed generates its schedule from a random
+    /// [`Mixture`](rashomon_nemesis::Mixture), as live runs do.
     pub swarm: bool,
     /// Number of nodes.
     pub nodes: u16,
-    /// Number of clients that work at the same time.
+    /// Number of concurrent clients.
     pub concurrency: u16,
-    /// Operations per second, all clients together.
+    /// Operations per second, summed over all clients.
     pub rate: f64,
-    /// How long the clients work, in the world's time.
+    /// Duration of the workload, in virtual time.
     pub time_limit: Duration,
-    /// What every seed draws in place of the profile, the workload, the nodes, the clients and their rate.
+    /// If set, each seed picks its own profile, workload, cluster size, concurrency and rate from
+    /// these choices.
     pub choices: Option<Choices>,
 }
 
 impl Settings {
-    /// The command that replays a seed, exactly.
+    /// Returns the command line that replays `seed` exactly.
     pub fn command(&self, seed: u64) -> String {
         let Settings { profile, workload, nodes, concurrency, rate, .. } = self;
         let faults = if self.swarm { "swarm".to_owned() } else { self.nemesis.to_string() };

@@ -1,52 +1,53 @@
-//! The event queue: what happens next is what has the least time and, of equal times, what was
-//! scheduled first. That order is total, so a run never depends on how a heap breaks ties.
+//! The event queue. Events are ordered by time, and ties by the order of scheduling. This order is
+//! total, so a run never depends on how a heap breaks ties.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
 
-/// What is due within so many nanoseconds is due soon.
-const SOON: u64 = 64_000_000;
-/// More keys than these are kept in order faster by a heap.
-const SOON_MAX: usize = 64;
+/// Events due within this many nanoseconds go into the short sorted list.
+const NEAR_WINDOW: u64 = 64_000_000;
+/// Maximum length of the sorted list. A heap is faster for more keys.
+const NEAR_CAPACITY: usize = 64;
 
-/// More positions than a schedule has steps.
-const RESERVED: u64 = 1 << Key::PLACE_BITS;
+/// Number of reserved sequence numbers, which is more than any schedule has steps.
+const RESERVED: u64 = 1 << Key::SLOT_BITS;
 
-/// Events that are still to happen. They stay where they were put while their small
-/// keys are moved around.
+/// A priority queue of future events. Only the small keys are reordered; each event stays in its
+/// slot.
 #[derive(Clone, Debug)]
 pub(super) struct Queue<E> {
-    /// Some of the keys that are due soon, the next one last. Most events are messages, and few of those are under
-    /// way at a time: they need not find their place among all timers and faults of the run.
-    soon: Vec<Key>,
+    /// Sorted keys of events that are due soon, with the earliest last. Most events are messages,
+    /// and few are in flight at once, so this list saves sorting them among all timers and faults.
+    near: Vec<Key>,
     /// All other keys.
     heap: BinaryHeap<Reverse<Key>>,
-    /// The time of the event that was due last.
+    /// Time of the most recently popped event.
     now: u64,
     events: Vec<Option<E>>,
-    free: Vec<u32>,
-    scheduled: u64,
-    /// Positions in the order of scheduling that can be taken later.
+    free_slots: Vec<u32>,
+    sequence: u64,
+    /// Sequence numbers reserved for [`Self::push_reserved`].
     reserved: Range<u64>,
 }
 
-/// Where an event is kept. Events are large, so they are moved as seldom as possible.
+/// Index of the slot that stores an event. Events are large, so they are moved as rarely as
+/// possible.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place(u32);
+pub(super) struct SlotIndex(u32);
 
-/// When an event happens and where it is: time in nanoseconds, position in the order of scheduling,
-/// place. One number, because comparing those is most of the queue's work.
+/// An event's sort key: its time in nanoseconds, its sequence number and its slot. They are packed
+/// into one integer, because comparing keys is most of the queue's work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key(u128);
 
 impl Key {
-    const PLACE_BITS: u32 = 28;
+    const SLOT_BITS: u32 = 28;
     const NEVER: Key = Key(u128::MAX);
 
-    /// There is room for the places of 2^28 events, and for the numbers of 2^36.
-    fn new(time: u64, scheduled: u64, place: u32) -> Self {
-        let low = scheduled << Key::PLACE_BITS | u64::from(place);
+    /// Packs a key. There is room for 2^28 slots and 2^36 sequence numbers.
+    fn new(time: u64, sequence: u64, slot: u32) -> Self {
+        let low = sequence << Key::SLOT_BITS | u64::from(slot);
         Key(u128::from(time) << 64 | u128::from(low))
     }
 
@@ -55,122 +56,123 @@ impl Key {
     }
 
     fn position(self) -> u64 {
-        self.0 as u64 >> Key::PLACE_BITS
+        self.0 as u64 >> Key::SLOT_BITS
     }
 
-    fn place(self) -> usize {
-        self.0 as usize & ((1 << Key::PLACE_BITS) - 1)
+    fn slot(self) -> usize {
+        self.0 as usize & ((1 << Key::SLOT_BITS) - 1)
     }
 }
 
 impl<E> Queue<E> {
-    /// An empty queue.
+    /// Creates an empty queue.
     pub(super) fn new() -> Self {
         Queue {
-            soon: Vec::new(),
+            near: Vec::new(),
             now: 0,
             heap: BinaryHeap::new(),
             events: Vec::new(),
-            free: Vec::new(),
-            scheduled: 0,
+            free_slots: Vec::new(),
+            sequence: 0,
             reserved: 0..0,
         }
     }
 
-    /// How many events are still to happen.
+    /// Returns the number of queued events.
     pub(super) fn len(&self) -> usize {
-        self.soon.len() + self.heap.len()
+        self.near.len() + self.heap.len()
     }
 
-    /// Lets an event happen at a time, after everything else that does so far.
+    /// Schedules `event` at `time`, after all events already scheduled for that time.
     #[inline(always)]
     pub(super) fn push(&mut self, time: u64, event: E) {
-        let place = self.schedule(time);
-        self.events[place].get_or_insert(event);
+        let slot = self.schedule(time);
+        self.events[slot].get_or_insert(event);
     }
 
-    /// Leaves a gap in the order of scheduling.
+    /// Reserves a range of sequence numbers for [`Self::push_reserved`].
     pub(super) fn reserve(&mut self) {
-        self.reserved = self.scheduled..self.scheduled + RESERVED;
-        self.scheduled = self.reserved.end;
+        self.reserved = self.sequence..self.sequence + RESERVED;
+        self.sequence = self.reserved.end;
     }
 
-    /// Lets an event happen at a time, as if it had been scheduled at this position of the gap.
+    /// Schedules `event` at `time`, with the reserved sequence number at offset `position`.
     pub(super) fn push_reserved(&mut self, time: u64, position: u64, event: E) {
-        let place = self.free.pop().unwrap_or_else(|| self.grow());
-        self.events[place as usize] = Some(event);
-        self.heap.push(Reverse(Key::new(time, self.reserved.start + position, place)));
+        let slot = self.free_slots.pop().unwrap_or_else(|| self.grow());
+        self.events[slot as usize] = Some(event);
+        self.heap.push(Reverse(Key::new(time, self.reserved.start + position, slot)));
     }
 
-    /// Removes the events of the gap.
+    /// Removes all events that have a reserved sequence number.
     pub(super) fn clear_reserved(&mut self) {
         for Reverse(key) in std::mem::take(&mut self.heap) {
             match self.reserved.contains(&key.position()) {
-                true => drop(self.take(Place(key.place() as u32))),
+                true => drop(self.take(SlotIndex(key.slot() as u32))),
                 false => self.heap.push(Reverse(key)),
             }
         }
     }
 
-    /// Finds an empty place for an event at this time.
+    /// Queues a key for an event at `time` and returns the index of its empty slot.
     fn schedule(&mut self, time: u64) -> usize {
-        let place = self.free.pop().unwrap_or_else(|| self.grow());
-        let key = Key::new(time, self.scheduled, place);
-        self.scheduled += 1;
-        let mut at = self.soon.len();
-        if time.wrapping_sub(self.now) >= SOON || at >= SOON_MAX {
+        let slot = self.free_slots.pop().unwrap_or_else(|| self.grow());
+        let key = Key::new(time, self.sequence, slot);
+        self.sequence += 1;
+        let mut at = self.near.len();
+        if time.wrapping_sub(self.now) >= NEAR_WINDOW || at >= NEAR_CAPACITY {
             self.heap.push(Reverse(key));
-            return key.place();
+            return key.slot();
         }
-        self.soon.push(key);
-        let soon = &mut self.soon[..=at];
-        while at > 0 && soon[at - 1] < key {
-            soon[at] = soon[at - 1];
+        self.near.push(key);
+        let near = &mut self.near[..=at];
+        while at > 0 && near[at - 1] < key {
+            near[at] = near[at - 1];
             at -= 1;
         }
-        soon[at] = key;
-        key.place()
+        near[at] = key;
+        key.slot()
     }
 
     #[cold]
     fn grow(&mut self) -> u32 {
         self.events.push(None);
-        assert!(self.events.len() >> Key::PLACE_BITS == 0, "no more events can wait");
+        assert!(self.events.len() >> Key::SLOT_BITS == 0, "the event queue is full");
         self.events.len() as u32 - 1
     }
 
-    /// The place of the next event, if it happens before a time. It stays there until it is taken.
+    /// Pops the next event if it is due before `end`, and returns its slot. The event stays in the
+    /// slot until [`Self::take`] is called.
     #[inline(always)]
-    pub(super) fn pop_before(&mut self, end: u64) -> Option<Place> {
-        let soon = self.soon.last().copied().unwrap_or(Key::NEVER);
+    pub(super) fn pop_before(&mut self, end: u64) -> Option<SlotIndex> {
+        let near = self.near.last().copied().unwrap_or(Key::NEVER);
         let later = self.heap.peek().map_or(Key::NEVER, |key| key.0);
-        let next = soon.min(later);
+        let next = near.min(later);
         if next.time() >= end {
             return None;
         }
-        if soon < later {
-            self.soon.pop();
+        if near < later {
+            self.near.pop();
         } else {
             self.heap.pop();
         }
         self.now = next.time();
-        Some(Place(next.place() as u32))
+        Some(SlotIndex(next.slot() as u32))
     }
 
-    /// The event at a place.
+    /// Returns the event in `slot`.
     #[inline(always)]
-    pub(super) fn get(&self, place: Place) -> &E {
-        self.events[place.0 as usize].as_ref().expect("an event is taken once")
+    pub(super) fn get(&self, slot: SlotIndex) -> &E {
+        self.events[slot.0 as usize].as_ref().expect("the slot holds an event")
     }
 
-    /// Takes it out.
+    /// Removes the event from `slot` and returns it.
     #[inline(always)]
-    pub(super) fn take(&mut self, place: Place) -> E {
-        self.free.push(place.0);
-        self.events[place.0 as usize].take().expect("an event is taken once")
+    pub(super) fn take(&mut self, slot: SlotIndex) -> E {
+        self.free_slots.push(slot.0);
+        self.events[slot.0 as usize].take().expect("the slot holds an event")
     }
 
-    /// The time of the event that was due last.
+    /// Returns the time of the most recently popped event.
     pub(super) fn now(&self) -> u64 {
         self.now
     }
@@ -186,21 +188,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_comes_first_and_then_the_order_of_scheduling() {
+    fn events_are_ordered_by_time_then_by_insertion() {
         for seed in 0..40 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             let (mut queue, mut sorted) = (Queue::new(), BTreeSet::new());
-            let pushes = rng.random_range(0.3..0.8);
+            let push_probability = rng.random_range(0.3..0.8);
             for number in 0..1_000 {
-                // Few times, so that many are equal: some soon, and some not.
-                let time = queue.now() + rng.random_range(0..6) * SOON / 4;
-                if rng.random_bool(pushes) {
+                // Use few distinct times, so that ties are common in both the list and the heap.
+                let time = queue.now() + rng.random_range(0..6) * NEAR_WINDOW / 4;
+                if rng.random_bool(push_probability) {
                     queue.push(time, number);
                     sorted.insert((time, number));
                 } else {
                     let is_due = sorted.first().is_some_and(|(at, _)| *at < time);
-                    let taken =
-                        queue.pop_before(time).map(|place| (queue.now(), queue.take(place)));
+                    let taken = queue.pop_before(time).map(|slot| (queue.now(), queue.take(slot)));
                     assert_eq!(taken, is_due.then(|| sorted.pop_first()).flatten(), "seed {seed}");
                 }
                 assert_eq!(queue.len(), sorted.len());

@@ -1,10 +1,10 @@
-//! Mishaps: what befalls one node by itself, now and then, at times that nobody plans.
+//! Random faults, which affect single nodes at unscheduled times.
 //!
-//! The faults of a schedule are done *to* a cluster; these happen *within* a node: a virtual machine
-//! is suspended, a clock is corrected, a disk is full. The kinds are those of Jepsen's nemeses
-//! (pause, clock bump and strobe, full disk) and of FoundationDB's simulation, and what Ganesan et al. did to disks ("Redundancy Does Not Imply Fault
-//! Tolerance", FAST 2017). A [`Environment`] says how
-//! often each befalls a node; the world draws when, and for how long, from the run's seed.
+//! These faults arise within a node: a virtual machine is suspended, a clock is corrected, a disk
+//! fills up. They are modelled on Jepsen's nemeses (pause, clock bump and strobe, full disk),
+//! FoundationDB's simulation, and the disk faults of Ganesan et al. ("Redundancy Does Not Imply
+//! Fault Tolerance", FAST 2017). An [`Environment`] sets the frequency of each fault. The run's
+//! seed decides when each one starts and how long it lasts.
 //!
 //! [`Environment`]: super::environment::Environment
 
@@ -19,33 +19,34 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{FaultKind, FaultKinds, Moment};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Something that befalls a node.
+/// A fault that affects one node at random times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RandomFault {
-    /// The node stands still for a while: a long collection of garbage, a stopped process.
+    /// The node pauses, as in a long garbage collection or when its process is stopped.
     Pause,
-    /// Its clock leaps forward, as after a virtual machine was suspended. Never back: the clock that
-    /// a core sees is monotonic.
+    /// The node's clock jumps forward, as after a virtual machine is suspended. It never jumps
+    /// back, because cores see a monotonic clock.
     ClockJump,
-    /// For a while its clock changes its rate again and again.
+    /// The node's clock changes its rate repeatedly for a while.
     ClockStrobe,
-    /// For a while every step takes it long, so that its inputs queue up: a machine shared with
-    /// others, a processor that is too hot.
+    /// Every step is slow for a while, so inputs queue up, as on a shared machine or an overheated
+    /// CPU.
     SlowCpu,
-    /// An fsync fails. Nobody knows then what is on the disk, so its host stops the node, as the seam
-    /// demands; a supervisor starts it again (Rebello et al., "Can Applications Recover from fsync
-    /// Failures?", ATC 2020).
+    /// An fsync fails. The disk's contents are then unknown, so the host stops the node, as the
+    /// storage contract requires, and a supervisor restarts it (Rebello et al., "Can Applications
+    /// Recover from fsync Failures?", ATC 2020).
     FsyncFailure,
-    /// For a while its disk is full: every write fails in the same way, also after a new start.
+    /// The disk is full for a while. Every write fails like an fsync failure, even after a restart.
     FullDisk,
-    /// A record on its disk is damaged. The host's checksums show that at the next start, and the node
-    /// stays down for good: one that forgets must not come back under its old name (Alagappan et al.,
-    /// "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018).
+    /// A record on the disk is corrupted. The host's checksums detect this at the next start, and
+    /// the node stays down permanently, because a node that lost state must not rejoin under its
+    /// old identity (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST
+    /// 2018).
     BitRot,
 }
 
 impl RandomFault {
-    /// Every one, in the order of their numbers.
+    /// All variants, in the order of their discriminants.
     pub const ALL: [RandomFault; 7] = [
         RandomFault::Pause,
         RandomFault::ClockJump,
@@ -56,7 +57,7 @@ impl RandomFault {
         RandomFault::BitRot,
     ];
 
-    /// Its name in scenarios and histories.
+    /// Returns the name used in scenarios and histories.
     pub fn name(self) -> &'static str {
         match self {
             RandomFault::Pause => "pause",
@@ -69,7 +70,7 @@ impl RandomFault {
         }
     }
 
-    /// The kind of trouble that it is a part of.
+    /// Returns the fault kind that this fault belongs to.
     pub fn kind(self) -> FaultKind {
         match self {
             RandomFault::Pause => FaultKind::Pause,
@@ -81,21 +82,22 @@ impl RandomFault {
         }
     }
 
-    /// The mean times between two at a node that seeds draw from, in milliseconds.
-    fn periods(self) -> Range<u64> {
+    /// Returns the range from which a seed picks this fault's mean interval per node, in
+    /// milliseconds.
+    fn interval_range(self) -> Range<u64> {
         match self {
             RandomFault::Pause
             | RandomFault::ClockJump
             | RandomFault::ClockStrobe
             | RandomFault::SlowCpu => 1_500..15_000,
             RandomFault::FsyncFailure | RandomFault::FullDisk => 5_000..40_000,
-            // A node that is lost is lost for the rest of the run.
+            // Rarer, because the node is lost for the rest of the run.
             RandomFault::BitRot => 10_000..60_000,
         }
     }
 
-    /// Whether it breaks what leases assume (Ongaro §6.4.1: a bound on how much clocks drift), so that
-    /// a store that reads by them need not be linearizable.
+    /// Returns `true` if this fault exceeds the bound on clock drift that leases assume (Ongaro
+    /// §6.4.1), so that lease reads need not be linearizable.
     pub fn breaks_leases(self) -> bool {
         self == RandomFault::ClockJump
     }
@@ -103,18 +105,19 @@ impl RandomFault {
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// How often each mishap befalls a node: the mean time between two of them; never if there is none.
+/// The mean interval between occurrences of each [`RandomFault`] on a node. A fault without an
+/// interval is disabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RandomFaults([Option<u64>; RandomFault::ALL.len()]);
 
-/// A text that says nothing about mishaps.
+/// An error from parsing the name or interval of a [`RandomFault`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MishapError {
-    /// There is no such mishap.
-    #[error("there is no mishap {0:?}; known: {known}", known = known())]
+    /// The name is unknown.
+    #[error("unknown random fault {0:?}; known: {known}", known = known())]
     Unknown(String),
-    /// It is no time between two.
-    #[error("{0:?} is no time between two mishaps; write it as `2.5s`, from 1ms to an hour")]
+    /// The interval is malformed or out of range.
+    #[error("invalid fault interval {0:?}; write a time like `2.5s`, from 1ms to an hour")]
     Time(String),
 }
 
@@ -123,54 +126,55 @@ fn known() -> String {
 }
 
 impl RandomFaults {
-    /// None at all.
+    /// All random faults disabled.
     pub const NONE: RandomFaults = RandomFaults([None; RandomFault::ALL.len()]);
 
-    /// Whether there are none.
+    /// Returns `true` if all random faults are disabled.
     pub fn is_empty(&self) -> bool {
         *self == Self::NONE
     }
 
-    /// The mean time between two of these at a node, in nanoseconds.
-    pub fn every(&self, mishap: RandomFault) -> Option<u64> {
-        self.0[mishap as usize]
+    /// Returns the mean interval between occurrences of `fault` on a node, in nanoseconds.
+    pub fn every(&self, fault: RandomFault) -> Option<u64> {
+        self.0[fault as usize]
     }
 
-    /// Sets the mean time between two of these, in nanoseconds.
-    pub fn set(&mut self, mishap: RandomFault, every: Option<u64>) {
-        self.0[mishap as usize] = every;
+    /// Sets the mean interval of `fault`, in nanoseconds. `None` disables the fault.
+    pub fn set(&mut self, fault: RandomFault, every: Option<u64>) {
+        self.0[fault as usize] = every;
     }
 
-    /// Draws how often which mishap of these kinds befalls a node. Of a kind with several some are left
-    /// out; where a store reads by leases so is what breaks them, and where members come and go so is
-    /// what loses nodes for good.
+    /// Generates random intervals for the faults that belong to `kinds`.
+    ///
+    /// If a kind has several faults, a random subset of them is enabled. Clock jumps are excluded
+    /// if `leases` is set, and bit rot is excluded if `kinds` includes membership changes.
     pub fn draw(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
-        let mut mishaps = RandomFaults::NONE;
-        for mishap in RandomFault::ALL {
-            // Members that go would leave a minority of them sound.
-            let is_unbearable = match mishap {
+        let mut faults = RandomFaults::NONE;
+        for fault in RandomFault::ALL {
+            // With bit rot, removing members could leave only a minority with intact disks.
+            let is_excluded = match fault {
                 RandomFault::BitRot => kinds.0.contains(&FaultKind::Membership),
-                _ => leases && mishap.breaks_leases(),
+                _ => leases && fault.breaks_leases(),
             };
-            let suits = kinds.0.contains(&mishap.kind()) && !is_unbearable;
-            let is_whole_kind = matches!(mishap, RandomFault::Pause | RandomFault::SlowCpu);
-            if suits && (is_whole_kind || rng.random_bool(0.6)) {
-                mishaps.set(mishap, Some(rng.random_range(mishap.periods()) * MILLISECOND));
+            let is_enabled = kinds.0.contains(&fault.kind()) && !is_excluded;
+            let is_only_fault_of_kind = matches!(fault, RandomFault::Pause | RandomFault::SlowCpu);
+            if is_enabled && (is_only_fault_of_kind || rng.random_bool(0.6)) {
+                faults.set(fault, Some(rng.random_range(fault.interval_range()) * MILLISECOND));
             }
         }
-        mishaps
+        faults
     }
 
-    fn present(&self) -> impl Iterator<Item = (RandomFault, u64)> {
-        RandomFault::ALL.into_iter().filter_map(|mishap| Some((mishap, self.every(mishap)?)))
+    fn enabled(&self) -> impl Iterator<Item = (RandomFault, u64)> {
+        RandomFault::ALL.into_iter().filter_map(|fault| Some((fault, self.every(fault)?)))
     }
 }
 
 impl fmt::Display for RandomFaults {
-    /// As the end of a sentence on the climate: `; a pause every 2300 ms`.
+    /// Writes clauses for the end of an environment's summary, such as `; a pause every 2300 ms`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.present().try_for_each(|(mishap, every)| {
-            write!(f, "; a {} every {} ms", mishap.name(), every / MILLISECOND)
+        self.enabled().try_for_each(|(fault, every)| {
+            write!(f, "; a {} every {} ms", fault.name(), every / MILLISECOND)
         })
     }
 }
@@ -178,18 +182,18 @@ impl fmt::Display for RandomFaults {
 impl Serialize for RandomFaults {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let time = |every| Moment(Duration::from_nanos(every));
-        serializer.collect_map(self.present().map(|(mishap, every)| (mishap.name(), time(every))))
+        serializer.collect_map(self.enabled().map(|(fault, every)| (fault.name(), time(every))))
     }
 }
 
 impl<'de> Deserialize<'de> for RandomFaults {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut mishaps = RandomFaults::NONE;
+        let mut faults = RandomFaults::NONE;
         for (name, time) in BTreeMap::<String, String>::deserialize(deserializer)? {
-            let mishap = name.parse::<RandomFault>().map_err(serde::de::Error::custom)?;
-            mishaps.set(mishap, Some(period(&time).map_err(serde::de::Error::custom)?));
+            let fault = name.parse::<RandomFault>().map_err(serde::de::Error::custom)?;
+            faults.set(fault, Some(parse_interval(&time).map_err(serde::de::Error::custom)?));
         }
-        Ok(mishaps)
+        Ok(faults)
     }
 }
 
@@ -197,15 +201,15 @@ impl FromStr for RandomFault {
     type Err = MishapError;
 
     fn from_str(text: &str) -> Result<Self, MishapError> {
-        let found = RandomFault::ALL.into_iter().find(|mishap| mishap.name() == text);
+        let found = RandomFault::ALL.into_iter().find(|fault| fault.name() == text);
         found.ok_or_else(|| MishapError::Unknown(text.to_owned()))
     }
 }
 
-fn period(text: &str) -> Result<u64, MishapError> {
-    const LONGEST: u64 = 3_600_000 * MILLISECOND;
+fn parse_interval(text: &str) -> Result<u64, MishapError> {
+    const MAX_INTERVAL: u64 = 3_600_000 * MILLISECOND;
     let time = text.parse::<Moment>().ok().and_then(|time| u64::try_from(time.0.as_nanos()).ok());
-    time.filter(|time| (MILLISECOND..=LONGEST).contains(time))
+    time.filter(|time| (MILLISECOND..=MAX_INTERVAL).contains(time))
         .ok_or_else(|| MishapError::Time(text.to_owned()))
 }
 
@@ -216,12 +220,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_store_cannot_bear_is_left_out() {
+    fn faults_that_a_store_cannot_tolerate_are_excluded() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let mut count = |kinds: &str, leases, mishap| {
-            let kinds: FaultKinds = kinds.parse().expect("there are such kinds");
-            let mut drawn = || RandomFaults::draw(&kinds, leases, &mut rng).every(mishap);
-            (0..50).filter(|_| drawn().is_some()).count()
+        let mut count = |kinds: &str, leases, fault| {
+            let kinds: FaultKinds = kinds.parse().expect("valid fault kinds");
+            let mut generate = || RandomFaults::draw(&kinds, leases, &mut rng).every(fault);
+            (0..50).filter(|_| generate().is_some()).count()
         };
         assert_eq!(count("all", true, RandomFault::ClockJump), 0);
         assert!((20..45).contains(&count("all", false, RandomFault::ClockJump)));
@@ -230,13 +234,13 @@ mod tests {
     }
 
     #[test]
-    fn mishaps_are_written_and_read() {
-        let mut mishaps = RandomFaults::NONE;
-        for (number, mishap) in (1..).zip(RandomFault::ALL) {
-            assert_eq!(mishap.name().parse(), Ok(mishap));
-            mishaps.set(mishap, Some(number * 1_100 * MILLISECOND));
-            let text = toml::to_string(&mishaps).expect("it is a table");
-            assert_eq!(toml::from_str::<RandomFaults>(&text), Ok(mishaps), "{text}");
+    fn random_faults_round_trip_through_toml() {
+        let mut faults = RandomFaults::NONE;
+        for (number, fault) in (1..).zip(RandomFault::ALL) {
+            assert_eq!(fault.name().parse(), Ok(fault));
+            faults.set(fault, Some(number * 1_100 * MILLISECOND));
+            let text = toml::to_string(&faults).expect("valid TOML");
+            assert_eq!(toml::from_str::<RandomFaults>(&text), Ok(faults), "{text}");
         }
         for (text, word) in [
             ("flood = '1s'", "clock-jump"),

@@ -1,8 +1,8 @@
-//! Replaying a stored simulation, which another version may run differently.
+//! Replays a stored simulation, which may behave differently in another version.
 //!
-//! A seed fixes a run only as long as the stores and the simulator do not change. If a stored violation does not
-//! recur, its absence proves nothing: the same scenario is searched for that kind of violation, and the verdict is
-//! never valid.
+//! A seed reproduces a run only as long as the stores and the simulator do not change. If a stored
+//! violation does not recur, that proves nothing. The same scenario is then run with other seeds to
+//! look for that kind of violation, and the verdict is never VALID.
 
 use std::fs;
 use std::io;
@@ -18,17 +18,17 @@ use crate::shrink::Symptom;
 use crate::verdict::{Seed, SeedError, run_scenario, write_history};
 use crate::{RecordOptions, Scenario, Simulated};
 
-/// The search ends after this many seeds, or this many simulated events, which take a few seconds.
+/// The search ends after this many seeds or this many simulated events, which takes a few seconds.
 const SEEDS_MAX: u64 = 1_000;
 const EVENTS_MAX: u64 = 30_000_000;
 
-/// What is known about the outcome of a stored simulation.
+/// The recorded outcome of a stored simulation.
 #[derive(Clone, Debug, Default)]
 pub struct Stored {
     /// The version that ran it, if that was recorded.
     version: Option<String>,
     history: Option<Vec<u8>>,
-    /// The kind of violation that it showed, as a [`Symptom`] is displayed.
+    /// The kind of violation that it showed, in the text form of a [`Symptom`].
     violation: Option<String>,
 }
 
@@ -40,7 +40,7 @@ pub struct Search {
     pub violation: String,
     /// The number of other seeds that were run.
     pub seeds: u64,
-    /// Whether the last of them shows that kind of violation.
+    /// Whether the last seed showed that kind of violation.
     pub found: bool,
 }
 
@@ -66,11 +66,11 @@ impl Stored {
         })
     }
 
-    /// Returns what is known about the scenario `file` at `path`: the violation in its key `expect`, or the results of
-    /// the run that it belongs to.
+    /// Returns the recorded outcome of the scenario `file` at `path`: the violation in its `expect`
+    /// key, or the results of the run that it belongs to.
     ///
-    /// That applies only if another version wrote the file and its planted bug is still there. Any other scenario may
-    /// have been edited or fixed in order to pass.
+    /// The outcome is empty unless another version wrote the file and it still has a planted bug.
+    /// Any other scenario may have been edited or fixed so that it passes.
     pub fn of_file(file: &ScenarioFile, path: &Path) -> Self {
         let is_current = file.version.as_deref() == Some(rashomon_harness::version::current());
         if is_current || file.scenario.bug.is_none() {
@@ -89,7 +89,8 @@ impl Stored {
         self.version.as_deref()
     }
 
-    /// Returns the first line of the stored history that differs from the history of `run`, counted from 1.
+    /// Returns the first line of the stored history that differs from the history of `run`, counted
+    /// from 1.
     pub fn first_difference(&self, run: &Seed) -> Option<usize> {
         let stored = String::from_utf8_lossy(self.history.as_ref()?);
         let mut replayed = Vec::new();
@@ -105,8 +106,9 @@ impl Stored {
         pairs.position(|(stored, replayed)| stored != replayed).map(|index| index + 1)
     }
 
-    /// If `run` lacks the stored violation, runs its scenario with other seeds, and replaces `run` by the first that
-    /// shows it. Failing that, `run` becomes any other violation that was seen, or its verdict becomes unknown.
+    /// If `run` lacks the stored violation, runs its scenario with other seeds and replaces `run`
+    /// with the first that shows it. If none does, `run` is replaced with any other violation
+    /// found, or its verdict becomes UNKNOWN.
     ///
     /// Returns `None` if no search was needed.
     ///
@@ -117,7 +119,7 @@ impl Stored {
         system: &dyn Simulated,
         run: &mut Seed,
     ) -> Result<Option<Search>, SeedError> {
-        let Some(violation) = self.violation.clone().filter(|it| !shows(run, it)) else {
+        let Some(violation) = self.violation.clone().filter(|it| !has_violation(run, it)) else {
             return Ok(None);
         };
         let mut search = Search { violation, seeds: 0, found: false };
@@ -131,7 +133,7 @@ impl Stored {
                 RecordOptions::NOTHING,
             )?;
             events += other.recorded.simulated;
-            search.found = shows(&other, &search.violation);
+            search.found = has_violation(&other, &search.violation);
             if search.found || is_violation(&other) && !is_violation(run) {
                 *run = other;
             }
@@ -152,13 +154,14 @@ fn is_violation(run: &Seed) -> bool {
     run.judged.results.verdict == VerdictWord::Violation
 }
 
-/// Returns `true` if `run` has this kind of violation. A broken invariant counts even if clients saw an anomaly too.
-fn shows(run: &Seed, violation: &str) -> bool {
+/// Returns `true` if `run` has this kind of violation. An invariant violation counts even if
+/// clients also saw an anomaly.
+fn has_violation(run: &Seed, violation: &str) -> bool {
     Symptom::of(run).is_some_and(|symptom| symptom.to_string() == violation)
         || run.recorded.breach.as_ref().is_some_and(|breach| breach.invariant == violation)
 }
 
-/// Returns the kind of violation in stored results, as a [`Symptom`] is displayed.
+/// Returns the kind of violation in stored results, in the text form of a [`Symptom`].
 fn violation(results: &Results) -> Option<String> {
     let signature = Signature::of(results)?;
     Some(match results.broken() {

@@ -1,7 +1,8 @@
-//! Drives a run in virtual time: [`rashomon_harness::run::Run`] decides, and the [`World`] carries it out.
+//! Drives a run in virtual time: [`rashomon_harness::run::Run`] makes the decisions, and the
+//! [`World`] executes them.
 //!
-//! Safety, then heal, then liveness, as in real time; every decision of clients, faults and recovery is made
-//! by the same code.
+//! As in a live run, the workload runs under faults, the faults are healed, and recovery is
+//! checked. Live and simulated runs share the code that controls clients, faults and recovery.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -9,7 +10,6 @@ use std::sync::Arc;
 use rashomon_checker::history::Event;
 use rashomon_harness::operation::{Answer, Operation};
 use rashomon_harness::pursuit::{Next, PAUSE};
-use rashomon_harness::results::MessageLine;
 use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::recorder::Entry;
 use rashomon_harness::run::{
@@ -17,157 +17,103 @@ use rashomon_harness::run::{
     nanoseconds,
 };
 use rashomon_harness::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
-use rashomon_nemesis::{Action, Node, Shutdown, Step};
+use rashomon_nemesis::{Action, Node, Shutdown};
 use rashomon_stores::replica::{Admin, NodeId, Refusal, Replica, Request, RequestId, Status};
 use rashomon_stores::witness::{Breach, Witness};
 use rashomon_systems::builtin::agree::{agree, member, state};
 
 use super::Scenario;
 use super::budget::Budget;
-use super::checkpoints::{Checkpoints, DISTANCE};
-use super::client::{Client, Habits};
-use super::cuts::{Cuts, GATHER, Snapshots, Taken};
+use super::checkpoints::{Checkpoints, MIN_CHECKPOINT_EVENTS};
+use super::client::{Client, ClientOptions};
+use super::event_log::EventLog;
 use super::guard::guarded;
-use super::network::Traffic;
 use super::random_faults::RandomFault;
-use super::story::Story;
+use super::recorded::{RecordOptions, Recorded};
+use super::snapshots::{POLL_INTERVAL, SnapshotCollector, SnapshotOutcome};
 use super::world::{
-    Happening, Hardship, Heard, Incident, Listener, Observed, Stretch, Turn, World,
+    FaultChange, FaultEvent, MessageRecorder, ObserverOptions, Response, World, WorldEvent,
 };
 
-/// What is told of a run beside its history. Nothing of it has any influence on the run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RecordOptions {
-    /// Its story, for people.
-    pub story: bool,
-    /// What every node did, with vector clocks.
-    pub node_traces: bool,
-    /// Consistent snapshots of the whole, to the run's witness.
-    pub snapshots: Option<Snapshots>,
-    /// What nodes say to each other in a stretch of time.
-    pub messages: Option<Stretch>,
-}
-
-impl RecordOptions {
-    /// Nothing.
-    pub const NOTHING: RecordOptions =
-        RecordOptions { story: false, node_traces: false, snapshots: None, messages: None };
-    /// The story.
-    pub const STORY: RecordOptions = RecordOptions { story: true, ..RecordOptions::NOTHING };
-    /// The traces of its nodes.
-    pub const NODE_TRACES: RecordOptions =
-        RecordOptions { node_traces: true, ..RecordOptions::NOTHING };
-}
-
-/// What a run left.
-#[derive(Debug)]
-pub struct Recorded {
-    /// The history.
-    pub events: Vec<Event>,
-    /// What became of the store after healing.
-    pub recovery: Recovery,
-    /// The first invariant that was seen broken, if any was.
-    pub breach: Option<Breach>,
-    /// What the network did.
-    pub traffic: Traffic,
-    /// What the nodes went through.
-    pub hardship: Hardship,
-    /// What the witness and the world saw how often; also what they look for and did not see.
-    pub sightings: Vec<(&'static str, u64)>,
-    /// How long the run took in the world's time, in nanoseconds.
-    pub virtual_ns: u64,
-    /// How many things happened.
-    pub simulated: u64,
-    /// The story, if it was to be told.
-    pub story: Option<String>,
-    /// The traces of its nodes (see [`rashomon_stores::observe::trace`]), if they were traced.
-    pub traces: Vec<(NodeId, Vec<u8>)>,
-    /// The faults as they struck, on the nodes that they struck.
-    pub struck: Vec<Step>,
-    /// Which of the scenario's operations were begun, by their place.
-    pub begun: Vec<usize>,
-    /// The messages between nodes, in order of time, if they were to be told.
-    pub messages: Vec<MessageLine>,
-}
-
-/// Wake-up calls of a run.
+/// The timers that the driver sets.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Wake {
-    /// One that the run asked for.
+    /// A timer that the harness requested.
     Alarm(Alarm),
-    /// A client's pause is over.
-    Ask { client: usize, age: u64 },
-    /// A client's patience is over.
-    Deadline { client: usize, age: u64 },
-    /// Time to see to snapshots.
-    Gather,
+    /// A client's retry delay has elapsed.
+    Retry { client: usize, generation: u64 },
+    /// A client's operation has timed out.
+    Deadline { client: usize, generation: u64 },
+    /// The snapshot collector is due to be polled.
+    PollSnapshot,
 }
 
-/// A run under way.
+/// A simulated run in progress.
 pub(super) struct Run<R: Replica, W> {
     scenario: Scenario,
     profile: Profile,
-    has_begun: bool,
-    /// What decides.
+    has_started: bool,
+    /// The harness state machine, which makes all decisions.
     run: harness::Run,
-    /// What it is to be told, in order.
+    /// Inputs queued for the harness.
     inbox: VecDeque<Input>,
     world: World<R, Wake>,
     clients: Vec<Client>,
-    /// What all clients have in common.
-    habits: Habits,
-    /// How often a node had no room for a request.
-    refused_as_busy: u64,
-    witness: W,
-    breach: Option<Breach>,
+    /// Settings shared by all clients.
+    client_options: ClientOptions,
+    /// Number of requests that nodes rejected as busy.
+    busy_rejections: u64,
+    checker: W,
+    violation: Option<Breach>,
     events: Vec<Event>,
-    /// The names of the nodes, made once.
+    /// Cached node names.
     names: Vec<Arc<str>>,
     requests: u64,
-    next_look: u64,
-    /// What faults are measured against when they end: for a cut, how many messages had run into broken
-    /// links before; else how many nodes were struck.
-    before: BTreeMap<u64, u64>,
-    /// The mishaps that are under way, with their numbers in the history.
-    mishaps: Vec<(NodeId, RandomFault, u64)>,
-    cuts: Cuts<R>,
-    /// What became of the latest snapshot.
-    last_cut: Option<Taken<R>>,
-    /// Whether the run waits for a snapshot, to see that all nodes have the same on it.
+    next_cluster_check: u64,
+    /// Baseline of each active fault, used to determine whether it took effect: the number of
+    /// messages disrupted before a link fault, or the number of nodes that another fault affected.
+    baselines: BTreeMap<u64, u64>,
+    /// The active random faults, with their IDs in the history.
+    random_faults: Vec<(NodeId, RandomFault, u64)>,
+    snapshot_collector: SnapshotCollector<R>,
+    /// Outcome of the latest snapshot.
+    last_snapshot: Option<SnapshotOutcome<R>>,
+    /// Whether the run is waiting for a snapshot to check convergence.
     converging: bool,
     recovery: Option<Recovery>,
 }
 
-/// How often all cores together are looked at, in nanoseconds.
-const LOOK_INTERVAL: u64 = 250_000_000;
+/// Interval between checks of the cluster-wide invariants, in nanoseconds.
+const CLUSTER_CHECK_INTERVAL: u64 = 250_000_000;
 
 impl<R: Replica, W: Witness<R>> Run<R, W> {
-    /// A run that has not begun.
+    /// Creates a run without starting it.
     pub(super) fn new(
         scenario: &Scenario,
         profile: &Profile,
         options: R::Options,
-        witness: W,
-        told: RecordOptions,
+        checker: W,
+        record: RecordOptions,
     ) -> Self {
         let mut world = World::new(scenario.nodes, options, scenario.climate, scenario.seed);
-        world.story = told.story.then(Story::default);
-        world.listener = told.messages.map(|during| Listener { during, heard: Vec::new() });
-        if told.node_traces || told.snapshots.is_some() {
-            let bug = told.snapshots.and_then(|snapshots| snapshots.bug);
-            world.observe_nodes(Observed { traced: told.node_traces, bug });
+        world.event_log = record.story.then(EventLog::default);
+        world.message_recorder =
+            record.messages.map(|interval| MessageRecorder { interval, messages: Vec::new() });
+        if record.node_traces || record.snapshots.is_some() {
+            let bug = record.snapshots.and_then(|snapshots| snapshots.bug);
+            world.observe_nodes(ObserverOptions { traced: record.node_traces, bug });
         }
-        world.watch_for(&witness);
+        world.enable_tracking_for(&checker);
         let plan = scenario.live_plan(profile);
         let mut run = harness::Run::new(&plan, profile);
-        run.set_loudness(if told.story { Loudness::Everything } else { Loudness::Silent });
+        run.set_loudness(if record.story { Loudness::Everything } else { Loudness::Silent });
         let count = run.clients();
-        let habits = Habits {
+        let client_options = ClientOptions {
             retries_safe: profile.retries_safe,
-            // A small table has room for one session of each client.
+            // With small limits, the session table holds only one session per client.
             keeps_session: scenario.small_limits,
             values: scenario.values,
-            ..Habits::default()
+            ..ClientOptions::default()
         };
         let client = |number: u64| {
             let home = Node((number % u64::from(scenario.nodes)) as u16 + 1);
@@ -177,140 +123,142 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
                 home,
                 scenario.nodes,
                 worker,
-                Habits { roams: scenario.roam, is_sessionless, ..habits },
+                ClientOptions { roams: scenario.roam, is_sessionless, ..client_options },
             )
         };
         Run {
             scenario: scenario.clone(),
             profile: profile.clone(),
-            has_begun: false,
+            has_started: false,
             run,
             inbox: VecDeque::new(),
             world,
             clients: (0..count).map(client).collect(),
-            habits,
-            refused_as_busy: 0,
-            witness,
-            breach: None,
+            client_options,
+            busy_rejections: 0,
+            checker,
+            violation: None,
             events: Vec::with_capacity(2 * scenario.operations.operations().len()),
             names: Vec::new(),
             requests: 0,
-            next_look: 0,
-            before: BTreeMap::new(),
-            mishaps: Vec::new(),
-            cuts: Cuts::new(scenario.seed, told.snapshots),
-            last_cut: None,
+            next_cluster_check: 0,
+            baselines: BTreeMap::new(),
+            random_faults: Vec::new(),
+            snapshot_collector: SnapshotCollector::new(scenario.seed, record.snapshots),
+            last_snapshot: None,
             converging: false,
             recovery: None,
         }
     }
 
-    /// Goes through it to its end, which comes early if a core breaks: panics, or cannot start again.
+    /// Runs to completion. The run ends early if a core panics or cannot restart.
     ///
-    /// With checkpoints it begins at the latest one that it can, and leaves one.
-    pub(super) fn complete(mut self, checkpoints: Option<&mut Checkpoints>) -> Recorded {
-        let begun = checkpoints.map_or(Ok(()), |checkpoints| self.skip_ahead(checkpoints));
-        let lived = begun.and_then(|()| self.live());
-        self.report(lived);
-        let mut sightings = self.witness.sightings();
-        sightings.extend(self.world.hardship.sightings());
+    /// With `checkpoints`, resumes from the latest usable checkpoint and may save a new one.
+    pub(super) fn run_to_end(mut self, checkpoints: Option<&mut Checkpoints>) -> Recorded {
+        let resumed =
+            checkpoints.map_or(Ok(()), |checkpoints| self.resume_from_checkpoint(checkpoints));
+        let result = resumed.and_then(|()| self.run_phases());
+        self.keep_first_violation(result);
+        let mut sightings = self.checker.sightings();
+        sightings.extend(self.world.stats.coverage_counters());
         sightings.extend(self.run.orders());
-        sightings.extend(self.cuts.sightings());
+        sightings.extend(self.snapshot_collector.coverage_counters());
         if self.scenario.small_limits {
-            sightings.push(("requests refused as busy", self.refused_as_busy));
+            sightings.push(("requests refused as busy", self.busy_rejections));
         }
         Recorded {
             recovery: self.recovery.unwrap_or(Recovery { took_ms: None, missing: None }),
-            breach: self.breach,
+            breach: self.violation,
             traffic: self.world.traffic(),
-            hardship: self.world.hardship,
+            hardship: self.world.stats,
             sightings,
             virtual_ns: self.world.now(),
             simulated: self.world.events,
             traces: self.world.take_traces(),
-            story: self.world.story.map(Story::into_text),
-            messages: self.world.listener.map_or(Vec::new(), |listener| listener.heard),
+            story: self.world.event_log.map(EventLog::into_text),
+            messages: self.world.message_recorder.map_or(Vec::new(), |recorder| recorder.messages),
             events: self.events,
             struck: self.run.struck().to_vec(),
             begun: self.run.begun().to_vec(),
         }
     }
 
-    /// Works, heals and recovers.
+    /// Runs the workload, healing and recovery phases.
     ///
     /// # Errors
-    /// What is broken, when a core is.
-    fn live(&mut self) -> Result<(), Breach> {
-        if let Some(why) = self.live_until(u64::MAX)? {
+    /// If a core fails, or the final invariant check does.
+    fn run_phases(&mut self) -> Result<(), Breach> {
+        if let Some(why) = self.run_until(u64::MAX)? {
             self.record(chronicle::over_budget(&why));
             return Ok(());
         }
-        self.world.conclude();
-        self.chronicle();
-        self.glance(true)
+        self.world.end_bit_rot();
+        self.record_random_faults();
+        self.check_cluster(true)
     }
 
     fn start(&mut self) -> Result<(), Breach> {
         for id in self.world.ids() {
             self.world.start(id)?;
         }
-        if self.cuts.takes_them_often() {
-            self.world.wake_at(0, Wake::Gather);
+        if self.snapshot_collector.is_periodic() {
+            self.world.wake_at(0, Wake::PollSnapshot);
         }
         self.world.begin_plan();
-        self.tell(Input::Begin)
+        self.feed(Input::Begin)
     }
 
-    /// Lets all happen that does before a time. Says why not, if that is beyond the budget.
-    fn live_until(&mut self, end: u64) -> Result<Option<String>, Breach> {
-        if !std::mem::replace(&mut self.has_begun, true) {
+    /// Processes all events before time `end`. Returns the reason if the run exceeds its budget.
+    fn run_until(&mut self, end: u64) -> Result<Option<String>, Breach> {
+        if !std::mem::replace(&mut self.has_started, true) {
             self.start()?;
         }
         let budget = Budget::of(&self.scenario);
         while self.recovery.is_none() {
-            if let Some(why) = budget.exceeded(self.world.events, self.world.waiting()) {
+            if let Some(why) = budget.exceeded(self.world.events, self.world.queued_events()) {
                 return Ok(Some(why));
             }
-            if !self.world.incidents.is_empty() {
-                self.chronicle();
+            if !self.world.fault_events.is_empty() {
+                self.record_random_faults();
             }
             if self.world.has_started_nodes() {
-                let seen = self.world.show_started(&mut self.witness);
-                self.report(seen);
+                let result = self.world.check_started(&mut self.checker);
+                self.keep_first_violation(result);
             }
             match self.world.advance(self.run.pause().min(end)) {
-                Some(happening) => self.happened(happening)?,
+                Some(event) => self.handle_event(event)?,
                 None if end < self.run.pause() => break,
-                None => self.tell(Input::PauseOver)?,
+                None => self.feed(Input::PauseOver)?,
             }
         }
         Ok(None)
     }
 
-    /// Goes on from a checkpoint, up to the time at which the next one is wanted.
-    fn skip_ahead(&mut self, checkpoints: &mut Checkpoints) -> Result<(), Breach> {
+    /// Resumes from a checkpoint if possible, then runs to the next checkpoint time and saves one.
+    fn resume_from_checkpoint(&mut self, checkpoints: &mut Checkpoints) -> Result<(), Breach> {
         let earlier = checkpoints.latest::<Self>(&self.scenario);
         if let Some(run) = earlier.and_then(|run| run.replanned(&self.scenario)) {
             *self = run;
             checkpoints.skipped += self.world.events;
-            self.carry_out()?;
+            self.execute_effects()?;
         }
         let before = self.world.events;
-        if let Some(at) = checkpoints.next(&self.scenario, self.world.now())
-            && self.live_until(at)?.is_none()
-            && self.world.events >= before + DISTANCE
+        if let Some(at) = checkpoints.next_checkpoint_time(&self.scenario, self.world.now())
+            && self.run_until(at)?.is_none()
+            && self.world.events >= before + MIN_CHECKPOINT_EVENTS
             && let Some(copy) = self.replanned(&self.scenario)
         {
-            checkpoints.keep(&self.scenario, at, copy);
+            checkpoints.save(&self.scenario, at, copy);
         }
         Ok(())
     }
 
-    /// A copy that goes on by a scenario which has been the same so far. Only for runs that take no snapshots.
+    /// Clones the run to continue with `scenario`, which must match the current scenario up to now.
+    /// Only valid for runs without snapshots.
     fn replanned(&self, scenario: &Scenario) -> Option<Self> {
         let run = self.run.replanned(&scenario.live_plan(&self.profile), self.world.now())?;
         let mut world = self.world.clone();
-        world.forget_plan();
+        world.cancel_planned();
         Some(Run {
             scenario: scenario.clone(),
             profile: self.profile.clone(),
@@ -318,53 +266,54 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
             inbox: VecDeque::new(),
             world,
             clients: self.clients.clone(),
-            witness: self.witness.clone(),
-            breach: self.breach.clone(),
+            checker: self.checker.clone(),
+            violation: self.violation.clone(),
             events: self.events.clone(),
             names: self.names.clone(),
-            before: self.before.clone(),
-            mishaps: self.mishaps.clone(),
-            cuts: Cuts::new(scenario.seed, None),
-            last_cut: None,
+            baselines: self.baselines.clone(),
+            random_faults: self.random_faults.clone(),
+            snapshot_collector: SnapshotCollector::new(scenario.seed, None),
+            last_snapshot: None,
             recovery: None,
             ..*self
         })
     }
 
-    fn happened(&mut self, happening: Happening<Wake>) -> Result<(), Breach> {
-        match happening {
-            Happening::Step(id) => self.look_at(id)?,
-            Happening::Heard(id, heard) if id.0 & CLIENT_MASK == OPERATOR => {
-                self.world.tell(|| format!("the answer to an order: {heard:?}"));
-                let (request, reply) = (id.0 >> CLIENT_BITS, reply(&heard));
-                self.tell(Input::Replied { request, reply })?;
+    fn handle_event(&mut self, event: WorldEvent<Wake>) -> Result<(), Breach> {
+        match event {
+            WorldEvent::Step(id) => self.check_step(id)?,
+            WorldEvent::Response(id, response) if id.0 & CLIENT_MASK == ADMIN_CLIENT => {
+                self.world.log(|| format!("response to an admin request: {response:?}"));
+                let (request, reply) = (id.0 >> CLIENT_BITS, classify_admin_response(&response));
+                self.feed(Input::Replied { request, reply })?;
             }
-            Happening::Heard(id, heard) => {
+            WorldEvent::Response(id, response) => {
                 let client = (id.0 & CLIENT_MASK) as usize;
-                if !self.is_parted(client) {
-                    self.hear(client, id, heard)?;
+                if !self.is_partitioned(client) {
+                    self.receive_response(client, id, response)?;
                 }
             }
-            Happening::Wake(wake) => self.wake(wake)?,
-            Happening::Stopped(id) => self.crashed(id),
-            Happening::Broken(broken) => return Err(broken),
-            Happening::Nothing => {}
+            WorldEvent::Wake(wake) => self.wake(wake)?,
+            WorldEvent::Stopped(id) => self.crashed(id),
+            WorldEvent::Broken(violation) => return Err(violation),
+            WorldEvent::Nothing => {}
         }
         Ok(())
     }
 
-    /// Tells the run what happened, and carries out what it asks for.
-    fn tell(&mut self, input: Input) -> Result<(), Breach> {
+    /// Passes `input` and then any queued inputs to the harness, and executes the resulting
+    /// effects.
+    fn feed(&mut self, input: Input) -> Result<(), Breach> {
         let mut next = Some(input);
         while let Some(input) = next {
             self.run.step(self.world.now(), input);
-            self.carry_out()?;
+            self.execute_effects()?;
             next = self.inbox.pop_front();
         }
         Ok(())
     }
 
-    fn carry_out(&mut self) -> Result<(), Breach> {
+    fn execute_effects(&mut self) -> Result<(), Breach> {
         while let Some(effect) = self.run.next_effect() {
             match effect {
                 Effect::Record(entry) => self.record(entry),
@@ -372,40 +321,47 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
                     self.world.wake_as_planned(at, number, Wake::Alarm(alarm));
                 }
                 Effect::Wake { at, alarm } => self.world.wake_at(at, Wake::Alarm(alarm)),
-                Effect::Invoke { client, operation } => self.begin(client, operation)?,
+                Effect::Invoke { client, operation } => self.invoke(client, operation)?,
                 Effect::Reader(node) => {
                     let worker = Worker::reader(node, self.scenario.workload);
-                    self.clients.push(Client::new(node, self.scenario.nodes, worker, self.habits));
+                    self.clients.push(Client::new(
+                        node,
+                        self.scenario.nodes,
+                        worker,
+                        self.client_options,
+                    ));
                 }
-                Effect::Ask(query) => self.answer(query),
+                Effect::Ask(query) => self.answer_query(query),
                 Effect::Apply { action, fault, ends } => {
                     let applied = self.apply(&action, fault, &ends)?;
                     self.inbox.push_back(Input::Applied(applied));
                 }
                 Effect::Calm => {
-                    let started = self.world.become_fair();
-                    self.chronicle();
+                    let started = self.world.heal_environment();
+                    self.record_random_faults();
                     started?;
                     self.inbox.push_back(Input::Applied(Applied::default()));
                 }
-                Effect::Order { request, node, task } => self.order(request, node, task),
+                Effect::Order { request, node, task } => {
+                    self.send_admin_request(request, node, task);
+                }
                 Effect::Membership(Membership::Retired(node)) => {
                     let id = NodeId(node.0);
                     if self.world.crash(id) {
                         self.crashed(id);
                     }
                 }
-                // Clients ask all nodes, members or not.
+                // Clients contact all nodes, whether or not they are members.
                 Effect::Membership(Membership::Left(_) | Membership::Stays(_)) => {}
-                Effect::Say(what) => self.world.tell(|| what),
+                Effect::Say(line) => self.world.log(|| line),
                 Effect::Done(recovery) => self.recovery = Some(recovery),
             }
         }
         Ok(())
     }
 
-    /// Answers what the run asks the nodes.
-    fn answer(&mut self, query: Query) {
+    /// Queues the response to a query from the harness.
+    fn answer_query(&mut self, query: Query) {
         match query {
             Query::Watch | Query::Strike => {
                 let (leader, took_effect) = (self.leader(), self.took_effect());
@@ -418,42 +374,44 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
             Query::Settled { thorough: false } => {
                 self.inbox.push_back(Input::Settled(agree(&self.statuses())));
             }
-            Query::Settled { thorough: true } => self.converge(),
+            Query::Settled { thorough: true } => self.start_convergence_check(),
         }
     }
 
     fn leader(&self) -> Option<Leader> {
-        let leads =
+        let as_leader =
             |(id, core): (NodeId, &R)| core.leads().map(|term| Leader { node: Node(id.0), term });
-        self.world.cores().filter_map(leads).max_by_key(|leader| leader.term)
+        self.world.cores().filter_map(as_leader).max_by_key(|leader| leader.term)
     }
 
-    /// The faults of links that messages have run into since they struck.
+    /// Returns the link faults that have newly taken effect by disrupting a message.
     fn took_effect(&self) -> Vec<u64> {
-        let now = self.run_into();
-        let more = |fault: &u64| self.before.get(fault).is_some_and(|before| now > *before);
-        self.run.unproven().filter(more).collect()
+        let now = self.disrupted_messages();
+        let has_increased =
+            |fault: &u64| self.baselines.get(fault).is_some_and(|before| now > *before);
+        self.run.unproven().filter(has_increased).collect()
     }
 
-    /// How many messages have run into closed or slow links so far.
-    fn run_into(&self) -> u64 {
+    /// Returns the number of messages that link faults have dropped, held or delayed so far.
+    fn disrupted_messages(&self) -> u64 {
         let traffic = self.world.traffic();
         traffic.stopped + traffic.waited + traffic.slowed
     }
 
-    /// What the nodes say of the members. Orders ask for that all the time, so followers are left out.
+    /// Returns the nodes' views of the membership. Admin tasks poll this often, so followers are
+    /// omitted unless they are damaged or named by `hint`.
     fn members(&self, hint: Option<Node>) -> Vec<Member> {
-        let said = |id: NodeId| {
+        let view_of = |id: NodeId| {
             let damaged = self.world.is_damaged(id);
-            let matters = !self.profile.has_leader || damaged || hint == Some(Node(id.0));
+            let is_relevant = !self.profile.has_leader || damaged || hint == Some(Node(id.0));
             match self.world.core(id) {
-                Some(core) if !matters && core.leads().is_none() => None,
+                Some(core) if !is_relevant && core.leads().is_none() => None,
                 Some(core) => Some(member(core.status(), damaged)),
-                // A node that is down says nothing, but its data is known to be damaged.
+                // A node that is down has no status, but may be known to have damaged data.
                 None => damaged.then(|| Member::damaged(Node(id.0))),
             }
         };
-        self.world.ids().filter_map(said).collect()
+        self.world.ids().filter_map(view_of).collect()
     }
 
     fn statuses(&self) -> Vec<(Node, Option<Status>)> {
@@ -461,42 +419,46 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         self.run.living_members().into_iter().map(|node| (node, status(node))).collect()
     }
 
-    /// Carries out an action on the world.
+    /// Applies a nemesis action to the world.
     fn apply(
         &mut self,
         action: &Action,
         fault: Option<u64>,
         ends: &[u64],
     ) -> Result<Applied, Breach> {
-        let run_into = self.run_into();
-        let mut struck = 0;
+        let disrupted_messages = self.disrupted_messages();
+        let mut affected = 0;
         match action {
-            Action::Link(trouble, grudge) => self.world.strike(*trouble, grudge),
-            Action::Shutdown(ending, nodes) => {
+            Action::Link(link_fault, grudge) => self.world.inject_link_fault(*link_fault, grudge),
+            Action::Shutdown(shutdown, nodes) => {
                 let ids = nodes.iter().map(|node| NodeId(node.0));
                 let crashed: Vec<NodeId> = ids
-                    .filter(|id| match ending {
-                        // Every crash loses what is not synced.
+                    .filter(|id| match shutdown {
+                        // In the simulator, a kill also loses unsynced writes.
                         Shutdown::Kill | Shutdown::Unplug => self.world.crash(*id),
                         Shutdown::Stop => self.world.stop(*id),
                     })
                     .collect();
-                struck = crashed.len() as u64;
+                affected = crashed.len() as u64;
                 crashed.into_iter().for_each(|id| self.crashed(id));
             }
-            Action::Node(ailment, nodes) => {
-                let ails = |node: &&Node| self.world.ail(NodeId(node.0), *ailment);
-                struck = nodes.iter().filter(ails).count() as u64;
+            Action::Node(node_fault, nodes) => {
+                let is_affected =
+                    |node: &&Node| self.world.inject_node_fault(NodeId(node.0), *node_fault);
+                affected = nodes.iter().filter(is_affected).count() as u64;
             }
-            Action::File(damage, nodes) => {
-                let damages = |node: &&Node| self.world.damage_data(NodeId(node.0), *damage);
-                struck = nodes.iter().filter(damages).count() as u64;
+            Action::File(file_fault, nodes) => {
+                let is_changed =
+                    |node: &&Node| self.world.inject_file_fault(NodeId(node.0), *file_fault);
+                affected = nodes.iter().filter(is_changed).count() as u64;
             }
             Action::Heal => self.world.heal(),
             Action::Restart(nodes) => {
                 nodes.iter().try_for_each(|node| self.world.start(NodeId(node.0)))?;
             }
-            Action::Cure(part) => struck = self.world.cure(*part, self.run.kept_faults())?,
+            Action::Cure(part) => {
+                affected = self.world.heal_node_faults(*part, self.run.kept_faults())?;
+            }
             Action::Add(nodes) => {
                 for node in nodes {
                     self.world.join(NodeId(node.0));
@@ -507,65 +469,71 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         }
         if let Some(fault) = fault {
             let is_link = matches!(action, Action::Link(..));
-            self.before.insert(fault, if is_link { run_into } else { struck });
+            self.baselines.insert(fault, if is_link { disrupted_messages } else { affected });
         }
         let ended = |fault: &u64| {
-            let before = self.before.remove(fault).unwrap_or_default();
-            let (count, what) = match action {
-                // Nodes that lacked something suffered from it only if they ended.
+            let before = self.baselines.remove(fault).unwrap_or_default();
+            let (count, description) = match action {
+                // A resource shortage took effect only if it stopped a node.
                 Action::Cure(_) if self.run.starves(*fault) => {
-                    (struck, "nodes ended for want of it")
+                    (affected, "nodes ended for want of it")
                 }
-                Action::Heal => (run_into - before, "messages ran into closed or slow links"),
+                Action::Heal => {
+                    (disrupted_messages - before, "messages ran into closed or slow links")
+                }
                 Action::Cure(_) => (before, "nodes were struck"),
                 _ => (before, "nodes were killed"),
             };
-            Ended { fault: *fault, took_effect: count > 0, observed: format!("{count} {what}") }
+            Ended {
+                fault: *fault,
+                took_effect: count > 0,
+                observed: format!("{count} {description}"),
+            }
         };
         let ended = ends.iter().map(ended).collect();
-        // What ends faults is told by what it was asked to do.
+        // A healing action has no observation of its own.
         let observed =
-            if fault.is_some() { format!("{struck} nodes were struck") } else { String::new() };
-        Ok(Applied { took_effect: struck > 0, observed, ended, lost: Vec::new() })
+            if fault.is_some() { format!("{affected} nodes were struck") } else { String::new() };
+        Ok(Applied { took_effect: affected > 0, observed, ended, lost: Vec::new() })
     }
 
-    fn order(&mut self, request: u64, node: Node, task: Task) {
+    fn send_admin_request(&mut self, request: u64, node: Node, task: Task) {
         let id = |node: Node| NodeId(node.0);
         let admin = match task {
             Task::Add(node) => Admin::AddServer { node: id(node), address: None },
             Task::Remove(node) | Task::Retire(node) => Admin::RemoveServer { node: id(node) },
             Task::Transfer(to) => Admin::Transfer { to: id(to) },
         };
-        self.world.tell(|| format!("{node} is ordered to {task}"));
-        let request = RequestId((request << CLIENT_BITS) | OPERATOR);
+        self.world.log(|| format!("admin request to {node}: {task}"));
+        let request = RequestId((request << CLIENT_BITS) | ADMIN_CLIENT);
         self.world.request(id(node), request, Request::Admin(admin));
     }
 
     fn record(&mut self, entry: Entry) {
         let mut event = entry.event(self.events.len() as u64, self.world.now());
-        // The line it has when the history is written to a file.
+        // The event's line number in the history file.
         event.line = self.events.len() as u32 + 1;
         self.events.push(event);
     }
 
-    /// Writes down which mishaps began and ended.
-    fn chronicle(&mut self) {
+    /// Writes history events for the random faults that have started or ended.
+    fn record_random_faults(&mut self) {
         let now = self.world.now();
-        for Incident { node, mishap, turn } in std::mem::take(&mut self.world.incidents) {
-            match turn {
-                Turn::Begins(sentence) => {
-                    let id = self.run.mishap(now, mishap.name(), Node(node.0), &sentence);
-                    self.mishaps.push((node, mishap, id));
+        for FaultEvent { node, fault, change } in std::mem::take(&mut self.world.fault_events) {
+            match change {
+                FaultChange::Started(sentence) => {
+                    let id = self.run.mishap(now, fault.name(), Node(node.0), &sentence);
+                    self.random_faults.push((node, fault, id));
                     while let Some(Effect::Record(entry)) = self.run.next_effect() {
                         self.record(entry);
                     }
                 }
-                Turn::Ends(took_effect, observed) => {
-                    let is_it = |(one, what, _): &(NodeId, RandomFault, u64)| {
-                        (*one, *what) == (node, mishap)
+                FaultChange::Ended(took_effect, observed) => {
+                    let is_same = |(other_node, other_fault, _): &(NodeId, RandomFault, u64)| {
+                        (*other_node, *other_fault) == (node, fault)
                     };
-                    if let Some(place) = self.mishaps.iter().position(is_it) {
-                        let (_, _, id) = self.mishaps.swap_remove(place);
+                    if let Some(index) = self.random_faults.iter().position(is_same) {
+                        let (_, _, id) = self.random_faults.swap_remove(index);
                         self.record(chronicle::healed(id, took_effect, &observed));
                     }
                 }
@@ -574,91 +542,93 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
         }
     }
 
-    /// Lets the witness look at a node after its step, and now and then at all of them.
-    fn look_at(&mut self, id: NodeId) -> Result<(), Breach> {
-        let mut seen = self.world.show_step(id, &mut self.witness);
+    /// Checks a node's invariants after a step, and the cluster-wide invariants periodically.
+    fn check_step(&mut self, id: NodeId) -> Result<(), Breach> {
+        let mut result = self.world.check_step(id, &mut self.checker);
         if self.run.awaits_leader() {
             let (leader, took_effect) = (self.leader(), self.took_effect());
             self.run.watched(self.world.now(), leader, &took_effect);
-            self.carry_out()?;
+            self.execute_effects()?;
         }
-        if self.world.now() >= self.next_look {
-            self.next_look = self.world.now() + LOOK_INTERVAL;
-            seen = seen.and_then(|()| self.glance(false));
+        if self.world.now() >= self.next_cluster_check {
+            self.next_cluster_check = self.world.now() + CLUSTER_CHECK_INTERVAL;
+            result = result.and_then(|()| self.check_cluster(false));
         }
-        self.report(seen);
+        self.keep_first_violation(result);
         Ok(())
     }
 
-    /// A node went down.
+    /// Notifies the invariant checker that a node went down.
     fn crashed(&mut self, id: NodeId) {
-        self.witness.crashed(id);
+        self.checker.crashed(id);
     }
 
-    fn glance(&mut self, whole: bool) -> Result<(), Breach> {
+    fn check_cluster(&mut self, whole: bool) -> Result<(), Breach> {
         let cores: Vec<(NodeId, &R)> = self.world.cores().collect();
-        self.witness.glanced(&cores, whole)
+        self.checker.glanced(&cores, whole)
     }
 
-    /// Keeps the first breach; the run goes on, because clients may yet see something of it.
-    fn report(&mut self, seen: Result<(), Breach>) {
-        if let Err(breach) = seen {
-            self.world.tell(|| format!("broken: {breach}"));
-            self.breach.get_or_insert(breach);
+    /// Keeps the first invariant violation. The run continues, because clients may still observe
+    /// its effects.
+    fn keep_first_violation(&mut self, result: Result<(), Breach>) {
+        if let Err(violation) = result {
+            self.world.log(|| format!("invariant violated: {violation}"));
+            self.violation.get_or_insert(violation);
         }
     }
 
     fn wake(&mut self, wake: Wake) -> Result<(), Breach> {
         match wake {
-            Wake::Alarm(alarm) => self.tell(Input::Alarm(alarm)),
-            Wake::Ask { client, age } => {
-                if self.clients[client].age == age {
-                    self.ask(client);
+            Wake::Alarm(alarm) => self.feed(Input::Alarm(alarm)),
+            Wake::Retry { client, generation } => {
+                if self.clients[client].generation == generation {
+                    self.send_request(client);
                 }
                 Ok(())
             }
-            Wake::Deadline { client, age } => {
-                let client_now = &mut self.clients[client];
-                let operation = client_now.operation.as_mut().filter(|_| client_now.age == age);
-                match operation.map(|operation| operation.out_of_time()) {
-                    Some(next) => self.go_on(client, next),
+            Wake::Deadline { client, generation } => {
+                let state = &mut self.clients[client];
+                let operation = state.operation.as_mut().filter(|_| state.generation == generation);
+                match operation.map(|operation| operation.on_timeout()) {
+                    Some(next) => self.perform(client, next),
                     None => Ok(()),
                 }
             }
-            Wake::Gather => self.gather(),
+            Wake::PollSnapshot => self.poll_snapshot(),
         }
     }
 
-    /// Takes a snapshot a step further, and shows the witness one that is complete.
-    fn gather(&mut self) -> Result<(), Breach> {
+    /// Polls the snapshot collector and passes a completed snapshot to the invariant checker.
+    fn poll_snapshot(&mut self) -> Result<(), Breach> {
         let nodes = self.living_members();
-        let taken = self.cuts.see_to(&nodes, &mut self.world);
-        if let Some(Taken::Cut(cut)) = &taken {
-            let seen = self.witness.cut(cut);
-            self.report(seen);
+        let outcome = self.snapshot_collector.poll(&nodes, &mut self.world);
+        if let Some(SnapshotOutcome::Complete(cut)) = &outcome {
+            let result = self.checker.cut(cut);
+            self.keep_first_violation(result);
         }
-        self.last_cut = taken.or(self.last_cut.take());
-        if self.cuts.takes_them_often() || self.cuts.is_busy() {
-            self.world.wake_at(self.world.now() + GATHER, Wake::Gather);
+        self.last_snapshot = outcome.or(self.last_snapshot.take());
+        if self.snapshot_collector.is_periodic() || self.snapshot_collector.is_busy() {
+            self.world.wake_at(self.world.now() + POLL_INTERVAL, Wake::PollSnapshot);
         }
-        if self.converging && !self.cuts.is_busy() {
+        if self.converging && !self.snapshot_collector.is_busy() {
             self.converging = false;
             let converged = self.converged();
-            return self.tell(Input::Settled(converged));
+            return self.feed(Input::Settled(converged));
         }
         Ok(())
     }
 
-    /// Begins to find out whether all nodes have the same on a consistent snapshot, and nothing that is on
-    /// its way would change that: having the same at one moment may be chance.
-    fn converge(&mut self) {
-        self.world.observe_nodes(Observed { traced: false, bug: None });
+    /// Starts a convergence check: in a consistent snapshot, all nodes must have the same state,
+    /// and no message in flight may change it. Equal states at a single instant could be a
+    /// coincidence.
+    fn start_convergence_check(&mut self) {
+        self.world.observe_nodes(ObserverOptions { traced: false, bug: None });
         let nodes = self.living_members();
-        if !self.cuts.is_busy() {
-            self.cuts.begin(&nodes, &mut self.world);
-            self.world.wake_at(self.world.now(), Wake::Gather);
+        if !self.snapshot_collector.is_busy() {
+            self.snapshot_collector.begin(&nodes, &mut self.world);
+            self.world.wake_at(self.world.now(), Wake::PollSnapshot);
         }
-        self.converging = self.cuts.is_busy();
+        self.converging = self.snapshot_collector.is_busy();
         if !self.converging {
             let converged = self.converged();
             self.inbox.push_back(Input::Settled(converged));
@@ -666,94 +636,104 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
     }
 
     fn converged(&mut self) -> Result<(), Unsettled> {
-        let converged = match self.last_cut.take() {
-            Some(Taken::Cut(cut)) => guarded(|| cut.converged()).and_then(|seen| seen),
-            Some(Taken::Void) => Err("a node crashed during the snapshot".into()),
-            Some(Taken::GivenUp) | None => Err("no snapshot is complete in time".into()),
+        let converged = match self.last_snapshot.take() {
+            Some(SnapshotOutcome::Complete(cut)) => {
+                guarded(|| cut.converged()).and_then(|result| result)
+            }
+            Some(SnapshotOutcome::Inconsistent) => Err("a node crashed during the snapshot".into()),
+            Some(SnapshotOutcome::TimedOut) | None => Err("no snapshot is complete in time".into()),
         };
         converged.map_err(|why| Unsettled { why, state: state(&self.statuses()) })
     }
 
-    /// Lets a client begin an operation.
-    fn begin(&mut self, client: usize, operation: Operation) -> Result<(), Breach> {
+    /// Invokes an operation on a client.
+    fn invoke(&mut self, client: usize, operation: Operation) -> Result<(), Breach> {
         let deadline = self.world.now() + nanoseconds(self.scenario.operation_timeout);
         let name = self.name(self.clients[client].home);
         let entry = self.clients[client].worker.begins(&operation, name);
-        self.story(&entry);
+        self.log_operation(&entry);
         self.record(entry);
         self.clients[client].begin(operation, deadline);
-        let age = self.clients[client].age;
-        self.world.wake_at(deadline, Wake::Deadline { client, age });
-        self.ask(client);
+        let generation = self.clients[client].generation;
+        self.world.wake_at(deadline, Wake::Deadline { client, generation });
+        self.send_request(client);
         Ok(())
     }
 
-    /// A client hears of a request.
-    fn hear(&mut self, client: usize, id: RequestId, heard: Heard) -> Result<(), Breach> {
+    /// Delivers a response to a client, unless the client is no longer waiting for it.
+    fn receive_response(
+        &mut self,
+        client: usize,
+        id: RequestId,
+        response: Response,
+    ) -> Result<(), Breach> {
         let now = self.world.now();
-        self.refused_as_busy += u64::from(matches!(heard, Heard::Reply(Err(Refusal::Busy))));
-        let waits = self.clients[client].operation.as_mut();
-        match waits.filter(|operation| operation.asked == Some(id)) {
+        self.busy_rejections += u64::from(matches!(response, Response::Reply(Err(Refusal::Busy))));
+        let pending = self.clients[client].operation.as_mut();
+        match pending.filter(|operation| operation.awaited == Some(id)) {
             Some(operation) => {
-                let next = operation.heard(heard, now);
-                self.go_on(client, next)
+                let next = operation.on_response(response, now);
+                self.perform(client, next)
             }
             None => Ok(()),
         }
     }
 
-    /// Whether a closed link is between a client and the node that it asks.
-    fn is_parted(&self, client: usize) -> bool {
-        let Client { site, operation, .. } = &self.clients[client];
+    /// Returns `true` if a partition separates a client from the node that it is contacting.
+    fn is_partitioned(&self, client: usize) -> bool {
+        let Client { location, operation, .. } = &self.clients[client];
         let id = |node: Node| NodeId(node.0);
         self.scenario.client_links
-            && operation.as_ref().is_some_and(|it| self.world.is_parted(id(*site), id(it.node())))
+            && operation
+                .as_ref()
+                .is_some_and(|it| self.world.is_partitioned(id(*location), id(it.node())))
     }
 
-    fn ask(&mut self, client: usize) {
+    fn send_request(&mut self, client: usize) {
         self.requests += 1;
         let id = RequestId((self.requests << CLIENT_BITS) | client as u64);
-        let parted = self.is_parted(client);
+        let is_cut_off = self.is_partitioned(client);
         if let Some(operation) = &mut self.clients[client].operation {
-            operation.asked = Some(id);
+            operation.awaited = Some(id);
             let node = NodeId(operation.node().0);
-            // What sets out towards a closed link never arrives.
-            if !parted {
+            // A request sent across a partition is lost.
+            if !is_cut_off {
                 self.world.request(node, id, operation.request.clone());
             }
         }
     }
 
-    fn go_on(&mut self, client: usize, next: Next) -> Result<(), Breach> {
+    fn perform(&mut self, client: usize, next: Next) -> Result<(), Breach> {
         match next {
-            Next::Ask => self.ask(client),
+            Next::Ask => self.send_request(client),
             Next::AskLater => {
-                let (at, age) = (self.world.now() + nanoseconds(PAUSE), self.clients[client].age);
-                self.world.wake_at(at, Wake::Ask { client, age });
+                let (at, generation) =
+                    (self.world.now() + nanoseconds(PAUSE), self.clients[client].generation);
+                self.world.wake_at(at, Wake::Retry { client, generation });
             }
-            Next::End(answer) => return self.end(client, answer),
+            Next::End(answer) => return self.complete_operation(client, answer),
         }
         Ok(())
     }
 
-    fn end(&mut self, number: usize, mut answer: Answer) -> Result<(), Breach> {
+    fn complete_operation(&mut self, number: usize, mut answer: Answer) -> Result<(), Breach> {
         let name = self.name(answer.node);
         let client = &mut self.clients[number];
-        client.age += 1;
+        client.generation += 1;
         let Some(operation) = client.finish() else { return Ok(()) };
         let process = client.worker.process();
-        let entry = client.worker.ends(&operation.wanted, &mut answer, name);
+        let entry = client.worker.ends(&operation.spec, &mut answer, name);
         if client.worker.process() != process {
-            client.renew();
+            client.reset_for_new_process();
         }
-        self.story(&entry);
+        self.log_operation(&entry);
         self.record(entry);
-        self.tell(Input::Ended { client: number, answer })
+        self.feed(Input::Ended { client: number, answer })
     }
 
-    /// Tells of one end of an operation, if the story is told.
-    fn story(&mut self, entry: &Entry) {
-        self.world.tell(|| {
+    /// Adds an invocation or a completion to the event log, if that is enabled.
+    fn log_operation(&mut self, entry: &Entry) {
+        self.world.log(|| {
             let Entry { process, kind, f, key, value, node, error } = entry;
             let key = key.as_ref().map_or_else(String::new, |key| key.name());
             let node = node.as_deref().unwrap_or_default();
@@ -775,21 +755,21 @@ impl<R: Replica, W: Witness<R>> Run<R, W> {
     }
 }
 
-/// What an order's answer means.
-fn reply(heard: &Heard) -> Reply {
-    match heard {
-        Heard::Reply(Ok(_)) => Reply::Done,
-        Heard::Reply(Err(Refusal::Inapplicable { .. })) => Reply::Impossible,
-        Heard::Reply(Err(Refusal::Unfinished { .. })) => Reply::Unfinished,
-        Heard::Reply(Err(Refusal::NotLeader { leader })) => {
+/// Classifies the response to an admin request.
+fn classify_admin_response(response: &Response) -> Reply {
+    match response {
+        Response::Reply(Ok(_)) => Reply::Done,
+        Response::Reply(Err(Refusal::Inapplicable { .. })) => Reply::Impossible,
+        Response::Reply(Err(Refusal::Unfinished { .. })) => Reply::Unfinished,
+        Response::Reply(Err(Refusal::NotLeader { leader })) => {
             Reply::Elsewhere(leader.map(|id| Node(id.0)))
         }
         _ => Reply::Unknown,
     }
 }
 
-/// Request ids carry the number of the client that waits, in their last bits.
+/// Number of low bits of a request ID that hold the client's number.
 pub(super) const CLIENT_BITS: u32 = 16;
 const CLIENT_MASK: u64 = (1 << CLIENT_BITS) - 1;
-/// Orders to the cluster carry this number in place of a client's.
-const OPERATOR: u64 = CLIENT_MASK;
+/// The client number in the IDs of admin requests.
+const ADMIN_CLIENT: u64 = CLIENT_MASK;

@@ -1,8 +1,8 @@
-//! Scenarios: a simulated run as data that people can read, edit, cut down and check in.
+//! Scenarios: descriptions of simulated runs that users can read, edit, minimise and check in.
 //!
-//! A seed is only a short name for a scenario: [`Scenario::generate`] draws one from it, and from
-//! then on the scenario decides everything. What it still leaves to chance, such as how long each
-//! message takes, is drawn from its own seed.
+//! A seed is shorthand for a scenario. [`Scenario::generate`] expands it, and the scenario then
+//! determines the whole run. The remaining randomness, such as message latencies, comes from the
+//! scenario's own seed.
 
 mod file;
 
@@ -23,11 +23,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::environment::{Environment, draw_kinds, scheduled};
 use super::random_faults::RandomFault;
-use super::{Recorded, Settings, Values, churn, strikes};
+use super::{Recorded, Settings, Values, churn, schedules};
 
 pub use file::ScenarioFile;
 
-/// A simulated run before it is run. Its text form is TOML; see `docs/sim.md`.
+/// The complete description of a simulated run. It is stored as TOML; see `docs/sim.md`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
@@ -36,64 +36,65 @@ pub struct Scenario {
     /// The planted bug, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
-    /// By which guarantees it is judged, if not by those that the store gives.
+    /// The guarantees to check, if they differ from those that the store claims.
     #[serde(default, alias = "contract", skip_serializing_if = "Option::is_none")]
     pub guarantees: Option<Guarantees>,
-    /// What it is known to come to: `valid`, or what a violation shows, such as `stale-read`.
+    /// The expected result: `valid`, or a kind of violation such as `stale-read`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
-    /// What the operations are a part of: it says by which model they are judged.
+    /// The workload that the operations belong to, which selects the model to check them against.
     pub workload: WorkloadName,
     /// Number of nodes.
     pub nodes: u16,
-    /// Decides what is left to chance: latencies, losses, election timers.
+    /// Seed for the remaining randomness: latencies, message loss and election timers.
     pub seed: u64,
-    /// When the clients end their work and everything is healed.
+    /// Time at which the workload ends and all faults are healed.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
     pub time_limit: Duration,
-    /// How long a client waits for one operation.
+    /// Client timeout for one operation.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
     pub operation_timeout: Duration,
-    /// What the schedule was drawn from, if from a mixture.
+    /// The fault mixture from which the schedule was generated, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mixture: Option<Mixture>,
-    /// Which fault strikes when.
+    /// The fault schedule.
     #[serde(default)]
     #[serde(deserialize_with = "read_schedule")]
     pub schedule: Schedule,
-    /// Which client asks for what, and when.
+    /// The operations to invoke, each with its client and time.
     pub operations: Script,
-    /// Whether every operation of a client begins at another node than the one before.
+    /// Whether each client moves to the next node after every operation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub roam: bool,
-    /// Whether faults of links strike clients too: a client reaches those nodes only that its home
-    /// node exchanges messages with.
+    /// Whether partitions also affect clients. If so, a client can only reach the nodes that its
+    /// home node can exchange messages with.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub client_links: bool,
-    /// What keys and values look like to the store.
+    /// The encoding of keys and values sent to the store.
     #[serde(default, skip_serializing_if = "Values::is_plain")]
     pub values: Values,
-    /// So many clients, the first ones, have no session, and send no write again.
+    /// Number of clients, starting from the first, that have no session and so never retry an
+    /// indeterminate write.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub sessionless: u16,
-    /// Whether the store's tables and queues are so small that the run fills them.
+    /// Whether to make the store's tables and queues small enough for the run to fill them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub small_limits: bool,
-    /// How unkind the world is all along.
+    /// The environment: network, disk and clock conditions that apply throughout the run.
     #[serde(default)]
     pub climate: Environment,
 }
 
-/// Why a scenario cannot be run.
+/// An error from loading a scenario file.
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
-    /// Its file cannot be read.
+    /// The file cannot be read.
     #[error("cannot read the scenario {}", .0.display())]
     Read(PathBuf, #[source] io::Error),
-    /// Its file is no scenario.
-    #[error("{} is no scenario", .0.display())]
+    /// The file cannot be parsed as a scenario.
+    #[error("{} is not a valid scenario", .0.display())]
     Form(PathBuf, #[source] Box<toml::de::Error>),
-    /// It makes no sense.
+    /// The scenario fails validation.
     #[error("{} cannot be run: {}", .0.display(), .1)]
     Sense(PathBuf, Nonsense),
 }
@@ -104,41 +105,40 @@ fn read_schedule<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Sc
     Ok(schedule)
 }
 
-/// What makes no sense about a scenario.
+/// The reason why a scenario is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Nonsense {
-    /// There are no nodes, or too many.
-    #[error("`nodes` must be from 1 to {FIRST_MAX}")]
+    /// The number of nodes is zero or too large.
+    #[error("`nodes` must be from 1 to {INITIAL_NODES_MAX}")]
     Nodes,
     /// The schedule adds too many nodes.
     #[error("the schedule may add nodes up to n{NODES_MAX}")]
     Added,
-    /// It takes no time, or too much.
-    #[error("`time_limit` must be more than nothing and at most an hour")]
+    /// The time limit is zero or too long.
+    #[error("`time_limit` must be greater than zero and at most an hour")]
     TimeLimit,
-    /// An operation takes no time, or too much.
+    /// The operation timeout is out of range.
     #[error("`operation_timeout` must be from a millisecond to a minute")]
     Timeout,
-    /// Clocks are too fast or too slow.
+    /// The clock drift is too large.
     #[error("`drift_ppm` must be at most {max}", max = Environment::DRIFT_PPM_MAX)]
     Drift,
-    /// A fault names a node that there is none of.
+    /// A fault refers to a node that does not exist.
     #[error(transparent)]
     Node(#[from] UnknownNode),
-    /// Something happens after the end.
+    /// A step or an operation is scheduled after the time limit.
     #[error("`{0}` is after the time limit")]
     Late(String),
 }
 
-/// The greatest number of nodes at the beginning.
-const FIRST_MAX: u16 = 63;
-/// The greatest number of a node, those included that the schedule adds: more than it adds in an hour.
+/// Maximum initial cluster size.
+const INITIAL_NODES_MAX: u16 = 63;
+/// Highest node number, including added nodes. No generated schedule reaches it within an hour.
 pub(super) const NODES_MAX: u16 = 10_000;
-/// The longest simulated run, not counting the warm-up of a comparison.
-const LONGEST: Duration = Duration::from_secs(3_600);
-/// How long a client waits for one operation: as in a live run, or in other seeds about as long as
-/// an election takes. Clients that soon give up and ask for something else keep those leaders at
-/// work that nobody follows.
+/// Maximum time limit, excluding the warm-up of a comparison.
+const MAX_TIME_LIMIT: Duration = Duration::from_secs(3_600);
+/// The operation timeouts that a seed chooses from: that of live runs, or about the duration of an
+/// election. Clients that give up quickly and send new operations keep a deposed leader busy.
 const OPERATION_TIMEOUTS: [Duration; 4] = [
     Duration::from_secs(1),
     Duration::from_secs(1),
@@ -147,7 +147,7 @@ const OPERATION_TIMEOUTS: [Duration; 4] = [
 ];
 
 impl Scenario {
-    /// The scenario of a seed.
+    /// Generates the scenario for `seed`.
     pub fn generate(seed: u64, settings: &Settings) -> Self {
         if let Some(choices) = &settings.choices {
             return choices.scenario(seed, settings);
@@ -155,32 +155,40 @@ impl Scenario {
         let mut rng = stream(seed, Stream::LinkFault);
         let kinds = draw_kinds(&settings.nemesis, &mut rng);
         let profile = &settings.profile;
-        let mut climate = Environment::draw(&kinds, profile.trusts_clocks, &mut rng);
+        let mut environment = Environment::draw(&kinds, profile.trusts_clocks, &mut rng);
         if !profile.survives_disk_loss {
-            climate.every.set(RandomFault::BitRot, None);
+            environment.every.set(RandomFault::BitRot, None);
         }
         let (time_limit, nodes) = (settings.time_limit, settings.nodes);
-        let patience = stream(seed, Stream::Patience).random_range(0..OPERATION_TIMEOUTS.len());
-        let leads = profile.has_leader;
+        let timeout_index =
+            stream(seed, Stream::Patience).random_range(0..OPERATION_TIMEOUTS.len());
+        let has_leader = profile.has_leader;
         let mut schedule =
-            strikes::schedule(&scheduled(&kinds), time_limit, (nodes, leads), &mut rng);
+            schedules::schedule(&scheduled(&kinds), time_limit, (nodes, has_leader), &mut rng);
         if kinds.0.contains(&FaultKind::Membership) {
-            let cuts = kinds.0.contains(&FaultKind::Partition);
-            schedule = churn::with_churn(&schedule, time_limit, (nodes, leads), cuts, &mut rng);
+            let has_partitions = kinds.0.contains(&FaultKind::Partition);
+            schedule = churn::with_churn(
+                &schedule,
+                time_limit,
+                (nodes, has_leader),
+                has_partitions,
+                &mut rng,
+            );
         }
         let mixture = settings.swarm.then(|| Mixture::draw(&profile.mixed_faults(), seed));
         if let Some(mixture) = &mixture {
             schedule = mixture.schedule(seed, time_limit, nodes);
             if mixture.weights.contains_key(&FaultKind::Membership) {
-                // Members that go would leave a minority of them sound.
-                climate.every.set(RandomFault::BitRot, None);
+                // With bit rot, removing members could leave only a minority with intact disks.
+                environment.every.set(RandomFault::BitRot, None);
             }
         }
         if let Some(given) = &settings.schedule {
-            let in_time = given.filter_map(|step| (step.at <= time_limit).then(|| step.clone()));
-            // What it leaves open is decided by its own seed, if it has one.
-            let open = if given.seed() == 0 { seed } else { given.seed() };
-            schedule = in_time.with_seed(open);
+            let within_limit =
+                given.filter_map(|step| (step.at <= time_limit).then(|| step.clone()));
+            // The schedule's own seed, if it has one, decides its random choices.
+            let schedule_seed = if given.seed() == 0 { seed } else { given.seed() };
+            schedule = within_limit.with_seed(schedule_seed);
         }
         Scenario {
             store: profile.name.clone(),
@@ -190,7 +198,7 @@ impl Scenario {
             nodes,
             seed,
             time_limit,
-            operation_timeout: OPERATION_TIMEOUTS[patience],
+            operation_timeout: OPERATION_TIMEOUTS[timeout_index],
             mixture,
             schedule,
             operations: Script::draw(
@@ -200,18 +208,18 @@ impl Scenario {
                 &mut stream(seed, Stream::Operations),
             ),
             client_links: false,
-            // Who leads is found by the word of others; where nobody does, what a client sees at one
-            // node must hold at the next.
-            roam: !leads && stream(seed, Stream::Roaming).random_bool(0.5),
+            // Clients of a leader-based store are redirected to the leader anyway. In a leaderless
+            // store, roaming tests that the guarantees hold across nodes.
+            roam: !has_leader && stream(seed, Stream::Roaming).random_bool(0.5),
             guarantees: None,
             values: Values::Integers,
             sessionless: 0,
             small_limits: false,
-            climate,
+            climate: environment,
         }
     }
 
-    /// The scenario of a live run's plan, in a world without any trouble of its own.
+    /// Converts the plan of a live run into a scenario with a fault-free environment.
     pub fn of(plan: &Plan) -> Self {
         let schedule = match &plan.faults {
             FaultPlan::Given(schedule) => schedule.clone(),
@@ -241,26 +249,26 @@ impl Scenario {
         }
     }
 
-    /// Reads a scenario from its file.
+    /// Reads a scenario from a file.
     ///
     /// # Errors
-    /// When it cannot be read or makes no sense.
+    /// If the file cannot be read or is not a valid scenario.
     pub fn read(path: &Path) -> Result<Self, ScenarioError> {
         ScenarioFile::read(path).map(|file| file.scenario)
     }
 
-    /// Whether it makes sense.
+    /// Validates the scenario.
     ///
     /// # Errors
-    /// What does not.
+    /// Returns the first problem found.
     pub fn check(&self) -> Result<(), Nonsense> {
-        if !(1..=FIRST_MAX).contains(&self.nodes) {
+        if !(1..=INITIAL_NODES_MAX).contains(&self.nodes) {
             return Err(Nonsense::Nodes);
         }
         if self.schedule.last_added(self.nodes) > NODES_MAX {
             return Err(Nonsense::Added);
         }
-        if self.time_limit.is_zero() || self.time_limit > LONGEST + WARM_UP {
+        if self.time_limit.is_zero() || self.time_limit > MAX_TIME_LIMIT + WARM_UP {
             return Err(Nonsense::TimeLimit);
         }
         let timeout = self.operation_timeout;
@@ -279,20 +287,20 @@ impl Scenario {
         }
     }
 
-    /// The text of its file.
+    /// Returns the scenario as TOML.
     pub fn to_toml(&self) -> String {
-        toml::to_string_pretty(self).expect("a scenario is a table of tables and values")
+        toml::to_string_pretty(self).expect("a scenario can be serialized as TOML")
     }
 
-    /// The same run in so many words: only the operations that were begun, and faults on the nodes
-    /// that they struck.
+    /// Returns an explicit version of the `recorded` run: it has only the operations that were
+    /// invoked, and its faults name the nodes that they affected.
     pub fn resolved(&self, recorded: &Recorded) -> Self {
         let operations = self.operations.operations();
-        let begun = recorded.begun.iter().map(|place| operations[*place].clone()).collect();
+        let begun = recorded.begun.iter().map(|index| operations[*index].clone()).collect();
         let pool = self.operations.pool();
         Scenario {
             operations: pool.into_iter().fold(Script::new(begun), Script::with_pool),
-            // Recorded steps have no scopes.
+            // Recorded steps have no scopes, so they cannot express partial healing.
             schedule: if self.schedule.cures_partially() {
                 self.schedule.clone()
             } else {
@@ -302,13 +310,13 @@ impl Scenario {
         }
     }
 
-    /// The plan that a live run of this would have; it is what the judge goes by. Operations stand in the
-    /// scenario alone.
+    /// Returns the equivalent plan of a live run, which is used to check the history. The plan
+    /// omits the operations.
     pub fn plan(&self, profile: &Profile) -> Plan {
         let time_limit_s = self.time_limit.as_secs_f64();
-        let asked = self.guarantees.clone();
-        let guarantees =
-            asked.map(|asked| Guarantees { clocks: profile.guarantees.clocks, ..asked });
+        let requested = self.guarantees.clone();
+        let guarantees = requested
+            .map(|requested| Guarantees { clocks: profile.guarantees.clocks, ..requested });
         Plan {
             version: rashomon_harness::version::current().into(),
             store: self.store.clone(),
@@ -331,7 +339,7 @@ impl Scenario {
         }
     }
 
-    /// The same with its operations: what is run.
+    /// Like [`Self::plan`], but includes the operations, so that the harness can execute it.
     pub(crate) fn live_plan(&self, profile: &Profile) -> Plan {
         Plan { operations: Some(self.operations.clone()), ..self.plan(profile) }
     }

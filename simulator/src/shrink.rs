@@ -1,9 +1,9 @@
-//! Shrinking: from a scenario that shows a violation to a small one that shows the same kind.
+//! Shrinks a failing scenario to a small one with the same kind of violation.
 //!
-//! Delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input",
-//! IEEE TSE 2002) over every part of the scenario in turn, from what removes most to what only
-//! makes it easier to read, until nothing more can go. Nothing is argued about: a smaller scenario
-//! is run, and kept if it fails like the one before. Equal scenarios shrink alike.
+//! Applies delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
+//! Input", IEEE TSE 2002) to each part of the scenario until nothing more can be removed. The
+//! passes that remove the most come first, and cosmetic ones last. Every candidate is run, and is
+//! kept only if it fails in the same way. Shrinking is deterministic.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -19,26 +19,26 @@ use super::checkpoints::Checkpoints;
 use super::environment::{Chance, Environment};
 use super::random_faults::RandomFault;
 use super::system::Simulated;
-use super::verdict::{Seed, SeedError, judge, run_scenario};
+use super::verdict::{Seed, SeedError, check_recorded, run_scenario};
 use super::{RecordOptions, Scenario, Values};
 use rashomon_harness::guarantees::LINEARIZABLE;
 use rashomon_harness::script::{Planned, Script};
 
-/// What kind of violation a run shows.
+/// The kind of violation that a run shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Symptom {
-    /// Clients saw something that no order explains.
+    /// The history is not linearizable, with this cause.
     Anomaly(Cause),
-    /// Clients saw this guarantee of the store broken.
+    /// The history violates this guarantee of the store.
     Broken(Cow<'static, str>),
-    /// The store did not live again after healing.
+    /// The store did not recover after healing.
     Stuck,
-    /// An invariant was broken, and clients saw nothing of it.
+    /// This invariant was violated, without any effect visible to clients.
     Breach(&'static str),
 }
 
 impl fmt::Display for Symptom {
-    /// In a word or two: `stale-read`, `stuck`, `election safety`.
+    /// Writes a short name, such as `stale-read`, `stuck` or `election safety`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Symptom::Anomaly(cause) => cause.fmt(f),
@@ -50,7 +50,7 @@ impl fmt::Display for Symptom {
 }
 
 impl Symptom {
-    /// That of a run; none if it shows no violation.
+    /// Returns the symptom of `run`, or `None` if it has no violation.
     pub fn of(run: &Seed) -> Option<Self> {
         let results = &run.judged.results;
         if let Some(row) = results.broken() {
@@ -68,23 +68,23 @@ impl Symptom {
     }
 }
 
-/// How large a scenario is.
+/// The size of a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Size {
-    /// Steps of the schedule that break something.
+    /// Number of schedule steps that inject a fault or change the cluster.
     pub faults: usize,
-    /// Nodes.
+    /// Number of nodes.
     pub nodes: u16,
-    /// Clients that have an operation.
+    /// Number of clients with at least one operation.
     pub clients: usize,
-    /// Operations.
+    /// Number of operations.
     pub operations: usize,
-    /// How long the clients work, in milliseconds.
+    /// Duration of the workload, in milliseconds.
     pub time_limit_ms: u64,
 }
 
 impl Size {
-    /// That of a scenario.
+    /// Measures `scenario`.
     pub fn of(scenario: &Scenario) -> Self {
         let steps = scenario.schedule.steps();
         Size {
@@ -97,25 +97,26 @@ impl Size {
     }
 }
 
-/// What shrinking came to.
+/// The result of shrinking.
 #[derive(Debug)]
 pub struct Shrunk {
-    /// The run of the smallest scenario that was found.
+    /// The run of the smallest scenario found.
     pub run: Seed,
-    /// What it still shows.
+    /// The violation that the smallest scenario still shows.
     pub symptom: Symptom,
-    /// How large the scenario was, resolved, before anything was taken away.
+    /// Size of the original scenario, after [`Scenario::resolved`].
     pub from: Size,
-    /// How many scenarios were run.
+    /// Number of scenarios that were run.
     pub tries: usize,
-    /// Whether it ended because nothing more can go, and not because of the limit.
+    /// Whether shrinking ended because nothing more could be removed, rather than at the limit or
+    /// on request.
     pub is_minimal: bool,
 }
 
-/// Shrinks a scenario by running at most so many others; `None` if it shows no violation.
+/// Shrinks `scenario`, using at most `tries_max` runs. Returns `None` if it shows no violation.
 ///
 /// # Errors
-/// When the scenario itself cannot be run or judged.
+/// If the original scenario cannot be run or checked.
 pub fn shrink(
     system: &dyn Simulated,
     scenario: Scenario,
@@ -124,10 +125,10 @@ pub fn shrink(
     shrink_until(system, scenario, tries_max, &AtomicBool::new(false))
 }
 
-/// [`shrink`], which ends with the smallest so far when `stop` is set.
+/// Like [`shrink`], but returns the smallest scenario found so far once `stop` is set.
 ///
 /// # Errors
-/// When the scenario itself cannot be run.
+/// If the original scenario cannot be run or checked.
 pub fn shrink_until(
     system: &dyn Simulated,
     scenario: Scenario,
@@ -145,20 +146,21 @@ pub fn shrink_until(
         tries: 1,
         tries_max,
         stop,
-        patient: false,
+        retry_large: false,
     };
-    shrinker.keep_resolved();
+    shrinker.resolve_best();
     let from = Size::of(&shrinker.best.scenario);
-    let is_minimal = shrinker.until_nothing_goes();
+    let is_minimal = shrinker.shrink_to_fixpoint();
     let Shrinker { mut best, symptom, tries, .. } = shrinker;
     best.scenario.expect = Some(symptom.to_string());
     Ok(Some(Shrunk { run: best, symptom, from, tries, is_minimal }))
 }
 
-/// Scenarios of so many operations are tried with other seeds at once, larger ones when nothing else goes.
-const SMALL: usize = 30;
-/// How many.
-const OTHER_SEEDS: usize = 7;
+/// Candidates with at most this many operations are always retried with other seeds. Larger ones
+/// are retried only after shrinking has stalled.
+const SMALL_SCENARIO_OPERATIONS: usize = 30;
+/// Number of other seeds to retry a candidate with.
+const EXTRA_SEEDS: usize = 7;
 
 struct Shrinker<'a> {
     system: &'a dyn Simulated,
@@ -168,47 +170,47 @@ struct Shrinker<'a> {
     tries: usize,
     tries_max: usize,
     stop: &'a AtomicBool,
-    /// Whether large scenarios are tried with other seeds, too.
-    patient: bool,
+    /// Whether large candidates are also retried with other seeds.
+    retry_large: bool,
 }
 
 impl Shrinker<'_> {
-    fn is_over(&self) -> bool {
+    fn should_stop(&self) -> bool {
         self.tries >= self.tries_max || self.stop.load(Ordering::Relaxed)
     }
 
-    /// Goes over all parts again and again; says whether nothing more can go.
-    fn until_nothing_goes(&mut self) -> bool {
+    /// Repeats all passes until none makes progress. Returns `false` if it is stopped before that.
+    fn shrink_to_fixpoint(&mut self) -> bool {
         loop {
             let before = self.best.scenario.clone();
-            self.end_earlier();
-            self.begin_earlier();
-            self.calm();
-            self.plain();
-            self.thin(steps, with_steps);
+            self.reduce_time_limit();
+            self.shift_earlier();
+            self.simplify_environment();
+            self.reset_parameters();
+            self.remove_chunks(steps, with_steps);
             self.drop_clients();
-            self.thin(operations, with_operations);
+            self.remove_chunks(operations, with_operations);
             self.drop_nodes();
             self.merge_clients();
             self.round_times();
-            if self.is_over() {
+            if self.should_stop() {
                 return false;
             }
             if self.best.scenario == before {
-                if self.patient || operations(&before).len() <= SMALL {
+                if self.retry_large || operations(&before).len() <= SMALL_SCENARIO_OPERATIONS {
                     return true;
                 }
-                // What is left may only depend on luck.
-                self.patient = true;
+                // The remaining parts may matter only for this seed's timing, so try other seeds.
+                self.retry_large = true;
             }
         }
     }
 
-    /// Runs a scenario and keeps it if it fails like the best so far. What is small and fails no
-    /// longer may only have been unlucky, and is tried with other luck.
+    /// Runs `candidate` and keeps it if it shows the same symptom. A candidate may pass by chance,
+    /// so a small one is retried with other seeds.
     fn attempt(&mut self, mut candidate: Scenario) -> bool {
-        let again = self.patient || operations(&candidate).len() <= SMALL;
-        for _ in 0..if again { 1 + OTHER_SEEDS } else { 1 } {
+        let retry = self.retry_large || operations(&candidate).len() <= SMALL_SCENARIO_OPERATIONS;
+        for _ in 0..if retry { 1 + EXTRA_SEEDS } else { 1 } {
             if self.attempt_once(candidate.clone()) {
                 return true;
             }
@@ -218,48 +220,48 @@ impl Shrinker<'_> {
     }
 
     fn attempt_once(&mut self, candidate: Scenario) -> bool {
-        if candidate == self.best.scenario || self.is_over() || candidate.check().is_err() {
+        if candidate == self.best.scenario || self.should_stop() || candidate.check().is_err() {
             return false;
         }
         self.tries += 1;
         let recorded = self.system.resume(&candidate, &mut self.checkpoints);
-        // A scenario that cannot be judged, or takes the checker too long, is none to keep.
-        let Ok(run) = judge(self.system, candidate, recorded) else {
+        // Discard a candidate that cannot be simulated or checked.
+        let Ok(run) = check_recorded(self.system, candidate, recorded) else {
             return false;
         };
         if Symptom::of(&run).as_ref() != Some(&self.symptom) {
             return false;
         }
         self.best = run;
-        self.keep_resolved();
+        self.resolve_best();
         true
     }
 
-    /// Says what happened in so many words; the run is the same.
-    fn keep_resolved(&mut self) {
+    /// Replaces the best scenario with its resolved form, which produces the same run.
+    fn resolve_best(&mut self) {
         self.best.scenario = self.best.scenario.resolved(&self.best.recorded);
         self.checkpoints.base = self.best.scenario.clone();
     }
 
-    /// Lets everything end as early as it can.
-    fn end_earlier(&mut self) {
-        let mut less = self.best.scenario.time_limit / 2;
-        while less >= Duration::from_millis(50) {
-            let end = self.best.scenario.time_limit.saturating_sub(less);
-            if !self.attempt(ending(&self.best.scenario, end)) {
-                less /= 2;
+    /// Reduces the time limit as far as possible.
+    fn reduce_time_limit(&mut self) {
+        let mut reduction = self.best.scenario.time_limit / 2;
+        while reduction >= Duration::from_millis(50) {
+            let end = self.best.scenario.time_limit.saturating_sub(reduction);
+            if !self.attempt(truncated(&self.best.scenario, end)) {
+                reduction /= 2;
             }
         }
     }
 
-    /// Lets the first thing happen earlier, and all else as much.
-    fn begin_earlier(&mut self) {
+    /// Shifts all steps and operations earlier, to shorten the idle time at the start.
+    fn shift_earlier(&mut self) {
         let scenario = &self.best.scenario;
         let first_step = steps(scenario).first().map(|step| step.at);
         let first_operation = operations(scenario).first().map(|planned| planned.at);
         let mut earlier = first_step.into_iter().chain(first_operation).min().unwrap_or_default();
         while earlier >= Duration::from_millis(50) {
-            if !self.attempt(moved(&self.best.scenario, |time| time.saturating_sub(earlier))) {
+            if !self.attempt(map_times(&self.best.scenario, |time| time.saturating_sub(earlier))) {
                 earlier /= 2;
             } else {
                 return;
@@ -267,35 +269,35 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Takes away what makes the world unkind all along: all of it or each.
-    fn calm(&mut self) {
+    /// Tries to remove the environment's faults: first all at once, then one by one.
+    fn simplify_environment(&mut self) {
         const FAIR: Environment = Environment::FAIR;
         let changes: [fn(&mut Environment); 10] = [
-            |climate| *climate = FAIR,
-            |climate| climate.loss = Chance::NEVER,
-            |climate| climate.duplication = Chance::NEVER,
-            |climate| climate.holding = Chance::NEVER,
-            |climate| climate.held_max = FAIR.held_max,
-            |climate| climate.uneven = FAIR.uneven,
-            |climate| climate.power_loss = Chance::NEVER,
-            |climate| climate.drift_ppm = 0,
-            |climate| climate.fsync = FAIR.fsync,
-            |climate| climate.latency = FAIR.latency,
+            |environment| *environment = FAIR,
+            |environment| environment.loss = Chance::NEVER,
+            |environment| environment.duplication = Chance::NEVER,
+            |environment| environment.holding = Chance::NEVER,
+            |environment| environment.held_max = FAIR.held_max,
+            |environment| environment.uneven = FAIR.uneven,
+            |environment| environment.power_loss = Chance::NEVER,
+            |environment| environment.drift_ppm = 0,
+            |environment| environment.fsync = FAIR.fsync,
+            |environment| environment.latency = FAIR.latency,
         ];
         for change in changes {
             let mut candidate = self.best.scenario.clone();
             change(&mut candidate.climate);
             self.attempt(candidate);
         }
-        for mishap in RandomFault::ALL {
+        for fault in RandomFault::ALL {
             let mut candidate = self.best.scenario.clone();
-            candidate.climate.every.set(mishap, None);
+            candidate.climate.every.set(fault, None);
             self.attempt(candidate);
         }
     }
 
-    /// Goes back to the usual values, sessions, limits and settings of the store.
-    fn plain(&mut self) {
+    /// Tries to reset the value encoding, sessions, limits and store settings to their defaults.
+    fn reset_parameters(&mut self) {
         let changes: [fn(&mut Scenario); 4] = [
             |scenario| scenario.values = Values::Integers,
             |scenario| scenario.sessionless = 0,
@@ -305,17 +307,17 @@ impl Shrinker<'_> {
         for change in changes {
             let mut candidate = self.best.scenario.clone();
             change(&mut candidate);
-            // Guarantees that were asked for may be some that only these settings give.
-            let is_fair =
+            // Explicit guarantees may hold only with the store's current settings.
+            let is_comparable =
                 candidate.guarantees.is_none() || candidate.store == self.best.scenario.store;
-            if is_fair && candidate != self.best.scenario {
+            if is_comparable && candidate != self.best.scenario {
                 self.attempt(candidate);
             }
         }
     }
 
-    /// Takes away runs of items, half of them at first and single ones in the end.
-    fn thin<T: Clone>(
+    /// Tries to remove chunks of `items`, starting with halves and ending with single items.
+    fn remove_chunks<T: Clone>(
         &mut self,
         items: fn(&Scenario) -> &[T],
         with: fn(&Scenario, Vec<T>) -> Scenario,
@@ -335,7 +337,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Takes away all that a client does, client by client.
+    /// Tries to remove all operations of each client in turn.
     fn drop_clients(&mut self) {
         for client in clients(&self.best.scenario) {
             let others = operations(&self.best.scenario).iter();
@@ -344,7 +346,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Takes away nodes, as many at once as can go.
+    /// Tries to remove each node in turn, starting with the last.
     fn drop_nodes(&mut self) {
         let mut node = self.best.scenario.nodes;
         while node > 0 && self.best.scenario.nodes > 1 {
@@ -353,11 +355,11 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Lets one client do what another does, and numbers clients from 0.
+    /// Tries to move each client's operations to another client, or else to give it a lower number.
     fn merge_clients(&mut self) {
         let all = clients(&self.best.scenario);
-        for (place, client) in all.iter().enumerate().rev() {
-            let merged = all[..place].iter().any(|other| self.rename_client(*client, *other));
+        for (index, client) in all.iter().enumerate().rev() {
+            let merged = all[..index].iter().any(|other| self.rename_client(*client, *other));
             if !merged {
                 let free = (0..*client).find(|number| !all.contains(number));
                 if let Some(free) = free {
@@ -376,7 +378,7 @@ impl Shrinker<'_> {
         self.attempt(with_operations(&self.best.scenario, renamed))
     }
 
-    /// Writes times with fewer digits where nothing depends on them.
+    /// Tries to round all times, for readability.
     fn round_times(&mut self) {
         for unit in [100_000, 10_000, 1_000] {
             if self.attempt(rounded(&self.best.scenario, unit)) {
@@ -410,7 +412,7 @@ fn with_edited_steps(scenario: &Scenario, edit: impl FnMut(&Step) -> Option<Step
     Scenario { schedule: scenario.schedule.filter_map(edit), ..scenario.clone() }
 }
 
-/// The clients that do something, in order.
+/// Returns the clients that have operations, in ascending order.
 fn clients(scenario: &Scenario) -> Vec<u16> {
     let mut clients: Vec<u16> = operations(scenario).iter().map(|op| op.client).collect();
     clients.sort_unstable();
@@ -418,81 +420,84 @@ fn clients(scenario: &Scenario) -> Vec<u16> {
     clients
 }
 
-/// The scenario without what comes after this time.
-fn ending(scenario: &Scenario, end: Duration) -> Scenario {
+/// Returns the scenario without the steps and operations after `end`.
+fn truncated(scenario: &Scenario, end: Duration) -> Scenario {
     let early = steps(scenario).iter().filter(|step| step.at <= end).cloned().collect();
     let operations = operations(scenario).iter().filter(|op| op.at <= end).cloned().collect();
     let scenario = Scenario { time_limit: end, ..with_steps(scenario, early) };
     with_operations(&scenario, operations)
 }
 
-/// The scenario with every time a multiple of so many microseconds, none of them later but the end.
+/// Returns the scenario with all times rounded down to a multiple of `unit_us` microseconds. The
+/// time limit is rounded up.
 fn rounded(scenario: &Scenario, unit_us: u64) -> Scenario {
     let unit = Duration::from_micros(unit_us);
     let down = |time: Duration| unit * (time.as_micros() / u128::from(unit_us)) as u32;
     let end = down(scenario.time_limit + unit - Duration::from_nanos(1));
-    Scenario { time_limit: end, ..moved(scenario, down) }
+    Scenario { time_limit: end, ..map_times(scenario, down) }
 }
 
-/// The scenario with every time moved.
-fn moved(scenario: &Scenario, to: impl Fn(Duration) -> Duration) -> Scenario {
-    let step = |step: &Step| Some(Step { at: to(step.at), ..step.clone() });
-    let operation = |op: &Planned| Planned { at: to(op.at), ..op.clone() };
+/// Returns the scenario with `map` applied to every time.
+fn map_times(scenario: &Scenario, map: impl Fn(Duration) -> Duration) -> Scenario {
+    let step = |step: &Step| Some(Step { at: map(step.at), ..step.clone() });
+    let operation = |op: &Planned| Planned { at: map(op.at), ..op.clone() };
     let operations = operations(scenario).iter().map(operation).collect();
     let scenario = with_operations(&with_edited_steps(scenario, step), operations);
-    Scenario { time_limit: to(scenario.time_limit), ..scenario }
+    Scenario { time_limit: map(scenario.time_limit), ..scenario }
 }
 
-/// The scenario without a node; those after it move up.
-fn without_node(scenario: &Scenario, gone: Node) -> Scenario {
+/// Returns the scenario without node `removed`, renumbering the higher nodes.
+fn without_node(scenario: &Scenario, removed: Node) -> Scenario {
     let step = |step: &Step| {
-        let fault = fault_without(&step.fault, gone)?;
+        let fault = fault_without(&step.fault, removed)?;
         Some(Step { fault, ..step.clone() })
     };
     Scenario { nodes: scenario.nodes - 1, ..with_edited_steps(scenario, step) }
 }
 
-/// What is left of a fault without a node, if anything is.
-fn fault_without(fault: &Fault, gone: Node) -> Option<Fault> {
+/// Removes a node from the targets of `fault`. Returns `None` if no target remains.
+fn fault_without(fault: &Fault, removed: Node) -> Option<Fault> {
     let links = |partition: &Partition| match partition {
         Partition::Splits(splits) => {
-            let mut left = splits.clone();
-            for split in &mut left {
-                split.from = set_without(&split.from, gone);
-                split.to = set_without(&split.to, gone);
+            let mut remaining = splits.clone();
+            for split in &mut remaining {
+                split.from = set_without(&split.from, removed);
+                split.to = set_without(&split.to, removed);
             }
-            left.retain(|split| !split.from.0.is_empty() && !split.to.0.is_empty());
-            (!left.is_empty()).then_some(Partition::Splits(left))
+            remaining.retain(|split| !split.from.0.is_empty() && !split.to.0.is_empty());
+            (!remaining.is_empty()).then_some(Partition::Splits(remaining))
         }
         Partition::Ring | Partition::Bridge => Some(partition.clone()),
     };
-    let nodes = |set: &NodeSet| Some(set_without(set, gone)).filter(|set| !set.0.is_empty());
+    let nodes = |set: &NodeSet| Some(set_without(set, removed)).filter(|set| !set.0.is_empty());
     match fault {
-        Fault::Link(trouble, partition) => links(partition).map(|it| Fault::Link(*trouble, it)),
-        Fault::Shutdown(ending, set) => nodes(set).map(|set| Fault::Shutdown(*ending, set)),
+        Fault::Link(link_fault, partition) => {
+            links(partition).map(|it| Fault::Link(*link_fault, it))
+        }
+        Fault::Shutdown(shutdown, set) => nodes(set).map(|set| Fault::Shutdown(*shutdown, set)),
         Fault::Restart(Some(set)) => nodes(set).map(|set| Fault::Restart(Some(set))),
         Fault::Remove(set) => nodes(set).map(Fault::Remove),
         Fault::Retire(set) => nodes(set).map(Fault::Retire),
         Fault::Transfer(set) => nodes(set).map(Fault::Transfer),
         Fault::Add(Some(new)) => {
-            let moved = |node: &Node| Node(node.0 - u16::from(*node > gone));
-            let left: BTreeSet<Node> =
-                new.iter().filter(|node| **node != gone).map(moved).collect();
-            (!left.is_empty()).then_some(Fault::Add(Some(left)))
+            let renumber = |node: &Node| Node(node.0 - u16::from(*node > removed));
+            let remaining: BTreeSet<Node> =
+                new.iter().filter(|node| **node != removed).map(renumber).collect();
+            (!remaining.is_empty()).then_some(Fault::Add(Some(remaining)))
         }
-        Fault::File(damage, set) => nodes(set).map(|set| Fault::File(*damage, set)),
-        Fault::Node(ailment, set) => nodes(set).map(|set| Fault::Node(*ailment, set)),
+        Fault::File(file_fault, set) => nodes(set).map(|set| Fault::File(*file_fault, set)),
+        Fault::Node(node_fault, set) => nodes(set).map(|set| Fault::Node(*node_fault, set)),
         Fault::Heal | Fault::Restart(None) | Fault::Add(None) | Fault::Cure(_) => {
             Some(fault.clone())
         }
     }
 }
 
-fn set_without(set: &NodeSet, gone: Node) -> NodeSet {
-    let moved = |pick: &Pick| match *pick {
-        Pick::Node(node) if node == gone => None,
-        Pick::Node(node) if node > gone => Some(Pick::Node(Node(node.0 - 1))),
+fn set_without(set: &NodeSet, removed: Node) -> NodeSet {
+    let renumber = |pick: &Pick| match *pick {
+        Pick::Node(node) if node == removed => None,
+        Pick::Node(node) if node > removed => Some(Pick::Node(Node(node.0 - 1))),
         other => Some(other),
     };
-    NodeSet(set.0.iter().filter_map(moved).collect())
+    NodeSet(set.0.iter().filter_map(renumber).collect())
 }

@@ -1,13 +1,13 @@
-//! The mechanisms to suspect when a built-in store violates an invariant.
+//! Maps invariant violations of the built-in stores to their likely causes.
 
 use rashomon_stores::witness::{Breach, Occasion};
 
-/// Returns the mechanisms that may have caused `breach`, the likeliest first, by their names in
+/// Returns the mechanisms that may have caused `violation`, most likely first, by their names in
 /// [`suspects`](rashomon_harness::cause::suspects).
-pub(crate) fn suspected(breach: &Breach) -> &'static [&'static str] {
-    match breach.invariant {
-        _ if breach.occasion() == Some(Occasion::Restart) => &["amnesia", "unsynced"],
-        _ if breach.occasion() == Some(Occasion::Vote) => &["election", "unsynced"],
+pub(crate) fn likely_causes(violation: &Breach) -> &'static [&'static str] {
+    match violation.invariant {
+        _ if violation.occasion() == Some(Occasion::Restart) => &["amnesia", "unsynced"],
+        _ if violation.occasion() == Some(Occasion::Vote) => &["election", "unsynced"],
         "commit quorum" => &["early-confirmation", "election"],
         "election safety" | "leader completeness" => &["election"],
         "state machine safety" | "log matching" | "commit monotonic" => &["log-repair"],
@@ -28,9 +28,9 @@ mod tests {
 
     #[test]
     fn suspects_depend_on_the_occasion_and_not_on_the_wording() {
-        let breach = || Breach::new("durable promises", "the vote of n1 comes back");
-        assert_eq!(suspected(&breach())[0], "unsynced");
-        assert_eq!(suspected(&breach().at(Occasion::Restart))[0], "amnesia");
-        assert_eq!(suspected(&breach().at(Occasion::Vote))[0], "election");
+        let violation = || Breach::new("durable promises", "the vote of n1 comes back");
+        assert_eq!(likely_causes(&violation())[0], "unsynced");
+        assert_eq!(likely_causes(&violation().at(Occasion::Restart))[0], "amnesia");
+        assert_eq!(likely_causes(&violation().at(Occasion::Vote))[0], "election");
     }
 }

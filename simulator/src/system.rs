@@ -1,4 +1,4 @@
-//! What can be simulated: the project's own stores by name, and any core that somebody brings.
+//! The systems that can be simulated: the built-in stores, and user-defined protocol cores.
 
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::streams::{Stream, stream};
@@ -12,27 +12,29 @@ use rashomon_systems::builtin;
 
 use super::checkpoints::Checkpoints;
 use super::random_faults::RandomFault;
-use super::run::{RecordOptions, Recorded, Run};
+use super::recorded::{RecordOptions, Recorded};
+use super::run::Run;
 use super::{Scenario, churn};
 
-/// What scenarios are run against.
+/// A system that scenarios can run against.
 pub trait Simulated: Sync {
-    /// What a system of this name can do on so many nodes.
+    /// Returns the capabilities of the system called `name` for a cluster of `nodes` nodes.
     ///
     /// # Errors
-    /// When there is no such system, or it cannot run on so many nodes.
+    /// If the system is unknown or does not support that cluster size.
     fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError>;
 
-    /// Runs a scenario, and tells of it what is asked for.
+    /// Runs `scenario`, recording the output that `record` selects.
     ///
     /// # Errors
-    /// When the scenario asks for a store or a bug that there is none of.
-    fn simulate(&self, scenario: &Scenario, told: RecordOptions) -> Result<Recorded, SimError>;
+    /// If the scenario names an unknown store or bug.
+    fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError>;
 
-    /// The same with nothing told, from a checkpoint if there is one that fits.
+    /// Like [`Self::simulate`] with [`RecordOptions::NOTHING`], but may resume from a matching
+    /// checkpoint.
     ///
     /// # Errors
-    /// As [`Self::simulate`].
+    /// See [`Self::simulate`].
     fn resume(
         &self,
         scenario: &Scenario,
@@ -42,29 +44,29 @@ pub trait Simulated: Sync {
     }
 }
 
-/// A core to be simulated: how its nodes are set up, and what watches them. Every subject is
-/// [`Simulated`].
+/// A protocol core to simulate, with its node options and its invariant checker. Every subject
+/// implements [`Simulated`].
 pub trait Subject: Sync {
-    /// The core.
+    /// The protocol core.
     type Core: Replica;
-    /// What watches; [`NoWitness`] if the verdict on what clients saw is enough.
+    /// The invariant checker. Use [`NoWitness`] to check only the client history.
     type Witness: Witness<Self::Core>;
 
-    /// The settings of every node.
+    /// Returns the options that every node starts with.
     fn options(&self) -> <Self::Core as Replica>::Options;
 
-    /// The witness of one run.
+    /// Creates the invariant checker for one run.
     fn witness(&self) -> Self::Witness;
 
-    /// What it can do. By default it is linearizable, nobody knows which node leads, and an operation that
-    /// is sent again may take effect twice.
+    /// Returns the system's capabilities. The default claims linearizability, has no known leader,
+    /// and assumes that a retried operation may take effect twice.
     fn profile(&self, name: &str, _nodes: u16) -> Profile {
         let changes_members = Self::Core::changes_members();
-        let can_have = |kind: &FaultKind| *kind != FaultKind::Membership || changes_members;
+        let is_supported = |kind: &FaultKind| *kind != FaultKind::Membership || changes_members;
         Profile {
             name: name.to_owned(),
             functions: &["read", "write", "cas", "get", "append", "add", "increment"],
-            faults: FaultKinds(FaultKind::ALL.into_iter().filter(can_have).collect()),
+            faults: FaultKinds(FaultKind::ALL.into_iter().filter(is_supported).collect()),
             guarantees: Guarantees::linearizable(),
             has_leader: false,
             changes_members,
@@ -81,9 +83,9 @@ impl<S: Subject> Simulated for S {
         Ok(Subject::profile(self, name, nodes))
     }
 
-    fn simulate(&self, scenario: &Scenario, told: RecordOptions) -> Result<Recorded, SimError> {
+    fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError> {
         let profile = Subject::profile(self, &scenario.store, scenario.nodes);
-        Ok(Run::new(scenario, &profile, self.options(), self.witness(), told).complete(None))
+        Ok(Run::new(scenario, &profile, self.options(), self.witness(), record).run_to_end(None))
     }
 
     fn resume(
@@ -94,11 +96,11 @@ impl<S: Subject> Simulated for S {
         let profile = Subject::profile(self, &scenario.store, scenario.nodes);
         let run =
             Run::new(scenario, &profile, self.options(), self.witness(), RecordOptions::NOTHING);
-        Ok(run.complete(Some(checkpoints)))
+        Ok(run.run_to_end(Some(checkpoints)))
     }
 }
 
-/// The stores of the catalogue, by their names and the names of their bugs.
+/// The built-in stores, selected by the store and bug names in the scenario.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stores;
 
@@ -107,8 +109,8 @@ impl Simulated for Stores {
         Ok(builtin::profile(name.parse()?, nodes)?)
     }
 
-    fn simulate(&self, scenario: &Scenario, told: RecordOptions) -> Result<Recorded, SimError> {
-        simulate(scenario, told, true, None)
+    fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError> {
+        simulate(scenario, record, true, None)
     }
 
     fn resume(
@@ -120,7 +122,7 @@ impl Simulated for Stores {
     }
 }
 
-/// The same stores with nothing that watches from inside: for the verdict on what clients saw alone.
+/// The built-in stores without invariant checks, so that only the client history is checked.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Unwatched;
 
@@ -129,8 +131,8 @@ impl Simulated for Unwatched {
         Stores.profile(name, nodes)
     }
 
-    fn simulate(&self, scenario: &Scenario, told: RecordOptions) -> Result<Recorded, SimError> {
-        simulate(scenario, told, false, None)
+    fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError> {
+        simulate(scenario, record, false, None)
     }
 
     fn resume(
@@ -144,8 +146,8 @@ impl Simulated for Unwatched {
 
 fn simulate(
     scenario: &Scenario,
-    told: RecordOptions,
-    watched: bool,
+    record: RecordOptions,
+    check_invariants: bool,
     checkpoints: Option<&mut Checkpoints>,
 ) -> Result<Recorded, SimError> {
     let store: Store = scenario.store.parse()?;
@@ -155,49 +157,49 @@ fn simulate(
         bug: scenario.bug.as_deref(),
         changes_members: churn::changes_members(&scenario.schedule),
         drift_ppm: scenario.climate.drift_ppm,
-        // A quorum must be left when a minority has lost its disks for good.
+        // A quorum must remain after a minority has lost its disks permanently.
         loses_disks: scenario.climate.every.every(RandomFault::BitRot).is_some(),
         timeout: scenario.operation_timeout,
-        bulk: scenario.values.bulk(),
+        bulk: scenario.values.relative_size(),
         small_limits: scenario.small_limits.then(|| scenario.operations.clients().into()),
     };
-    let visitor = Simulate { scenario, profile: &profile, told, watched, checkpoints };
+    let visitor = RunVisitor { scenario, profile: &profile, record, check_invariants, checkpoints };
     Ok(store.visit(&conditions, &mut stream(scenario.seed, Stream::Tuning), visitor)?)
 }
 
-/// Runs a scenario with whichever core it is given.
-struct Simulate<'a> {
+/// A visitor that runs a scenario with the selected core.
+struct RunVisitor<'a> {
     scenario: &'a Scenario,
     profile: &'a Profile,
-    told: RecordOptions,
-    watched: bool,
+    record: RecordOptions,
+    check_invariants: bool,
     checkpoints: Option<&'a mut Checkpoints>,
 }
 
-impl Visitor for Simulate<'_> {
+impl Visitor for RunVisitor<'_> {
     type Output = Recorded;
 
     fn visit<R: Replica, W: Witness<R>>(self, options: R::Options, witness: W) -> Recorded {
-        let Simulate { scenario, profile, told, watched, checkpoints } = self;
-        if watched {
-            Run::<R, W>::new(scenario, profile, options, witness, told).complete(checkpoints)
+        let RunVisitor { scenario, profile, record, check_invariants, checkpoints } = self;
+        if check_invariants {
+            Run::<R, W>::new(scenario, profile, options, witness, record).run_to_end(checkpoints)
         } else {
-            Run::<R, NoWitness>::new(scenario, profile, options, NoWitness, told)
-                .complete(checkpoints)
+            Run::<R, NoWitness>::new(scenario, profile, options, NoWitness, record)
+                .run_to_end(checkpoints)
         }
     }
 }
 
-/// Why a run could not be simulated to its end.
+/// The reason why a scenario could not be simulated.
 #[derive(Debug, thiserror::Error)]
 pub enum SimError {
-    /// There is no such store.
+    /// The store is unknown.
     #[error(transparent)]
     Unknown(#[from] UnknownName),
-    /// It cannot run as the scenario asks.
+    /// The store does not support the scenario's settings.
     #[error(transparent)]
     Unsuitable(#[from] Unsuitable),
-    /// It has no such bug, or cannot run on so many nodes.
+    /// The store does not have the planted bug, or does not support the cluster size.
     #[error(transparent)]
     Tuning(#[from] TuningError),
 }

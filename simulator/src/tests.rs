@@ -3,8 +3,8 @@
 mod checkpoints;
 mod choices;
 mod eventual;
-mod mishaps;
 mod overlaps;
+mod random_faults;
 mod snapshots;
 mod transactions;
 
@@ -30,19 +30,20 @@ use rashomon_harness::system::Profile;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_stores::witness::{Breach, NoWitness, Witness};
 
-/// A third of the seeds without optimisation, as in a plain `cargo test`; `cargo test --release` has all.
+/// Returns the number of seeds to run: `all` in release builds, and a third of that in debug
+/// builds.
 const fn seeds(all: u64) -> u64 {
     if cfg!(debug_assertions) { all.div_ceil(3) } else { all }
 }
 
-/// What a store can do on so many nodes.
+/// Returns the capabilities of a built-in store for a cluster of `nodes` nodes.
 fn profile(store: &str, nodes: u16) -> Profile {
-    Stores.profile(store, nodes).expect("there is such a store")
+    Stores.profile(store, nodes).expect("a built-in store")
 }
 
-/// The workload of this name.
+/// Parses a workload name.
 fn workload(name: &str) -> WorkloadName {
-    name.parse().expect("there is such a workload")
+    name.parse().expect("a known workload")
 }
 
 fn settings(workload: WorkloadName, nemesis: &str, bug: Option<&str>) -> Settings {
@@ -50,7 +51,7 @@ fn settings(workload: WorkloadName, nemesis: &str, bug: Option<&str>) -> Setting
         profile: profile("raft", 5),
         bug: bug.map(str::to_owned),
         workload,
-        nemesis: nemesis.parse().expect("there are such kinds"),
+        nemesis: nemesis.parse().expect("valid fault kinds"),
         schedule: None,
         swarm: false,
         choices: None,
@@ -63,44 +64,45 @@ fn settings(workload: WorkloadName, nemesis: &str, bug: Option<&str>) -> Setting
 
 fn history(run: &Seed) -> Vec<u8> {
     let mut bytes = Vec::new();
-    write_history(&run.recorded.events, &mut bytes).expect("memory can be written to");
+    write_history(&run.recorded.events, &mut bytes).expect("writing to memory succeeds");
     bytes
 }
 
-fn explored(settings: &Settings, seeds: u64, jobs: usize, keep_going: bool) -> Exploration {
+fn explore_seeds(settings: &Settings, seeds: u64, jobs: usize, keep_going: bool) -> Exploration {
     let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
-    let manner = Manner { jobs, keep_going, stop: &stop, done: &done };
-    explore(settings, 1..=seeds, manner).expect("every seed can be run")
+    let options = Manner { jobs, keep_going, stop: &stop, done: &done };
+    explore(settings, 1..=seeds, options).expect("every seed can be run")
 }
 
 #[test]
-fn a_seed_run_twice_leaves_the_same_bytes() {
+fn same_seed_produces_identical_history() {
     let settings = settings(workload("register"), "all", None);
     let mut histories = BTreeSet::new();
     for seed in 1..=seeds(24) {
-        let tellings = [RecordOptions::STORY, RecordOptions::NOTHING];
-        let runs = tellings.map(|told| run_seed(&settings, seed, told).expect("it runs"));
+        let options = [RecordOptions::STORY, RecordOptions::NOTHING];
+        let runs =
+            options.map(|record| run_seed(&settings, seed, record).expect("the run completes"));
         let [once, again] = runs.each_ref().map(history);
-        assert_eq!(once, again, "seed {seed}: telling the story changes it");
+        assert_eq!(once, again, "seed {seed}: the event log changes the history");
         let scenario = Scenario::generate(seed, &settings);
-        let retold = Stores.simulate(&scenario, RecordOptions::STORY).expect("it runs");
-        assert_eq!(runs[0].recorded.story, retold.story, "seed {seed}");
-        assert!(retold.story.is_some_and(|story| story.lines().count() > 500));
-        assert!(histories.insert(once), "seed {seed} is like another");
+        let rerun = Stores.simulate(&scenario, RecordOptions::STORY).expect("the run completes");
+        assert_eq!(runs[0].recorded.story, rerun.story, "seed {seed}");
+        assert!(rerun.story.is_some_and(|story| story.lines().count() > 500));
+        assert!(histories.insert(once), "seed {seed} repeats another seed's history");
     }
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_store_without_a_leader_keeps_what_it_promises() {
+fn paxos_guarantees_hold_under_faults() {
     let kinds = "partition,kill,pause,link,disk,clock,cpu";
     let paxos =
         |workload| Settings { profile: profile("paxos", 5), ..settings(workload, kinds, None) };
     for workload in [workload("append"), workload("delete")] {
-        let found = explored(&paxos(workload), seeds(25), 2, true);
+        let found = explore_seeds(&paxos(workload), seeds(25), 2, true);
         assert_eq!(found.violations, [0; 0], "{workload}");
         let seen = &found.coverage.sometimes;
-        for what in [
+        for name in [
             "proposals at once",
             "proposals for several requests",
             "proposals overtaken again and again",
@@ -108,23 +110,25 @@ fn a_store_without_a_leader_keeps_what_it_promises() {
             "tombstones collected",
             "tombstones not collected",
         ] {
-            assert!(seen[what] > 0, "never any {what}: {seen:?}");
+            assert!(seen[name] > 0, "no occurrence of {name}: {seen:?}");
         }
         assert_eq!(found.coverage.sometimes["mishaps of leaders"], 0);
     }
-    let run = run_seed(&paxos(workload("delete")), 1, RecordOptions::STORY).expect("it runs");
-    let again = run_seed(&paxos(workload("delete")), 1, RecordOptions::NOTHING).expect("it runs");
+    let run =
+        run_seed(&paxos(workload("delete")), 1, RecordOptions::STORY).expect("the run completes");
+    let again =
+        run_seed(&paxos(workload("delete")), 1, RecordOptions::NOTHING).expect("the run completes");
     assert_eq!(history(&run), history(&again));
 }
 
 #[test]
-fn a_single_node_loses_nothing_whatever_befalls_it() {
-    let alone = Settings {
+fn single_node_store_survives_kills_pauses_and_disk_faults() {
+    let plain = Settings {
         profile: profile("single", 1),
         nodes: 1,
         ..settings(workload("append"), "kill,disk,pause", None)
     };
-    let found = explored(&alone, seeds(40), 2, true);
+    let found = explore_seeds(&plain, seeds(40), 2, true);
     assert_eq!(
         (found.coverage.valid, found.coverage.unknown),
         (seeds(40), 0),
@@ -132,40 +136,40 @@ fn a_single_node_loses_nothing_whatever_befalls_it() {
         found.unknown
     );
     assert!(found.coverage.hardship.crashes_with_loss > 0, "{:?}", found.coverage.hardship);
-    assert!(Stores.profile("single", 3).is_err(), "a node of this store is alone");
+    assert!(Stores.profile("single", 3).is_err(), "this store supports only one node");
 }
 
 #[test]
-fn a_scenario_says_everything_about_its_run() {
+fn resolved_scenario_reproduces_the_client_history() {
     let settings = settings(workload("register"), "all", Some("stale-read"));
     for seed in 1..=12 {
-        let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("it runs");
-        let read: Scenario = toml::from_str(&run.scenario.to_toml()).expect("its text is read");
+        let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("the run completes");
+        let read: Scenario = toml::from_str(&run.scenario.to_toml()).expect("the TOML parses");
         assert_eq!(read, run.scenario, "seed {seed}");
         assert_eq!(read.check(), Ok(()));
         let again =
             run_scenario(&Stores, run.scenario.resolved(&run.recorded), RecordOptions::NOTHING);
-        let again = again.expect("it runs");
-        // The history also says what was asked of a fault, and when a strike that came to nothing
-        // looked who leads; for clients everything is the same.
-        let told = |run: &Seed| -> Vec<_> {
+        let again = again.expect("the run completes");
+        // Nemesis events may differ: they record the targets as requested, and the leader lookups
+        // of faults that had no effect. Client events must be identical.
+        let client_events = |run: &Seed| -> Vec<_> {
             let clients = |event: &&Event| matches!(event.process, Process::Client(_));
             let events = run.recorded.events.iter().filter(clients).cloned();
             events.map(|event| Event { index: 0, line: 0, ..event }).collect()
         };
-        assert!(told(&run) == told(&again), "seed {seed}");
+        assert!(client_events(&run) == client_events(&again), "seed {seed}");
     }
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn a_violation_shrinks_to_a_handful_of_operations_and_always_to_the_same() {
+fn violation_shrinks_deterministically_to_a_few_operations() {
     let settings = settings(workload("register"), "partition,kill,link", Some("stale-read"));
     let settings = Settings { time_limit: Duration::from_secs(4), ..settings };
-    let found = explored(&settings, 40, 2, false).first.expect("a stale read in 20 seeds");
+    let found = explore_seeds(&settings, 40, 2, false).first.expect("a stale read in 40 seeds");
     let shrunk = || {
-        let shrunk = shrink(&Stores, found.scenario.clone(), 3_000).expect("it can be run");
-        shrunk.expect("it has a violation")
+        let shrunk = shrink(&Stores, found.scenario.clone(), 3_000).expect("the scenario runs");
+        shrunk.expect("a violation")
     };
     let (once, again) = (shrunk(), shrunk());
     assert_eq!(once.run.scenario, again.run.scenario);
@@ -174,143 +178,148 @@ fn a_violation_shrinks_to_a_handful_of_operations_and_always_to_the_same() {
     let (from, to) = (once.from, Size::of(&once.run.scenario));
     assert!(to.operations <= 6 && to.faults <= 2 && to.clients <= 4, "{to:?}");
     assert!(from.operations > 100 && to.time_limit_ms < from.time_limit_ms, "{from:?} {to:?}");
-    let file: Scenario = toml::from_str(&once.run.scenario.to_toml()).expect("its text is read");
-    let replayed = run_scenario(&Stores, file, RecordOptions::NOTHING).expect("it runs");
+    let file: Scenario = toml::from_str(&once.run.scenario.to_toml()).expect("the TOML parses");
+    let replayed = run_scenario(&Stores, file, RecordOptions::NOTHING).expect("the run completes");
     assert_eq!(Symptom::of(&replayed), Symptom::of(&found));
-    assert_eq!(history(&replayed), history(&once.run), "to the byte");
+    assert_eq!(history(&replayed), history(&once.run), "the replay is identical");
 }
 
 #[test]
-fn what_shows_no_violation_does_not_shrink() {
-    let sound = Scenario::generate(1, &settings(workload("register"), "none", None));
-    assert!(shrink(&Stores, sound, 10).expect("it can be run").is_none());
+fn passing_scenario_is_not_shrunk() {
+    let correct = Scenario::generate(1, &settings(workload("register"), "none", None));
+    assert!(shrink(&Stores, correct, 10).expect("the scenario runs").is_none());
 }
 
-/// A quiet run of three nodes under these steps, with its story.
-fn under(schedule: &str) -> Seed {
-    let given = Some(schedule.parse().expect("it is a schedule"));
+/// Runs three nodes with no faults except `schedule`, and records the event log.
+fn run_schedule(schedule: &str) -> Seed {
+    let given = Some(schedule.parse().expect("a valid schedule"));
     let settings = settings(workload("register"), "none", None);
     run_seed(&Settings { schedule: given, nodes: 3, ..settings }, 1, RecordOptions::STORY)
-        .expect("it runs")
+        .expect("the run completes")
 }
 
-/// The lines of a run's story with these words, and their times in seconds.
-fn told(run: &Seed, words: &str) -> Vec<f64> {
-    let lines = run.recorded.story.as_deref().expect("it was to be told").lines();
+/// Returns the times, in seconds, of the event log lines that contain `words`.
+fn log_times(run: &Seed, words: &str) -> Vec<f64> {
+    let lines = run.recorded.story.as_deref().expect("the event log was recorded").lines();
     let time = |line: &str| line.trim().split(' ').next().and_then(|time| time.parse().ok());
     lines.filter(|line| line.contains(words)).map(|line| time(line).expect(line)).collect()
 }
 
 #[test]
-fn a_step_may_wait_for_the_next_change_of_leader() {
-    let run = under(
+fn step_can_wait_for_a_leader_change() {
+    let run = run_schedule(
         "at 2s cut leader | rest; at 2s when leader changes + 5ms kill leader; at 4s heal; \
          at 4s restart; at 7.9s when leader changes kill leader",
     );
-    let elected = told(&run, "leads term").into_iter().find(|time| *time > 2.0);
+    let elected = log_times(&run, "leads term").into_iter().find(|time| *time > 2.0);
     let kills = run.recorded.struck.iter().filter(|step| step.fault.name() == "kill");
-    let struck: Vec<f64> = kills.map(|step| step.at.as_secs_f64()).collect();
-    assert_eq!(struck.len(), 1, "the second waits in vain: {struck:?}");
-    let delay = struck[0] - elected.expect("the others elect somebody");
+    let kill_times: Vec<f64> = kills.map(|step| step.at.as_secs_f64()).collect();
+    assert_eq!(kill_times.len(), 1, "the second kill never triggers: {kill_times:?}");
+    let delay = kill_times[0] - elected.expect("the majority elects a leader");
     assert!((0.005..0.005_001).contains(&delay), "{delay}");
 }
 
 #[test]
-fn a_hold_also_keeps_what_is_on_its_way() {
-    let run = under("at 2s hold leader | rest; at 4s heal");
-    let on_their_way = told(&run, "held: ");
-    assert!(!on_their_way.is_empty(), "messages are under way all the time");
-    assert!(on_their_way.iter().all(|time| (2.0..2.01).contains(time)), "{on_their_way:?}");
+fn hold_applies_to_messages_in_flight() {
+    let run = run_schedule("at 2s hold leader | rest; at 4s heal");
+    let in_flight = log_times(&run, "held: ");
+    assert!(!in_flight.is_empty(), "some messages are always in flight");
+    assert!(in_flight.iter().all(|time| (2.0..2.01).contains(time)), "{in_flight:?}");
 }
 
 #[test]
-fn what_is_paused_takes_nothing_until_it_goes_on() {
-    let run = under("at 2s pause leader; at 4s resume");
+fn paused_node_does_nothing_until_resumed() {
+    let run = run_schedule("at 2s pause leader; at 4s resume");
     let [pause, resume] = run.recorded.struck.as_slice() else { panic!("two steps") };
     let paused = pause.fault.to_string().replace("pause ", "");
-    let lines = run.recorded.story.as_deref().expect("it was to be told").lines();
-    let meanwhile = |line: &&str| {
+    let lines = run.recorded.story.as_deref().expect("the event log was recorded").lines();
+    let is_during_pause = |line: &&str| {
         let mut words = line.split_whitespace();
         let time: f64 = words.next().and_then(|time| time.parse().ok()).unwrap_or(0.0);
-        // What it had sent before arrives.
-        let is_its_own = words.next() == Some(paused.as_str()) && words.next() != Some("->");
-        is_its_own && time > pause.at.as_secs_f64() && time < resume.at.as_secs_f64()
+        // Messages that the node sent before the pause are still delivered.
+        let is_own_action = words.next() == Some(paused.as_str()) && words.next() != Some("->");
+        is_own_action && time > pause.at.as_secs_f64() && time < resume.at.as_secs_f64()
     };
-    let done: Vec<&str> = lines.filter(meanwhile).collect();
-    assert!(done.is_empty(), "{paused} does nothing meanwhile: {done:?}");
-    assert!(told(&run, "leads term").iter().any(|time| (2.0..4.0).contains(time)), "another leads");
+    let done: Vec<&str> = lines.filter(is_during_pause).collect();
+    assert!(done.is_empty(), "{paused} acted while paused: {done:?}");
+    assert!(
+        log_times(&run, "leads term").iter().any(|time| (2.0..4.0).contains(time)),
+        "no new leader"
+    );
     assert_eq!(run.judged.results.verdict, VerdictWord::Valid, "{}", run.judged.results.why);
 }
 
 #[test]
-fn clocks_leap_and_drift_and_disks_stall_as_they_are_told() {
-    let elected = |steps: &str| told(&under(steps), "leads term");
-    let calm = elected("seed 1");
-    assert_eq!(calm.len(), elected("at 2s stall leader by 1ms; at 4s clear").len());
-    // A follower whose clock leaps beyond its patience calls an election.
-    assert!(elected("at 2s leap rest by 10s").len() > calm.len());
-    let run = under("at 2s stall everyone by 60ms; at 4s clear");
+fn scheduled_clock_jumps_and_disk_stalls_take_effect() {
+    let elected = |steps: &str| log_times(&run_schedule(steps), "leads term");
+    let baseline = elected("seed 1");
+    assert_eq!(baseline.len(), elected("at 2s stall leader by 1ms; at 4s clear").len());
+    // A follower whose clock jumps past its election timeout starts an election.
+    assert!(elected("at 2s leap rest by 10s").len() > baseline.len());
+    let run = run_schedule("at 2s stall everyone by 60ms; at 4s clear");
     let latency = |run: &Seed| {
         let functions = run.judged.results.functions.iter();
-        functions.filter_map(|it| Some(it.latency?.max_ns)).max().expect("something happened")
+        functions.filter_map(|it| Some(it.latency?.max_ns)).max().expect("an operation succeeded")
     };
-    assert!(latency(&run) >= 60_000_000, "what is to be durable takes so long");
+    assert!(latency(&run) >= 60_000_000, "writes wait for the stalled fsync");
     assert_eq!(run.judged.results.verdict, VerdictWord::Valid, "{}", run.judged.results.why);
 }
 
 #[test]
-fn a_node_without_room_stops_and_starts_again_when_there_is_some() {
-    let run = under("at 2s fill leader; at 5s clear");
-    let stops = told(&run, "finds no room");
-    let [stop] = stops.as_slice() else { panic!("one stops, once: {stops:?}") };
+fn full_disk_stops_a_node_until_it_is_cleared() {
+    let run = run_schedule("at 2s fill leader; at 5s clear");
+    let stops = log_times(&run, "finds no room");
+    let [stop] = stops.as_slice() else { panic!("expected exactly one stop: {stops:?}") };
     assert!((2.0..5.0).contains(stop), "{stop}");
-    assert!(told(&run, " starts").contains(&5.0), "{:?}", told(&run, " starts"));
+    assert!(log_times(&run, " starts").contains(&5.0), "{:?}", log_times(&run, " starts"));
     assert_eq!(run.judged.results.verdict, VerdictWord::Valid, "{}", run.judged.results.why);
 }
 
 #[test]
-fn a_step_may_wait_until_so_many_operations_have_ended() {
-    let run = under("at 1s after 100 operations kill n1; at 3s after 10 operations heal");
+fn step_can_wait_for_a_number_of_completed_operations() {
+    let run = run_schedule("at 1s after 100 operations kill n1; at 3s after 10 operations heal");
     let [kill, heal] = run.recorded.struck.as_slice() else { panic!("{:?}", run.recorded.struck) };
     let ended = |event: &&Event| {
         matches!(event.process, Process::Client(_)) && event.kind != EventType::Invoke
     };
     let at = kill.at.as_nanos() as u64;
-    let by_then = run.recorded.events.iter().filter(ended).filter(|it| it.time <= Some(at)).count();
-    assert_eq!(by_then, 100, "{:?}", kill.at);
-    assert_eq!(heal.at, Duration::from_secs(3), "there were as many long before");
+    let completed =
+        run.recorded.events.iter().filter(ended).filter(|it| it.time <= Some(at)).count();
+    assert_eq!(completed, 100, "{:?}", kill.at);
+    assert_eq!(heal.at, Duration::from_secs(3), "the count was reached earlier");
 }
 
 #[test]
-fn slow_links_are_late_and_lose_nothing() {
-    let run = under("at 2s slow everyone | everyone by 40ms; at 4s heal");
+fn slow_links_delay_messages_without_losing_them() {
+    let run = run_schedule("at 2s slow everyone | everyone by 40ms; at 4s heal");
     let coverage = &run.judged.results.coverage;
     let [fault] = coverage.faults.as_slice() else { panic!("{:?}", coverage.faults) };
     assert!(fault.took_effect && run.recorded.traffic.slowed > 10, "{fault:?}");
     assert_eq!(run.recorded.traffic.stopped + run.recorded.traffic.lost, 0);
     let latency = run.judged.results.functions.iter().filter_map(|it| Some(it.latency?.max_ns));
-    assert!(latency.max() >= Some(40_000_000), "what a majority has to say takes so long");
+    assert!(latency.max() >= Some(40_000_000), "a quorum waits for the slow links");
     assert_eq!(run.judged.results.verdict, VerdictWord::Valid, "{}", run.judged.results.why);
 }
 
 #[test]
-fn every_node_leads_while_the_last_reads_ask_it() {
-    let run = under("seed 1");
+fn every_node_becomes_leader_during_the_final_reads() {
+    let run = run_schedule("seed 1");
     for node in ["n1", "n2", "n3"] {
-        let times = told(&run, &format!("{node} leads term"));
-        assert!(!times.is_empty(), "{node} never led, though nothing happened to it");
+        let times = log_times(&run, &format!("{node} leads term"));
+        assert!(!times.is_empty(), "{node} never became leader in a fault-free run");
     }
 }
 
 #[test]
-fn every_scenario_that_was_checked_in_comes_to_what_it_did() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+fn checked_in_scenarios_give_their_expected_results() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
     let mut count = 0;
-    for entry in fs::read_dir(&folder).expect("there are scenarios") {
-        let path = entry.expect("it can be read").path();
-        let scenario = Scenario::read(&path).expect("it is a scenario");
-        let expected = scenario.expect.clone().expect("it says what it comes to");
-        let run = run_scenario(&Stores, scenario, RecordOptions::NOTHING).expect("it runs");
+    for entry in fs::read_dir(&directory).expect("the scenario directory exists") {
+        let path = entry.expect("a readable directory entry").path();
+        let scenario = Scenario::read(&path).expect("a valid scenario");
+        let expected = scenario.expect.clone().expect("the scenario has an `expect` key");
+        let run =
+            run_scenario(&Stores, scenario, RecordOptions::NOTHING).expect("the run completes");
         let symptom = Symptom::of(&run).map(|symptom| symptom.to_string());
         let verdict = format!("{:?}", run.judged.results.verdict).to_lowercase();
         assert_eq!(symptom.unwrap_or(verdict), expected, "{}", path.display());
@@ -321,12 +330,12 @@ fn every_scenario_that_was_checked_in_comes_to_what_it_did() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn what_is_found_does_not_depend_on_how_many_threads_look() {
+fn exploration_does_not_depend_on_the_thread_count() {
     let settings = settings(workload("append"), "all", Some("stale-read"));
     for keep_going in [false, true] {
-        let one = explored(&settings, 16, 1, keep_going);
+        let one = explore_seeds(&settings, 16, 1, keep_going);
         for jobs in [2, 5] {
-            let many = explored(&settings, 16, jobs, keep_going);
+            let many = explore_seeds(&settings, 16, jobs, keep_going);
             assert_eq!(one.coverage, many.coverage);
             assert_eq!(one.violations, many.violations);
             let first = |found: &Exploration| found.first.as_deref().map(history);
@@ -336,29 +345,30 @@ fn what_is_found_does_not_depend_on_how_many_threads_look() {
 }
 
 #[test]
-fn stale_reads_are_caught_and_a_sound_store_is_not_blamed() {
-    // Transactions have planted bugs of their own, and are read in another way.
-    let five = ["register", "delete", "append", "set", "counter"];
-    for workload in five.map(workload) {
-        let sound = explored(&settings(workload, "partition", None), seeds(20), 2, true);
-        assert_eq!(sound.violations, Vec::<u64>::new(), "{workload}");
-        let broken = explored(&settings(workload, "partition", Some("stale-read")), 20, 2, false);
-        assert!(!broken.violations.is_empty(), "{workload}: no stale read in 20 seeds");
-        let first = broken.first.expect("there is a violation");
-        let breach = first.recorded.breach.expect("the invariants see it first");
-        assert_eq!(breach.invariant, "read safety", "the logs are sound, only reads are not");
+fn stale_reads_are_detected_and_a_correct_store_passes() {
+    // Transactional workloads are omitted: they have their own planted bugs and read path.
+    let names = ["register", "delete", "append", "set", "counter"];
+    for workload in names.map(workload) {
+        let correct = explore_seeds(&settings(workload, "partition", None), seeds(20), 2, true);
+        assert_eq!(correct.violations, Vec::<u64>::new(), "{workload}");
+        let buggy =
+            explore_seeds(&settings(workload, "partition", Some("stale-read")), 20, 2, false);
+        assert!(!buggy.violations.is_empty(), "{workload}: no stale read in 20 seeds");
+        let first = buggy.first.expect("there is a violation");
+        let violation = first.recorded.breach.expect("an invariant is violated");
+        assert_eq!(violation.invariant, "read safety", "the bug affects reads, not logs");
     }
 }
 
 #[test]
-fn clusters_of_every_size_are_sound() {
+fn raft_passes_at_every_cluster_size() {
     for nodes in [1, 2, 3, 4, 7] {
         let sized = Settings {
             profile: profile("raft", nodes),
             nodes,
             ..settings(workload("append"), "partition,kill,link", None)
         };
-        let found = explored(&sized, seeds(12), 2, true);
+        let found = explore_seeds(&sized, seeds(12), 2, true);
         let why = found.first.map(|run| run.judged.results.why);
         assert_eq!(
             (found.coverage.valid + found.coverage.untested, why),
@@ -371,12 +381,12 @@ fn clusters_of_every_size_are_sound() {
 }
 
 #[test]
-fn members_come_and_go_while_leases_answer_reads() {
+fn lease_reads_are_safe_during_membership_changes() {
     let churn = Settings {
         profile: profile("raft:reads=lease", 5),
         ..settings(workload("append"), "membership,partition,kill", None)
     };
-    let found = explored(&churn, seeds(24), 2, true);
+    let found = explore_seeds(&churn, seeds(24), 2, true);
     let why = found.first.map(|run| run.judged.results.why);
     assert_eq!(
         (found.coverage.valid + found.coverage.untested, why),
@@ -385,21 +395,21 @@ fn members_come_and_go_while_leases_answer_reads() {
         found.unknown
     );
     let seen = &found.coverage.sometimes;
-    for what in ["learners made voters", "servers removed", "leaderships handed over"] {
-        assert!(seen[what] > 0, "never any {what}: {seen:?}");
+    for name in ["learners made voters", "servers removed", "leaderships handed over"] {
+        assert!(seen[name] > 0, "no occurrence of {name}: {seen:?}");
     }
     assert!(seen["snapshots installed"] > 0, "{seen:?}");
 }
 
 #[test]
-fn a_sound_store_lives_again_after_everything_went_wrong() {
-    let found = explored(&settings(workload("register"), "all", None), 80, 2, true);
+fn correct_store_recovers_after_all_fault_kinds() {
+    let found = explore_seeds(&settings(workload("register"), "all", None), 80, 2, true);
     assert_eq!((found.violations.len(), found.unknown.len()), (0, 0));
     let coverage = found.coverage;
-    // Under all faults at once, a few seeds never let a client through.
+    // With all faults enabled, a few seeds let no operation succeed.
     assert_eq!((coverage.seeds, coverage.valid + coverage.untested), (80, 80));
     assert!(coverage.valid >= 64, "{}", coverage.valid);
-    // Nothing failed and nothing was tested look different.
+    // Make sure that the runs passed because the store is correct, not because nothing was tested.
     let reached = [
         coverage.overlapping,
         coverage.info,
@@ -416,27 +426,27 @@ fn a_sound_store_lives_again_after_everything_went_wrong() {
 }
 
 #[test]
-fn local_reads_are_caught_and_leases_hold_while_clocks_keep_to_their_margin() {
+fn local_reads_are_stale_and_lease_reads_are_safe_with_bounded_drift() {
     let reads = |store| Settings {
         profile: profile(store, 5),
         ..settings(workload("register"), "all", None)
     };
-    let lease = explored(&reads("raft:reads=lease"), seeds(40), 2, true);
+    let lease = explore_seeds(&reads("raft:reads=lease"), seeds(40), 2, true);
     assert_eq!((lease.violations.len(), lease.unknown.len()), (0, 0));
-    // They are not promised to be linearizable; the history shows that they are not.
-    let local = explored(&reads("raft:reads=local"), 10, 2, true);
+    // Local reads do not claim to be linearizable, and the history shows that they are not.
+    let local = explore_seeds(&reads("raft:reads=local"), 10, 2, true);
     let shown = local.coverage.not_guaranteed.get("linearizable").copied();
     assert!(local.violations.is_empty() && shown > Some(0), "{shown:?}");
 }
 
 #[test]
-fn without_faults_everything_goes_well_once_somebody_leads() {
+fn without_faults_all_operations_succeed_after_the_election() {
     for seed in 1..=5 {
         let settings = settings(workload("append"), "none", None);
-        let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("it runs");
+        let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("the run completes");
         assert_eq!(run.judged.results.verdict, VerdictWord::Valid);
-        let late = |event: &&Event| event.time > Some(3_000_000_000);
-        let failed = run.recorded.events.iter().filter(late).find(|event| {
+        let is_late = |event: &&Event| event.time > Some(3_000_000_000);
+        let failed = run.recorded.events.iter().filter(is_late).find(|event| {
             matches!(event.process, Process::Client(_))
                 && matches!(event.kind, EventType::Fail | EventType::Info)
         });
@@ -444,7 +454,7 @@ fn without_faults_everything_goes_well_once_somebody_leads() {
     }
 }
 
-/// A core that does nothing and believes that somebody else leads.
+/// A core that ignores all input and always reports itself as a follower.
 #[derive(Clone, Debug)]
 struct Idle(NodeId);
 
@@ -489,14 +499,15 @@ impl Replica for Idle {
     }
 }
 
-/// A core that panics at the first request, or refuses to start again, as it is told to.
+/// A core that fails to restart, and that panics on the first request unless `ignores_requests` is
+/// set.
 #[derive(Clone, Debug)]
-struct Clumsy {
+struct Faulty {
     idle: Idle,
-    patient: bool,
+    ignores_requests: bool,
 }
 
-impl Replica for Clumsy {
+impl Replica for Faulty {
     type Message = ();
     type Record = ();
     type Timer = ();
@@ -505,21 +516,21 @@ impl Replica for Clumsy {
 
     fn recover(
         setup: Setup,
-        patient: bool,
+        ignores_requests: bool,
         disk: Vec<(Slot, ())>,
         _: Time,
         out: &mut Effects<Self>,
     ) -> Result<Self, RecoverError> {
         if !disk.is_empty() {
-            return Err(RecoverError("it has been here before".into()));
+            return Err(RecoverError("the disk is not empty".into()));
         }
         out.persist(vec![Write::Put(Slot::Numbered(0, 0), ())]);
-        Ok(Clumsy { idle: Idle(setup.id), patient })
+        Ok(Faulty { idle: Idle(setup.id), ignores_requests })
     }
 
     fn step(&mut self, _: Time, input: Input<Self>, _: &mut Effects<Self>) {
-        let asked = matches!(input, Input::Request { .. });
-        assert!(self.patient || !asked, "no more requests, please");
+        let is_request = matches!(input, Input::Request { .. });
+        assert!(self.ignores_requests || !is_request, "cannot handle requests");
     }
 
     fn status(&self) -> Status {
@@ -527,11 +538,11 @@ impl Replica for Clumsy {
     }
 }
 
-/// Whether its nodes are patient.
-struct ClumsySubject(bool);
+/// A subject for [`Faulty`] cores. The field is their `ignores_requests` option.
+struct FaultySubject(bool);
 
-impl Subject for ClumsySubject {
-    type Core = Clumsy;
+impl Subject for FaultySubject {
+    type Core = Faulty;
     type Witness = NoWitness;
 
     fn options(&self) -> bool {
@@ -544,30 +555,30 @@ impl Subject for ClumsySubject {
 }
 
 #[test]
-fn a_core_that_breaks_is_a_violation_of_its_seed_and_shrinks() {
+fn panic_or_failed_recovery_is_a_violation_and_shrinks() {
     let settings = settings(workload("register"), "kill", None);
-    for (patient, invariant, words) in
-        [(false, "no panic", "no more requests, please"), (true, "recovery", "been here before")]
+    for (ignores_requests, invariant, words) in
+        [(false, "no panic", "cannot handle requests"), (true, "recovery", "disk is not empty")]
     {
-        let system = ClumsySubject(patient);
+        let system = FaultySubject(ignores_requests);
         let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
-        let manner = Manner { jobs: 2, keep_going: true, stop: &stop, done: &done };
-        let found = explore_of(&system, &settings, 1..=4, manner).expect("nothing of ours broke");
+        let options = Manner { jobs: 2, keep_going: true, stop: &stop, done: &done };
+        let found = explore_of(&system, &settings, 1..=4, options).expect("every seed runs");
         let first = found.first.expect("there is a violation");
         assert!(first.judged.results.why.contains(words), "{}", first.judged.results.why);
         assert!(first.judged.results.reproduce.contains("--seed"));
         assert_eq!(Symptom::of(&first), Some(Symptom::Breach(invariant)));
-        let shrunk = shrink(&system, first.scenario, 300).expect("it can be run");
-        let size = Size::of(&shrunk.expect("it has a violation").run.scenario);
+        let shrunk = shrink(&system, first.scenario, 300).expect("the scenario runs");
+        let size = Size::of(&shrunk.expect("a violation").run.scenario);
         assert!(size.nodes <= 3 && size.operations <= 1 && size.faults <= 1, "{size:?}");
     }
 }
 
-/// Breaks at the first crash, to see what becomes of that.
+/// An invariant checker that reports a violation after the first crash.
 #[derive(Clone)]
-struct Strict(bool);
+struct FailAfterCrash(bool);
 
-impl Witness<Idle> for Strict {
+impl Witness<Idle> for FailAfterCrash {
     fn noted(&mut self, _: NodeId, _: &String, _: &Idle) -> Result<(), Breach> {
         Ok(())
     }
@@ -590,17 +601,17 @@ impl Witness<Idle> for Strict {
 }
 
 #[test]
-fn a_store_that_never_answers_is_not_alive_and_any_core_can_be_put_in() {
+fn unresponsive_custom_core_fails_the_recovery_check() {
     let scenario = Scenario::generate(1, &settings(workload("register"), "kill", None));
     let profile = profile("raft", 5);
-    let run =
-        Run::new(&scenario, &profile, (), Strict(false), RecordOptions::NOTHING).complete(None);
-    let missing = run.recovery.missing.as_deref().expect("it never served");
+    let run = Run::new(&scenario, &profile, (), FailAfterCrash(false), RecordOptions::NOTHING)
+        .run_to_end(None);
+    let missing = run.recovery.missing.as_deref().expect("the store never recovers");
     assert!(missing.contains("timeout"), "{missing}");
     assert_eq!(run.breach.map(|breach| breach.invariant), Some("no crashes"));
     let judged =
         judge_events(&scenario.plan(&profile), &run.events, run.recovery, &Scope::simulated(false))
-            .expect("a sound history");
+            .expect("a well-formed history");
     assert_eq!(judged.results.verdict, VerdictWord::Violation);
     assert!(judged.results.why.contains("did not recover"), "{}", judged.results.why);
 }

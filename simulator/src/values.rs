@@ -1,38 +1,38 @@
-//! What simulated clients make of keys and values before a store gets them.
+//! Encodings that simulated clients apply to keys and values.
 //!
-//! Workloads and histories have short keys and integers, which are easy to read. A client turns each into text, and
-//! turns back what it reads. Text that is not exactly what some integer stands for stays text in the history, where it
-//! is a value that nobody wrote.
+//! Workloads and histories use short keys and integers, which are easy to read. A client encodes
+//! them as text and decodes the values that it reads. Text that is not the exact encoding of an
+//! integer stays text in the history, where it appears as a value that was never written.
 
 use rashomon_stores::kv::{Key, Op, Output, Step, Value};
 use rashomon_stores::replica::Request;
 use serde::{Deserialize, Serialize};
 
-/// What keys and values look like to the store.
+/// The encoding of keys and values sent to the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Values {
-    /// As in the history.
+    /// Integers, exactly as in the history.
     #[default]
     Integers,
-    /// ASCII, with characters that need escaping.
+    /// ASCII text, with characters that need escaping.
     Text,
-    /// Characters of two, three and four bytes.
+    /// Text with characters of two, three and four bytes.
     Unicode,
-    /// Text, and every sixteenth value has a kibibyte.
+    /// ASCII text, with every sixteenth value padded by 1 KiB.
     Large,
 }
 
-/// Stands before text that is appended: the stores join it to what is there.
-const PIECE: char = '+';
+/// Prefix of every appended text. Stores concatenate appends, and the prefix separates them again.
+const APPEND_PREFIX: char = '+';
 
 impl Values {
     pub(crate) fn is_plain(&self) -> bool {
         *self == Values::Integers
     }
 
-    /// About how many times as large as an integer a value is.
-    pub(crate) fn bulk(self) -> usize {
+    /// Returns the approximate size of an encoded value, relative to an integer.
+    pub(crate) fn relative_size(self) -> usize {
         match self {
             Values::Integers => 1,
             Values::Text | Values::Unicode => 5,
@@ -40,21 +40,23 @@ impl Values {
         }
     }
 
-    fn ending(self) -> &'static str {
+    fn suffix(self) -> &'static str {
         if self == Values::Unicode { "é羅🦀" } else { "\"\\/%" }
     }
 
-    fn text(self, number: i64) -> String {
-        let filling = if self == Values::Large && number % 16 == 0 { 1024 } else { 0 };
-        format!("{number} {}{}", self.ending(), ".".repeat(filling))
+    fn encode_number(self, number: i64) -> String {
+        let padding = if self == Values::Large && number % 16 == 0 { 1024 } else { 0 };
+        format!("{number} {}{}", self.suffix(), ".".repeat(padding))
     }
 
-    fn number(self, text: &str) -> Value {
+    fn decode_number(self, text: &str) -> Value {
         let number = text.split(' ').next().and_then(|digits| digits.parse().ok());
-        number.filter(|number| self.text(*number) == text).map_or_else(|| text.into(), Value::Int)
+        number
+            .filter(|number| self.encode_number(*number) == text)
+            .map_or_else(|| text.into(), Value::Int)
     }
 
-    /// Changes the keys and values of a request.
+    /// Encodes the keys and values of a request.
     pub(crate) fn encode(self, request: &mut Request) {
         match request {
             _ if self.is_plain() => {}
@@ -83,36 +85,42 @@ impl Values {
         }
     }
 
-    fn rewrite<const N: usize>(self, key: &mut Key, values: [&mut Value; N], is_piece: bool) {
-        *key = format!("{key}{}", self.ending()).into();
+    fn rewrite<const N: usize>(self, key: &mut Key, values: [&mut Value; N], is_append: bool) {
+        *key = format!("{key}{}", self.suffix()).into();
         for value in values {
             if let Value::Int(number) = value {
-                let text = self.text(*number);
-                *value = Value::Text(if is_piece { format!("{PIECE}{text}") } else { text }.into());
+                let text = self.encode_number(*number);
+                *value = Value::Text(
+                    if is_append { format!("{APPEND_PREFIX}{text}") } else { text }.into(),
+                );
             }
         }
     }
 
-    /// Changes the values of an answer back.
+    /// Decodes the values of a response.
     pub(crate) fn decode(self, output: &mut Output) {
         match output {
             _ if self.is_plain() => {}
-            Output::Value(value) | Output::Cas { current: value, .. } => *value = self.plain(value),
+            Output::Value(value) | Output::Cas { current: value, .. } => {
+                *value = self.decode_value(value)
+            }
             Output::Reads(values) | Output::Siblings(values) => {
-                values.iter_mut().for_each(|value| *value = self.plain(value));
+                values.iter_mut().for_each(|value| *value = self.decode_value(value));
             }
             Output::Causal { output, .. } => self.decode(output),
             Output::Done | Output::Rejected(_) => {}
         }
     }
 
-    fn plain(self, value: &Value) -> Value {
+    fn decode_value(self, value: &Value) -> Value {
         match value {
-            Value::Text(text) => match text.strip_prefix(PIECE) {
-                Some(pieces) => Value::list(pieces.split(PIECE).map(|piece| self.number(piece))),
-                None => self.number(text),
+            Value::Text(text) => match text.strip_prefix(APPEND_PREFIX) {
+                Some(pieces) => {
+                    Value::list(pieces.split(APPEND_PREFIX).map(|piece| self.decode_number(piece)))
+                }
+                None => self.decode_number(text),
             },
-            Value::List(items) => Value::list(items.iter().map(|item| self.plain(item))),
+            Value::List(items) => Value::list(items.iter().map(|item| self.decode_value(item))),
             other => other.clone(),
         }
     }
@@ -123,16 +131,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_text_that_is_whole_comes_back_as_its_number() {
+    fn only_an_exact_encoding_decodes_to_its_number() {
         for values in [Values::Text, Values::Unicode, Values::Large] {
             for number in [-3, 7, 160] {
-                let text = values.text(number);
-                assert_eq!(values.plain(&Value::text(&text)), Value::Int(number));
-                let twice = Value::text(&format!("{PIECE}{text}{PIECE}{text}"));
-                assert_eq!(values.plain(&twice), Value::list([number.into(), number.into()]));
+                let text = values.encode_number(number);
+                assert_eq!(values.decode_value(&Value::text(&text)), Value::Int(number));
+                let twice = Value::text(&format!("{APPEND_PREFIX}{text}{APPEND_PREFIX}{text}"));
+                assert_eq!(
+                    values.decode_value(&twice),
+                    Value::list([number.into(), number.into()])
+                );
                 for (end, _) in text.char_indices() {
                     let part = Value::text(&text[..end]);
-                    assert_eq!(values.plain(&part), part);
+                    assert_eq!(values.decode_value(&part), part);
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! One run, from its scenario to its verdict: by the checker and the judge of live runs.
+//! Runs one scenario and computes its verdict, with the same checks as for a live run.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,74 +16,75 @@ use rashomon_harness::run::chronicle;
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::scenario::ScenarioFile;
-use super::suspects::suspected;
+use super::suspects::likely_causes;
 use super::system::{SimError, Simulated, Stores};
 use super::{RecordOptions, Recorded, Scenario, Settings, Stretch};
 
-/// Why there is no verdict on a run.
+/// The reason why a run has no verdict.
 #[derive(Debug, thiserror::Error)]
 pub enum SeedError {
-    /// It could not be simulated.
+    /// The seed could not be simulated.
     #[error("seed {0} could not be simulated")]
     Simulate(u64, #[source] SimError),
-    /// Its history could not be judged.
-    #[error("the history of seed {0} could not be judged")]
+    /// The seed's history could not be checked.
+    #[error("the history of seed {0} could not be checked")]
     Judge(u64, #[source] JudgeError),
 }
 
-/// A scenario that was run and judged.
+/// A scenario that has been run and checked.
 #[derive(Debug)]
 pub struct Seed {
-    /// The number of the seed.
+    /// The seed.
     pub seed: u64,
-    /// What was run.
+    /// The scenario that was run.
     pub scenario: Scenario,
-    /// What the run left.
+    /// The run's history and other output.
     pub recorded: Recorded,
-    /// The verdict; a broken invariant is a violation too.
+    /// The result of checking the run. An invariant violation also makes the verdict VIOLATION.
     pub judged: Judged,
 }
 
-/// Runs a seed of a store of the project and judges it; tells of it what is asked for.
+/// Runs `seed` against a built-in store and checks it, recording the output that `record` selects.
 ///
 /// # Errors
-/// When there is no such store or bug; or when it cannot be simulated or judged, a bug of ours.
-pub fn run_seed(settings: &Settings, seed: u64, told: RecordOptions) -> Result<Seed, SeedError> {
-    run_seed_of(&Stores, settings, seed, told)
+/// If the store or bug is unknown, or if an internal error prevents simulating or checking the run.
+pub fn run_seed(settings: &Settings, seed: u64, record: RecordOptions) -> Result<Seed, SeedError> {
+    run_seed_of(&Stores, settings, seed, record)
 }
 
-/// [`run_seed`] for any system.
+/// Like [`run_seed`], but for any system.
 ///
 /// # Errors
-/// As there.
+/// See [`run_seed`].
 pub fn run_seed_of(
     system: &dyn Simulated,
     settings: &Settings,
     seed: u64,
-    told: RecordOptions,
+    record: RecordOptions,
 ) -> Result<Seed, SeedError> {
-    let mut run = run_scenario(system, Scenario::generate(seed, settings), told)?;
+    let mut run = run_scenario(system, Scenario::generate(seed, settings), record)?;
     run.judged.results.reproduce = settings.command(seed);
     Ok(run)
 }
 
-/// Runs a scenario and judges it; tells of it what is asked for.
+/// Runs `scenario` and checks it, recording the output that `record` selects.
 ///
 /// # Errors
-/// When the scenario asks for what there is none of; or when it cannot be simulated or judged.
+/// If the scenario names an unknown store or bug, or cannot be simulated or checked.
 pub fn run_scenario(
     system: &dyn Simulated,
     scenario: Scenario,
-    told: RecordOptions,
+    record: RecordOptions,
 ) -> Result<Seed, SeedError> {
-    let recorded = system.simulate(&scenario, told);
-    judge(system, scenario, recorded)
+    let recorded = system.simulate(&scenario, record);
+    check_recorded(system, scenario, recorded)
 }
 
-/// Simulates a plan whose operations are scripted, and checks every guarantee, given or not.
+/// Simulates a plan with scripted operations, and checks every guarantee, including those that the
+/// store does not claim.
 ///
 /// # Errors
-/// As [`run_scenario`].
+/// See [`run_scenario`].
 pub fn run_plan(system: &dyn Simulated, plan: &Plan) -> Result<Seed, SeedError> {
     let scenario = Scenario::of(plan);
     let recorded = system.simulate(&scenario, RecordOptions::NOTHING);
@@ -91,8 +92,8 @@ pub fn run_plan(system: &dyn Simulated, plan: &Plan) -> Result<Seed, SeedError> 
     check(plan, scenario, recorded, &Scope::simulated(true))
 }
 
-/// Checks what the run of a scenario has left.
-pub(crate) fn judge(
+/// Checks the recorded run of `scenario`.
+pub(crate) fn check_recorded(
     system: &dyn Simulated,
     scenario: Scenario,
     recorded: Result<Recorded, SimError>,
@@ -113,47 +114,49 @@ fn check(
     let mut judged = judge_events(plan, &recorded.events, recorded.recovery.clone(), scope)
         .map_err(|error| SeedError::Judge(seed, error))?;
     let results = &mut judged.results;
-    // A shrunk scenario has a few operations, which a correct store may all reject, and relies on the final reads
-    // and the invariants. It must pass once the bug is fixed.
+    // A shrunk scenario has only a few operations, all of which a correct store may reject, so it
+    // relies on the final reads and the invariants. It must pass once the bug is fixed.
     if results.untested && (judged.history.working_operations().count() as u64) < Outcomes::OFTEN {
         results.waive(FindingKind::NoReads);
         results.waive(FindingKind::NoWrites);
     }
-    if let Some(breach) = &recorded.breach {
+    if let Some(violation) = &recorded.breach {
         if let Some(cause) = &mut results.cause {
-            cause.add_inside(&breach.to_string(), suspected(breach));
+            cause.add_inside(&violation.to_string(), likely_causes(violation));
         }
-        let mut message = breach.to_string();
+        let mut message = violation.to_string();
         if results.verdict != VerdictWord::Violation {
             message += "; no client has seen anything of it";
-            results.cause = Cause::suspecting(match breach.invariant {
-                // Many bugs break it, so what clients saw would tell more.
+            results.cause = Cause::suspecting(match violation.invariant {
+                // Many bugs violate this invariant, so these suspects apply only if clients saw no
+                // anomaly that is more specific.
                 "read safety" => &["unconfirmed-read", "new-leader-read"],
-                _ => suspected(breach),
+                _ => likely_causes(violation),
             });
         }
-        results.add_finding(Finding::new(FindingKind::Invariant, message).named(breach.invariant));
+        results
+            .add_finding(Finding::new(FindingKind::Invariant, message).named(violation.invariant));
     }
     Ok(Seed { seed, scenario, recorded, judged })
 }
 
-/// Writes a history as a recorder would have.
+/// Writes `events` in the format of a live run's history file.
 ///
 /// # Errors
-/// When the writer fails.
+/// If writing fails.
 pub fn write_history(events: &[Event], out: &mut impl Write) -> io::Result<()> {
     events.iter().try_for_each(|event| jsonl::write_event(out, event))
 }
 
-/// More messages are not told of a violation.
-const MOST_MESSAGES: usize = 30;
+/// Maximum number of messages attached to a violation.
+const MAX_MESSAGES: usize = 30;
 
 impl Seed {
-    /// Adds to a violation the last messages between the nodes that it concerns, up to the operation that shows it.
-    /// That takes another run, which is the same in all else.
+    /// Adds to a violation's results the last messages between the nodes involved, up to the
+    /// operation that exposes it. This reruns the scenario with message recording enabled.
     ///
     /// # Errors
-    /// When it cannot be simulated any more.
+    /// If the scenario cannot be simulated again.
     pub fn add_messages(&mut self, system: &dyn Simulated) -> Result<(), SeedError> {
         let results = &mut self.judged.results;
         let lines = results.proof();
@@ -161,24 +164,25 @@ impl Seed {
         let begins = lines.iter().filter_map(|line| line.from_ns);
         let Some((from_ns, to_ns)) = begins.min().zip(ends.max()) else { return Ok(()) };
         let named = results.cause.iter().flat_map(|cause| &cause.because).flat_map(|it| &it.nodes);
-        let answered = lines.iter().filter_map(|line| line.node.as_ref());
-        let nodes: BTreeSet<&String> = answered.chain(named).collect();
+        let responding = lines.iter().filter_map(|line| line.node.as_ref());
+        let nodes: BTreeSet<&String> = responding.chain(named).collect();
         let is_between =
             |line: &MessageLine| nodes.contains(&line.from) && nodes.contains(&line.to);
-        let during = Some(Stretch { from_ns, to_ns });
-        let told = RecordOptions { messages: during, ..RecordOptions::NOTHING };
-        let recorded = system.simulate(&self.scenario, told);
+        let interval = Some(Stretch { from_ns, to_ns });
+        let record = RecordOptions { messages: interval, ..RecordOptions::NOTHING };
+        let recorded = system.simulate(&self.scenario, record);
         let recorded = recorded.map_err(|error| SeedError::Simulate(self.seed, error))?;
         let mut messages: Vec<MessageLine> =
             recorded.messages.into_iter().filter(is_between).collect();
-        results.messages = messages.split_off(messages.len().saturating_sub(MOST_MESSAGES));
+        results.messages = messages.split_off(messages.len().saturating_sub(MAX_MESSAGES));
         Ok(())
     }
 
-    /// Leaves a directory like that of a live run below `parent`: its plan, its scenario and its history.
+    /// Creates a run directory under `parent`, like that of a live run, with the plan, the scenario
+    /// and the history.
     ///
     /// # Errors
-    /// When a file cannot be written, with its name.
+    /// If a file cannot be written. The error names the file.
     pub fn write(&mut self, parent: &Path) -> Result<RunDir, WriteError> {
         let plan = &self.judged.results.plan;
         let name = format!("sim-{}-{}-{}", plan.store, plan.workload, plan.seed);
@@ -189,10 +193,10 @@ impl Seed {
         Ok(directory)
     }
 
-    /// The same in a directory that is there.
+    /// Like [`Self::write`], but writes into an existing directory.
     ///
     /// # Errors
-    /// As there.
+    /// See [`Self::write`].
     pub fn write_into(&mut self, directory: &RunDir) -> Result<(), WriteError> {
         let failed = |path: &Path| {
             let path = path.display().to_string();
@@ -211,8 +215,8 @@ impl Seed {
         Ok(())
     }
 
-    /// Returns events for the findings that the operations do not show, so that checking the history file gives
-    /// the verdict of the run.
+    /// Returns events for the findings that the operations do not show, so that checking the
+    /// history file gives the same verdict as the run.
     fn finding_events(&self) -> Vec<Event> {
         use FindingKind::{Invariant, NoEffectiveFault, NoReads, NoWrites, NotRecovered};
         let events = &self.recorded.events;
@@ -229,7 +233,7 @@ impl Seed {
     }
 }
 
-/// A file of a run could not be written.
+/// An error from writing a file of a run.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write {0}")]
 pub struct WriteError(String, #[source] io::Error);

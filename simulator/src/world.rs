@@ -1,19 +1,20 @@
-//! The simulated world: nodes around cores, virtual time, network, disks and clocks.
+//! The simulated world: nodes that host cores, with virtual time, a network, disks and clocks.
 //!
-//! It carries out what [`rashomon_stores::replica`] demands of a host, for any core, and takes
-//! every liberty that contract leaves. All that happens is an event in one queue; each part of the
-//! world draws from a stream of its own of the run's one seed (ChaCha's streams), so that one
-//! part's draws never shift another's. The design is that of FoundationDB's simulation (Zhou et
-//! al., SIGMOD 2021) and of discrete-event simulation at large.
+//! The world implements the host contract of [`rashomon_stores::replica`] for any core, and
+//! exercises every behaviour that the contract allows. All activity is an event in a single queue.
+//! Each component has its own ChaCha stream of the run's seed, so random draws in one component
+//! never shift those of another. The design follows FoundationDB's simulation (Zhou et al., SIGMOD
+//! 2021) and discrete-event simulation in general.
 
-mod broken;
-mod hardship;
+mod core_failures;
+mod event;
+mod fault_stats;
+mod invariants;
 mod messages;
-mod mishaps;
 mod node_faults;
-mod observed;
+mod observers;
 mod outputs;
-mod watched;
+mod random_faults;
 
 use std::collections::VecDeque;
 
@@ -23,7 +24,6 @@ use rashomon_harness::results::MessageFate;
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_nemesis::{Grudge, LinkFault, Part};
 use rashomon_stores::observe::Observer;
-use rashomon_stores::observe::snapshot::Marker;
 use rashomon_stores::replica::{
     Effect, Effects, Gate, Input, NodeId, Replica, Request, RequestId, Setup, Ticket, Time,
 };
@@ -31,139 +31,92 @@ use rashomon_stores::replica::{
 use super::clock::Clock;
 use super::disk::Disk;
 use super::environment::{Chance, Environment};
+use super::event_log::EventLog;
 use super::guard::{self, guarded_at};
-use super::network::{Fate, Letter, Network, Traffic};
-use super::queue::{Place, Queue};
+use super::network::{Delivery, Network, Packet, Traffic};
+use super::queue::{Queue, SlotIndex};
 use super::random_faults::RandomFault;
-use super::story::Story;
-use broken::{Pace, Prompt};
-pub use hardship::Hardship;
-pub(super) use messages::Listener;
+use core_failures::{InputKind, LivelockDetector};
+use event::Event;
+pub use fault_stats::Hardship;
+use invariants::ReadStage;
+pub(super) use messages::MessageRecorder;
 pub use messages::Stretch;
-use mishaps::wrong_rate;
-pub(super) use mishaps::{Incident, Turn};
-use node_faults::Condition;
-pub(super) use observed::Observed;
-pub(super) use outputs::{Happening, Heard};
+use node_faults::ScheduledFaults;
+pub(super) use observers::ObserverOptions;
+pub(super) use outputs::{Response, WorldEvent};
+use random_faults::random_drift;
+pub(super) use random_faults::{FaultChange, FaultEvent};
 use rashomon_stores::witness::{Breach, Promise};
-use watched::ReadStage;
-
-// With a tag of a whole word, it is matched and moved faster.
-#[repr(u64)]
-#[derive(Clone, Debug)]
-enum Event<R: Replica, W> {
-    Deliver { from: NodeId, to: NodeId, letter: Letter<R::Message> },
-    Timer { node: NodeId, incarnation: u64, timer: R::Timer },
-    Synced { node: NodeId, incarnation: u64, last: Ticket },
-    Request { node: NodeId, id: RequestId, request: Request },
-    Heard { id: RequestId, heard: Heard },
-    // The node takes the next of its inputs that waited.
-    Resume { node: NodeId },
-    StartRandomFault { node: NodeId, mishap: RandomFault },
-    Pass { node: NodeId, mishap: RandomFault },
-    Strobe { node: NodeId },
-    // The next turn of what happens by turns, unless how the node is has changed since.
-    Turn { node: NodeId, changes: u64, slow: bool },
-    // A supervisor starts the node again.
-    Restart { node: NodeId },
-    PowerLoss { node: NodeId, incarnation: u64 },
-    Mark { from: NodeId, to: NodeId, marker: Marker },
-    // The observer of a node has something to do.
-    Tick { node: NodeId },
-    Wake(W),
-}
-
-impl<R: Replica, W> Event<R, W> {
-    /// The node that has to be awake for it.
-    fn node(&self) -> Option<NodeId> {
-        match self {
-            Event::Deliver { to: node, .. }
-            | Event::Timer { node, .. }
-            | Event::Synced { node, .. }
-            | Event::Request { node, .. } => Some(*node),
-            Event::Heard { .. }
-            | Event::Resume { .. }
-            | Event::StartRandomFault { .. }
-            | Event::Pass { .. }
-            | Event::Strobe { .. }
-            | Event::Turn { .. }
-            | Event::Restart { .. }
-            | Event::PowerLoss { .. }
-            | Event::Mark { .. }
-            | Event::Tick { .. }
-            | Event::Wake(_) => None,
-        }
-    }
-}
 
 #[derive(Clone, Debug)]
 struct Node<R: Replica> {
     disk: Disk<R::Record>,
     clock: Clock,
     incarnations: u64,
-    /// Until when the node takes no input.
+    /// Time until which the node processes no input.
     busy_until: u64,
-    /// Inputs that wait until then, and for those before them, in the order of their arrival.
-    backlog: VecDeque<Place>,
-    /// How many ever had to.
-    waited: u64,
-    /// Which mishaps are under way, each with what it is measured against in the end.
-    under_way: [Option<u64>; RandomFault::ALL.len()],
-    /// How long each of its steps takes; no time, as a rule.
+    /// Inputs deferred while the node was busy, in arrival order.
+    backlog: VecDeque<SlotIndex>,
+    /// Total number of inputs that were ever deferred.
+    deferred: u64,
+    /// For each active random fault, the baseline used to measure its effect when it ends.
+    active_faults: [Option<u64>; RandomFault::ALL.len()],
+    /// Duration of each step, in nanoseconds. Zero unless the CPU is slow.
     step_ns: u64,
-    /// Whether its next fsync fails.
+    /// Whether the next fsync fails.
     fsync_fails: bool,
-    /// How it is, by the schedule.
-    condition: Condition,
-    /// When its supervisor starts it again.
+    /// The node faults that the schedule has injected.
+    faults: ScheduledFaults,
+    /// Time at which the supervisor restarts the node.
     restart_at: Option<u64>,
-    rot: Rot,
-    /// Who watches it, if anybody does.
+    corruption: Corruption,
+    /// The observer for traces and snapshots, if enabled.
     observer: Option<Box<Observer<R>>>,
-    /// For which deadline of that one there is an event in the queue.
+    /// The observer deadline for which a tick is queued.
     tick: Option<Time>,
     running: Option<Running<R>>,
 }
 
-/// Whether a record on a disk is damaged.
+/// Whether a disk has a corrupted record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Rot {
-    /// None is.
-    Sound,
-    /// One is, and nobody knows yet.
-    Damaged,
-    /// Its host has found it: the node stays down for good.
-    Found,
+enum Corruption {
+    /// No record is corrupted.
+    Intact,
+    /// A record is corrupted, but the host has not detected it yet.
+    Undetected,
+    /// The host has detected the corruption and refuses to start the node.
+    Detected,
 }
 
 impl<R: Replica> Node<R> {
-    /// A node that has never run.
-    fn new(climate: &Environment, seeds: &mut ChaCha8Rng) -> Self {
-        let drift = i64::from(climate.drift_ppm);
-        let offset = seeds.random_range(0..CLOCK_OFFSET_MAX);
-        let rate = wrong_rate(drift, seeds);
+    /// Creates a node that has never run.
+    fn new(environment: &Environment, node_rng: &mut ChaCha8Rng) -> Self {
+        let drift = i64::from(environment.drift_ppm);
+        let offset = node_rng.random_range(0..CLOCK_OFFSET_MAX);
+        let rate = random_drift(drift, node_rng);
         Node {
             disk: Disk::new(),
             clock: Clock::new(offset, rate),
             incarnations: 0,
             busy_until: 0,
             backlog: VecDeque::new(),
-            waited: 0,
-            under_way: [None; RandomFault::ALL.len()],
+            deferred: 0,
+            active_faults: [None; RandomFault::ALL.len()],
             step_ns: 0,
             fsync_fails: false,
-            condition: Condition::default(),
+            faults: ScheduledFaults::default(),
             restart_at: None,
-            rot: Rot::Sound,
+            corruption: Corruption::Intact,
             observer: None,
             tick: None,
             running: None,
         }
     }
 
-    /// Whether an input has to wait: the node stands still, or others wait before it.
+    /// Returns `true` if an input must wait, because the node is paused, busy or has a backlog.
     fn is_busy(&self, now: u64) -> bool {
-        self.condition.stopped || self.busy_until > now || !self.backlog.is_empty()
+        self.faults.paused || self.busy_until > now || !self.backlog.is_empty()
     }
 }
 
@@ -172,195 +125,204 @@ struct Running<R: Replica> {
     core: R,
     effects: Effects<R>,
     gate: Gate<R>,
-    timers: Vec<(R::Timer, Alarm)>,
-    /// Requests without an answer: their clients hear of it when the node goes down.
+    timers: Vec<(R::Timer, TimerState)>,
+    /// Requests without a response. Their clients lose the connection if the node goes down.
     requests: Vec<RequestId>,
 }
 
-/// A timer that is set.
+/// The state of a core's timer.
 #[derive(Clone, Copy, Debug)]
-struct Alarm {
-    /// When it is to fire, on the node's clock; none once it has.
+struct TimerState {
+    /// The deadline on the node's clock, or `None` once the timer has fired.
     deadline: Option<Time>,
-    /// The time of its earliest event in the queue: a deadline that moves away, as most do, waits
-    /// for that one and needs none of its own.
+    /// Time of the timer's earliest queued event. Most resets postpone the deadline, and need no
+    /// new event, because this one requeues itself.
     queued: Option<u64>,
 }
 
-/// The longest that a clock is ahead of another: they need not agree on when time began.
+/// Maximum initial offset of a node's clock, in nanoseconds. Clocks need not share an epoch.
 const CLOCK_OFFSET_MAX: u64 = 1_000_000_000_000;
 
-/// The world; `W` names the wake-up calls of its driver.
+/// The simulated cluster. `W` is the payload of the driver's timers.
 #[derive(Clone, Debug)]
 pub(super) struct World<R: Replica, W> {
-    /// How unkind it is at the moment.
-    pub(super) climate: Environment,
-    /// What cores said since the driver last took it.
+    /// The current network, disk and clock conditions.
+    pub(super) environment: Environment,
+    /// Notes that cores emitted since the driver last took them.
     pub(super) notes: Vec<(NodeId, R::Note)>,
-    /// Mishaps that began or ended since the driver last took them.
-    pub(super) incidents: Vec<Incident>,
-    /// Messages with a promise that left their nodes since the driver last took them.
+    /// Random faults that started or ended since the driver last took them.
+    pub(super) fault_events: Vec<FaultEvent>,
+    /// Sent messages that promise durable state, not yet passed to the invariant checker.
     promises: Vec<Promise<R::Message>>,
-    /// Reads that arrived or were answered since then, if the witness wants to know.
+    /// Reads that arrived or completed, not yet passed to the invariant checker.
     reads: Vec<(NodeId, RequestId, ReadStage)>,
-    /// Nodes that started since the driver last took them.
+    /// Nodes that started, not yet passed to the invariant checker.
     started: Vec<NodeId>,
-    pub(super) hardship: Hardship,
-    /// Events so far.
+    pub(super) stats: Hardship,
+    /// Number of events processed so far.
     pub(super) events: u64,
-    /// How many there are in how much time.
-    pace: Pace,
-    /// What is told of the run, if it is.
-    pub(super) story: Option<Story>,
-    /// Who listens to what nodes say to each other, if anybody does.
-    pub(super) listener: Option<Listener>,
-    /// Whether and how nodes are observed.
-    observed: Option<Observed>,
-    /// Decides what becomes of markers, so that they disturb nobody.
-    markers: ChaCha8Rng,
+    livelock_detector: LivelockDetector,
+    /// The human-readable event log, if enabled.
+    pub(super) event_log: Option<EventLog>,
+    /// Records messages between nodes, if enabled.
+    pub(super) message_recorder: Option<MessageRecorder>,
+    /// The observers' settings, or `None` if nodes are not observed.
+    observer_options: Option<ObserverOptions>,
+    /// Separate random stream for snapshot markers, so that they do not affect the run.
+    marker_rng: ChaCha8Rng,
     now: u64,
     queue: Queue<Event<R, W>>,
     network: Network<R::Message>,
     nodes: Vec<Node<R>>,
-    /// How many nodes there were at first.
-    founders: u16,
+    /// Initial cluster size.
+    initial_size: u16,
     options: R::Options,
-    seeds: ChaCha8Rng,
-    disks: ChaCha8Rng,
-    mishaps: ChaCha8Rng,
+    node_rng: ChaCha8Rng,
+    disk_rng: ChaCha8Rng,
+    fault_rng: ChaCha8Rng,
     scratch: Vec<Effect<R>>,
-    /// Which messages are promises.
+    /// Returns `true` for messages that promise durable state.
     is_promise: fn(&R::Message) -> bool,
-    /// Whether the witness wants to be told of reads.
+    /// Whether the invariant checker tracks reads.
     watches_reads: bool,
 }
 
 impl<R: Replica, W> World<R, W> {
-    /// A world of nodes `n1` to `n<size>`, none of them running.
-    pub(super) fn new(size: u16, options: R::Options, climate: Environment, seed: u64) -> Self {
-        guard::runs(seed);
-        let mut seeds = stream(seed, Stream::World);
-        let nodes = (0..size).map(|_| Node::new(&climate, &mut seeds)).collect();
+    /// Creates a world with the nodes `n1` to `n<size>`, none of them running.
+    pub(super) fn new(size: u16, options: R::Options, environment: Environment, seed: u64) -> Self {
+        guard::set_seed(seed);
+        let mut node_rng = stream(seed, Stream::World);
+        let nodes = (0..size).map(|_| Node::new(&environment, &mut node_rng)).collect();
         let mut world = World {
-            climate,
+            environment,
             notes: Vec::new(),
-            incidents: Vec::new(),
+            fault_events: Vec::new(),
             promises: Vec::new(),
             reads: Vec::new(),
             started: Vec::new(),
-            hardship: Hardship::default(),
+            stats: Hardship::default(),
             events: 0,
-            pace: Pace::default(),
-            story: None,
-            listener: None,
-            observed: None,
-            markers: stream(seed, Stream::Markers),
+            livelock_detector: LivelockDetector::default(),
+            event_log: None,
+            message_recorder: None,
+            observer_options: None,
+            marker_rng: stream(seed, Stream::Markers),
             now: 0,
             queue: Queue::new(),
             network: Network::new(stream(seed, Stream::Network)),
             nodes,
-            founders: size,
+            initial_size: size,
             options,
-            seeds,
-            disks: stream(seed, Stream::Disks),
-            mishaps: stream(seed, Stream::RandomFaults),
+            node_rng,
+            disk_rng: stream(seed, Stream::Disks),
+            fault_rng: stream(seed, Stream::RandomFaults),
             scratch: Vec::new(),
             is_promise: |_| false,
             watches_reads: false,
         };
         for id in world.ids() {
-            world.plan_mishaps(id);
+            world.schedule_random_faults(id);
         }
         world
     }
 
-    /// Makes room for a node that is new, and for those before it.
+    /// Creates node `id` and any missing nodes with lower numbers, without starting them.
     pub(super) fn join(&mut self, id: NodeId) {
         while self.nodes.len() <= index(id) {
-            self.nodes.push(Node::new(&self.climate, &mut self.seeds));
+            self.nodes.push(Node::new(&self.environment, &mut self.node_rng));
             let new = NodeId(self.nodes.len() as u16);
-            self.plan_mishaps(new);
+            self.schedule_random_faults(new);
             self.observe_node(new);
         }
     }
 
-    /// Nanoseconds since the run began.
+    /// Returns the virtual time since the start of the run, in nanoseconds.
     pub(super) fn now(&self) -> u64 {
         self.now
     }
 
-    /// How many events are on their way.
-    pub(super) fn waiting(&self) -> usize {
+    /// Returns the number of queued events.
+    pub(super) fn queued_events(&self) -> usize {
         self.queue.len()
     }
 
-    /// Every node, up or down.
+    /// Returns the IDs of all nodes, running or not.
     pub(super) fn ids(&self) -> impl ExactSizeIterator<Item = NodeId> + use<R, W> {
         (1..=self.nodes.len() as u16).map(NodeId)
     }
 
-    /// What the network did so far.
+    /// Returns the network statistics so far.
     pub(super) fn traffic(&self) -> Traffic {
         self.network.traffic
     }
 
-    /// The core of a node, if it runs.
+    /// Returns a node's core, or `None` if the node is down.
     pub(super) fn core(&self, id: NodeId) -> Option<&R> {
         self.nodes.get(index(id))?.running.as_ref().map(|running| &running.core)
     }
 
-    /// The cores that run.
+    /// Returns the cores of all running nodes.
     pub(super) fn cores(&self) -> impl Iterator<Item = (NodeId, &R)> {
         self.ids().filter_map(|id| Some((id, self.core(id)?)))
     }
 
-    /// What a node's disk holds for sure, in the order of slots.
+    /// Returns the synced records on a node's disk, in slot order.
     #[cfg(any(test, feature = "labs"))]
-    pub(super) fn stored(&self, id: NodeId) -> Vec<(rashomon_stores::replica::Slot, R::Record)> {
+    pub(super) fn synced_records(
+        &self,
+        id: NodeId,
+    ) -> Vec<(rashomon_stores::replica::Slot, R::Record)> {
         self.nodes[index(id)].disk.read()
     }
 
-    /// Starts a node from what its disk holds, unless it runs already or its disk is damaged.
+    /// Starts a node from its disk, unless it is already running or its disk is corrupted.
     ///
     /// # Errors
-    /// When the core cannot make sense of its own disk, or panics over it.
+    /// If the core fails or panics while recovering from its disk.
     pub(super) fn start(&mut self, id: NodeId) -> Result<(), Breach> {
-        if self.nodes[index(id)].running.is_some() || self.finds_damage(id) {
+        if self.nodes[index(id)].running.is_some() || self.detect_corruption(id) {
             return Ok(());
         }
-        let members = (1..=self.founders).map(NodeId).collect();
-        let setup = Setup { id, members, seed: self.seeds.random() };
+        let members = (1..=self.initial_size).map(NodeId).collect();
+        let setup = Setup { id, members, seed: self.node_rng.random() };
         let node = &mut self.nodes[index(id)];
         node.restart_at = None;
         node.incarnations += 1;
         let mut effects = Effects::default();
-        let now = node.clock.shows(self.now);
+        let now = node.clock.read(self.now);
         let (options, disk) = (self.options.clone(), node.disk.read());
         let recovered = guarded_at(id, || R::recover(setup, options, disk, now, &mut effects));
         let core = match recovered {
             Ok(Ok(core)) => core,
             Ok(Err(error)) => return Err(Breach::new("recovery", format!("{id}: {error}"))),
-            Err(said) => return Err(broken::breach(id, Prompt::Start, &mut effects, &said)),
+            Err(panic_message) => {
+                return Err(core_failures::panic_violation(
+                    id,
+                    InputKind::Start,
+                    &mut effects,
+                    &panic_message,
+                ));
+            }
         };
         let (gate, timers, requests) = (Gate::default(), Vec::new(), Vec::new());
         node.running = Some(Running { core, effects, gate, timers, requests });
-        self.tell(|| format!("{id} starts"));
+        self.log(|| format!("{id} starts"));
         let incarnation = self.nodes[index(id)].incarnations;
         self.observe(id, |observer, now| observer.started(now, incarnation));
-        self.pass(id, RandomFault::FsyncFailure);
+        self.end_random_fault(id, RandomFault::FsyncFailure);
         self.started.push(id);
-        self.carry_out(id);
+        self.execute_effects(id);
         Ok(())
     }
 
-    /// Crashes a node, which stays down until it is started; says whether it ran.
+    /// Crashes a node, which stays down until it is started. Returns `false` if it was already
+    /// down.
     pub(super) fn crash(&mut self, id: NodeId) -> bool {
         self.nodes[index(id)].restart_at = None;
-        self.go_down(id)
+        self.take_down(id)
     }
 
-    /// Asks a node to end, which it does in order: all that it has written is durable. Says whether
-    /// it ran.
+    /// Stops a node gracefully, syncing all its writes. Returns `false` if it was already down.
     pub(super) fn stop(&mut self, id: NodeId) -> bool {
         let node = &mut self.nodes[index(id)];
         if node.running.is_some() {
@@ -369,241 +331,251 @@ impl<R: Replica, W> World<R, W> {
         self.crash(id)
     }
 
-    fn go_down(&mut self, id: NodeId) -> bool {
+    fn take_down(&mut self, id: NodeId) -> bool {
         let node = &mut self.nodes[index(id)];
         let Some(running) = node.running.take() else { return false };
         node.busy_until = 0;
-        node.condition.stopped = false;
+        node.faults.paused = false;
         let waiting = std::mem::take(&mut node.backlog);
-        let lost = node.disk.crash(&mut self.disks) as u64;
+        let lost = node.disk.crash(&mut self.disk_rng) as u64;
         self.observe(id, Observer::crashed);
-        self.hardship.crashes += 1;
-        self.hardship.crashes_with_loss += u64::from(lost > 0);
-        self.hardship.lost_batches += lost;
-        self.tell(|| format!("{id} crashes and loses {lost} batches that were not synced"));
-        self.pass(id, RandomFault::Pause);
-        let waiting = waiting.into_iter().filter_map(|place| match self.queue.take(place) {
+        self.stats.crashes += 1;
+        self.stats.crashes_with_loss += u64::from(lost > 0);
+        self.stats.lost_batches += lost;
+        self.log(|| format!("{id} crashes and loses {lost} unsynced batches"));
+        self.end_random_fault(id, RandomFault::Pause);
+        let waiting = waiting.into_iter().filter_map(|slot| match self.queue.take(slot) {
             Event::Request { id, .. } => Some(id),
             _ => None,
         });
         for request in running.requests.into_iter().chain(waiting).collect::<Vec<_>>() {
-            self.answer(request, Heard::ConnectionLost);
+            self.respond(request, Response::ConnectionLost);
         }
         true
     }
 
-    /// Lets this be wrong with these links from now on.
-    pub(super) fn strike(&mut self, trouble: LinkFault, grudge: &Grudge) {
-        self.network.strike(trouble, grudge, self.now);
+    /// Injects `fault` into the links in `grudge`.
+    pub(super) fn inject_link_fault(&mut self, fault: LinkFault, grudge: &Grudge) {
+        self.network.inject(fault, grudge, self.now);
     }
 
-    /// Whether a link between two nodes is closed, either way.
-    pub(super) fn is_parted(&self, one: NodeId, other: NodeId) -> bool {
-        self.network.is_parted(one, other)
+    /// Returns `true` if the link between two nodes is cut or held in either direction.
+    pub(super) fn is_partitioned(&self, one: NodeId, other: NodeId) -> bool {
+        self.network.is_partitioned(one, other)
     }
 
-    /// Hands all messages between nodes to a courier, in place of the climate.
+    /// Makes `policy` decide the delivery of messages between nodes, instead of the environment.
     #[cfg(any(test, feature = "labs"))]
-    pub(super) fn employ(&mut self, courier: impl super::network::Courier<R::Message> + 'static) {
-        self.network.employ(courier);
+    pub(super) fn set_delivery_policy(
+        &mut self,
+        policy: impl super::network::DeliveryPolicy<R::Message> + 'static,
+    ) {
+        self.network.set_delivery_policy(policy);
     }
 
-    /// Opens every link; what waited sets out now.
+    /// Heals all links and resends the held messages.
     pub(super) fn heal(&mut self) {
-        for (from, to, letter) in self.network.heal() {
-            self.send(from, to, letter);
+        for (from, to, packet) in self.network.heal() {
+            self.send(from, to, packet);
         }
     }
 
-    /// Sends a client's request to a node; the client hears of it under this id, or never.
+    /// Sends a client request to a node. The response, unless it is lost, carries the same `id`.
     pub(super) fn request(&mut self, node: NodeId, id: RequestId, request: Request) {
-        if let Some(delay) = self.network.send_to_client(&self.climate) {
+        if let Some(delay) = self.network.client_delay(&self.environment) {
             self.queue.push(self.now + delay, Event::Request { node, id, request });
         }
     }
 
-    /// Orders a [`Happening::Wake`] for a time that is not past.
+    /// Schedules a [`WorldEvent::Wake`] at `time`, or now if `time` has passed.
     pub(super) fn wake_at(&mut self, time: u64, wake: W) {
         self.queue.push(time.max(self.now), Event::Wake(wake));
     }
 
-    /// Makes room for calls of [`Self::wake_as_planned`].
+    /// Reserves positions in the event order for [`Self::wake_as_planned`].
     pub(super) fn begin_plan(&mut self) {
         self.queue.reserve();
     }
 
-    /// Orders a wake-up call as if that had been done at [`Self::begin_plan`], after `number` others.
+    /// Like [`Self::wake_at`], but breaks ties as if this were call `number` made at the time of
+    /// [`Self::begin_plan`].
     pub(super) fn wake_as_planned(&mut self, time: u64, number: usize, wake: W) {
         self.queue.push_reserved(time.max(self.now), number as u64, Event::Wake(wake));
     }
 
-    /// Takes back all such calls.
-    pub(super) fn forget_plan(&mut self) {
+    /// Cancels all timers set with [`Self::wake_as_planned`].
+    pub(super) fn cancel_planned(&mut self) {
         self.queue.clear_reserved();
     }
 
-    /// Adds to the story, if one is told.
-    pub(super) fn tell(&mut self, line: impl FnOnce() -> String) {
-        if let Some(story) = &mut self.story {
-            story.tell(self.now, &line());
+    /// Appends a line to the event log, if that is enabled.
+    pub(super) fn log(&mut self, line: impl FnOnce() -> String) {
+        if let Some(event_log) = &mut self.event_log {
+            event_log.push(self.now, &line());
         }
     }
 
-    /// Lets the next thing happen, if it does before a time; otherwise it becomes that time.
+    /// Processes the next event if it is due before `until`. Otherwise advances the time to `until`
+    /// and returns `None`.
     #[inline(always)]
-    pub(super) fn advance(&mut self, until: u64) -> Option<Happening<W>> {
-        let Some(place) = self.queue.pop_before(until) else {
+    pub(super) fn advance(&mut self, until: u64) -> Option<WorldEvent<W>> {
+        let Some(slot) = self.queue.pop_before(until) else {
             self.now = self.now.max(until);
             return None;
         };
-        let (at, node) = (self.queue.now(), self.queue.get(place).node());
+        let (at, node) = (self.queue.now(), self.queue.get(slot).node());
         self.now = at;
-        if self.pace.is_due(self.events)
-            && let Err(rushes) = self.pace.keep(self.events, at, node)
+        if self.livelock_detector.is_due(self.events)
+            && let Err(violation) = self.livelock_detector.check(self.events, at, node)
         {
-            return Some(Happening::Broken(rushes));
+            return Some(WorldEvent::Broken(violation));
         }
         if let Some(id) = node
             && self.nodes.get(index(id)).is_some_and(|node| node.is_busy(at))
         {
-            self.put_off(id, place);
-            return Some(Happening::Nothing);
+            self.defer(id, slot);
+            return Some(WorldEvent::Nothing);
         }
-        Some(self.happen(place))
+        Some(self.dispatch(slot))
     }
 
-    /// Keeps an input until its node is awake, in the order in which inputs come.
+    /// Appends an input to the backlog of a busy node.
     #[inline(never)]
-    fn put_off(&mut self, id: NodeId, place: Place) {
+    fn defer(&mut self, id: NodeId, slot: SlotIndex) {
         let node = &mut self.nodes[index(id)];
-        if node.backlog.is_empty() && !node.condition.stopped {
+        if node.backlog.is_empty() && !node.faults.paused {
             self.queue.push(node.busy_until, Event::Resume { node: id });
         }
-        node.waited += 1;
-        node.backlog.push_back(place);
+        node.deferred += 1;
+        node.backlog.push_back(slot);
     }
 
-    /// Lets a node take the first of its inputs that waited, if it is awake.
+    /// Processes the first input in a node's backlog, unless the node is still paused or busy.
     #[inline(never)]
-    fn resume(&mut self, id: NodeId) -> Happening<W> {
+    fn resume(&mut self, id: NodeId) -> WorldEvent<W> {
         let node = &mut self.nodes[index(id)];
-        if node.condition.stopped {
-            return Happening::Nothing;
+        if node.faults.paused {
+            return WorldEvent::Nothing;
         }
         let first = (node.busy_until <= self.now).then(|| node.backlog.pop_front()).flatten();
-        let happening = first.map_or(Happening::Nothing, |place| self.happen(place));
+        let event = first.map_or(WorldEvent::Nothing, |slot| self.dispatch(slot));
         let node = &self.nodes[index(id)];
         if !node.backlog.is_empty() {
             self.queue.push(node.busy_until.max(self.now), Event::Resume { node: id });
         }
-        happening
+        event
     }
 
-    fn happen(&mut self, place: Place) -> Happening<W> {
+    fn dispatch(&mut self, slot: SlotIndex) -> WorldEvent<W> {
         self.events += 1;
-        match self.queue.take(place) {
-            Event::Deliver { from, to, letter } => self.deliver(from, to, letter),
-            Event::Timer { node, incarnation, timer } => self.fire(node, incarnation, timer),
-            Event::Synced { node, incarnation, last } => self.synced(node, incarnation, last),
-            Event::Request { node, id, request } => self.take(node, id, request),
-            Event::Heard { id, heard } => Happening::Heard(id, heard),
+        match self.queue.take(slot) {
+            Event::Deliver { from, to, packet } => self.deliver(from, to, packet),
+            Event::Timer { node, incarnation, timer } => self.fire_timer(node, incarnation, timer),
+            Event::Synced { node, incarnation, last } => self.finish_sync(node, incarnation, last),
+            Event::Request { node, id, request } => self.receive_request(node, id, request),
+            Event::Response { id, response } => WorldEvent::Response(id, response),
             Event::PowerLoss { node, incarnation } => self.lose_power(node, incarnation),
-            Event::Wake(wake) => Happening::Wake(wake),
-            Event::Mark { from, to, marker } => {
-                self.mark(from, to, marker);
-                Happening::Nothing
+            Event::Wake(wake) => WorldEvent::Wake(wake),
+            Event::DeliverMarker { from, to, marker } => {
+                self.deliver_marker(from, to, marker);
+                WorldEvent::Nothing
             }
             Event::Tick { node } => {
                 self.tick(node);
-                Happening::Nothing
+                WorldEvent::Nothing
             }
             Event::Resume { node } => self.resume(node),
-            Event::StartRandomFault { node, mishap } => {
-                self.begin_random_fault(node, mishap);
-                Happening::Nothing
+            Event::StartRandomFault { node, fault } => {
+                self.begin_random_fault(node, fault);
+                WorldEvent::Nothing
             }
-            Event::Pass { node, mishap } => {
-                self.pass(node, mishap);
-                Happening::Nothing
+            Event::EndRandomFault { node, fault } => {
+                self.end_random_fault(node, fault);
+                WorldEvent::Nothing
             }
             Event::Strobe { node } => {
                 self.strobe(node);
-                Happening::Nothing
+                WorldEvent::Nothing
             }
-            Event::Turn { node, changes, slow } => {
-                self.turn(node, changes, slow);
-                Happening::Nothing
+            Event::NextPhase { node, generation, slow } => {
+                self.next_phase(node, generation, slow);
+                WorldEvent::Nothing
             }
             Event::Restart { node } => self.restart(node),
         }
     }
 
     #[inline(always)]
-    fn deliver(&mut self, from: NodeId, to: NodeId, letter: Letter<R::Message>) -> Happening<W> {
-        let message = &letter.message;
-        if !self.network.lets_in(from, to) {
-            self.tell_message((from, to), MessageFate::Cut, message);
-            return Happening::Nothing;
+    fn deliver(&mut self, from: NodeId, to: NodeId, packet: Packet<R::Message>) -> WorldEvent<W> {
+        let message = &packet.message;
+        if !self.network.admit(from, to) {
+            self.record_message((from, to), MessageFate::Cut, message);
+            return WorldEvent::Nothing;
         }
-        if self.network.holds(from, to) {
-            self.tell_message((from, to), MessageFate::Held, message);
-            self.network.keep(from, to, letter);
-            return Happening::Nothing;
+        if self.network.is_held(from, to) {
+            self.record_message((from, to), MessageFate::Held, message);
+            self.network.hold(from, to, packet);
+            return WorldEvent::Nothing;
         }
         if self.core(to).is_none() {
-            return Happening::Nothing;
+            return WorldEvent::Nothing;
         }
         self.network.delivered(to, message);
-        self.tell_message((from, to), MessageFate::Arrived, message);
-        if self.observed.is_some() {
-            self.look(to, |observer, now, view| {
-                observer.received(now, from, letter.envelope.as_deref(), message, view);
+        self.record_message((from, to), MessageFate::Arrived, message);
+        if self.observer_options.is_some() {
+            self.observe_running(to, |observer, now, view| {
+                observer.received(now, from, packet.envelope.as_deref(), message, view);
             });
         }
-        self.step(to, Input::Message { from, message: letter.message })
+        self.step(to, Input::Message { from, message: packet.message })
     }
 
-    /// Lets a client's request arrive at a node now; the client hears of it under this id.
-    pub(super) fn take(&mut self, node: NodeId, id: RequestId, request: Request) -> Happening<W> {
-        let there = self.nodes.get_mut(index(node));
-        let Some(running) = there.and_then(|node| node.running.as_mut()) else {
-            self.answer(id, Heard::NoConnection);
-            return Happening::Nothing;
+    /// Delivers a client request to a node immediately. The response carries the same `id`.
+    pub(super) fn receive_request(
+        &mut self,
+        node: NodeId,
+        id: RequestId,
+        request: Request,
+    ) -> WorldEvent<W> {
+        let target = self.nodes.get_mut(index(node));
+        let Some(running) = target.and_then(|node| node.running.as_mut()) else {
+            self.respond(id, Response::NoConnection);
+            return WorldEvent::Nothing;
         };
         running.requests.push(id);
-        self.read_arrives(node, id, &request);
+        self.track_read_request(node, id, &request);
         self.observe(node, |observer, now| observer.asked(now, id, &request));
         self.step(node, Input::Request { id, request })
     }
 
-    fn answer(&mut self, id: RequestId, heard: Heard) {
-        if let Some(delay) = self.network.send_to_client(&self.climate) {
-            self.queue.push(self.now + delay, Event::Heard { id, heard });
+    fn respond(&mut self, id: RequestId, response: Response) {
+        if let Some(delay) = self.network.client_delay(&self.environment) {
+            self.queue.push(self.now + delay, Event::Response { id, response });
         }
     }
 
     #[inline(never)]
-    fn fire(&mut self, id: NodeId, incarnation: u64, timer: R::Timer) -> Happening<W> {
+    fn fire_timer(&mut self, id: NodeId, incarnation: u64, timer: R::Timer) -> WorldEvent<W> {
         let node = &mut self.nodes[index(id)];
         let Some(running) = node.running.as_mut().filter(|_| node.incarnations == incarnation)
         else {
-            return Happening::Nothing;
+            return WorldEvent::Nothing;
         };
-        let alarm = running.timers.iter_mut().find(|(name, _)| *name == timer);
-        let Some((_, alarm)) = alarm else { return Happening::Nothing };
-        if alarm.queued.is_none_or(|queued| queued > self.now) {
-            return Happening::Nothing;
+        let state = running.timers.iter_mut().find(|(name, _)| *name == timer);
+        let Some((_, state)) = state else { return WorldEvent::Nothing };
+        if state.queued.is_none_or(|queued| queued > self.now) {
+            return WorldEvent::Nothing;
         }
-        alarm.queued = None;
-        let Some(deadline) = alarm.deadline else { return Happening::Nothing };
-        if node.clock.shows(self.now) < deadline {
-            // It was moved away.
-            let at = node.clock.when(deadline);
-            alarm.queued = Some(at);
+        state.queued = None;
+        let Some(deadline) = state.deadline else { return WorldEvent::Nothing };
+        if node.clock.read(self.now) < deadline {
+            // The deadline was postponed, so requeue the timer.
+            let at = node.clock.time_of(deadline);
+            state.queued = Some(at);
             self.queue.push(at, Event::Timer { node: id, incarnation, timer });
-            return Happening::Nothing;
+            return WorldEvent::Nothing;
         }
-        alarm.deadline = None;
+        state.deadline = None;
         self.step(id, Input::Timer(timer))
     }
 
@@ -612,118 +584,126 @@ impl<R: Replica, W> World<R, W> {
         let Some(running) = &mut node.running else { return };
         let position = running.timers.iter().position(|(name, _)| *name == timer);
         let position = position.unwrap_or_else(|| {
-            running.timers.push((timer, Alarm { deadline: None, queued: None }));
+            running.timers.push((timer, TimerState { deadline: None, queued: None }));
             running.timers.len() - 1
         });
-        let alarm = &mut running.timers[position].1;
-        alarm.deadline = Some(deadline);
-        if alarm.queued.is_some_and(|at| at <= self.now || node.clock.shows(at) < deadline) {
+        let state = &mut running.timers[position].1;
+        state.deadline = Some(deadline);
+        if state.queued.is_some_and(|at| at <= self.now || node.clock.read(at) < deadline) {
             return;
         }
-        let at = node.clock.when(deadline).max(self.now);
-        if alarm.queued.is_none_or(|queued| queued > at) {
-            alarm.queued = Some(at);
+        let at = node.clock.time_of(deadline).max(self.now);
+        if state.queued.is_none_or(|queued| queued > at) {
+            state.queued = Some(at);
             let incarnation = node.incarnations;
             self.queue.push(at, Event::Timer { node: id, incarnation, timer });
         }
     }
 
     #[inline(never)]
-    fn synced(&mut self, id: NodeId, incarnation: u64, last: Ticket) -> Happening<W> {
+    fn finish_sync(&mut self, id: NodeId, incarnation: u64, last: Ticket) -> WorldEvent<W> {
         let node = &mut self.nodes[index(id)];
         if node.running.is_none() || node.incarnations != incarnation {
-            return Happening::Nothing;
+            return WorldEvent::Nothing;
         }
-        if node.condition.full || node.condition.balks {
-            return self.starve(id, Part::Disk);
+        if node.faults.disk_full || node.faults.fsync_fails {
+            return self.stop_for_lack_of(id, Part::Disk);
         }
-        if node.fsync_fails || node.under_way[RandomFault::FullDisk as usize].is_some() {
+        if node.fsync_fails || node.active_faults[RandomFault::FullDisk as usize].is_some() {
             return self.fail_to_sync(id);
         }
-        self.hardship.syncs += 1;
+        self.stats.syncs += 1;
         node.disk.end_sync(last);
         self.observe(id, |observer, now| observer.persisted(now, last));
-        let Some(running) = &mut self.nodes[index(id)].running else { return Happening::Nothing };
+        let Some(running) = &mut self.nodes[index(id)].running else { return WorldEvent::Nothing };
         self.scratch.extend(running.gate.stored(last));
-        self.carry_out_scratch(id);
+        self.execute_scratch(id);
         self.start_sync(id);
         self.step(id, Input::Stored(last))
     }
 
-    /// Syncs everything written so far, unless that is under way.
+    /// Starts an fsync of all written batches, unless one is in progress.
     fn start_sync(&mut self, id: NodeId) {
         let node = &mut self.nodes[index(id)];
         if let Some(last) = node.disk.begin_sync() {
             let incarnation = node.incarnations;
-            let takes = self.climate.fsync.draw(&mut self.disks) + node.condition.stall;
-            self.queue.push(self.now + takes, Event::Synced { node: id, incarnation, last });
-            if self.climate.power_loss != Chance::NEVER
-                && self.climate.power_loss.happens(self.disks.random())
+            let duration =
+                self.environment.fsync.draw(&mut self.disk_rng) + node.faults.fsync_delay;
+            self.queue.push(self.now + duration, Event::Synced { node: id, incarnation, last });
+            if self.environment.power_loss != Chance::NEVER
+                && self.environment.power_loss.happens(self.disk_rng.random())
             {
-                // As likely before its end as after it, when what it stored has been promised.
-                let at = self.now + self.disks.random_range(0..=2 * takes);
+                // The power loss is as likely during the fsync as just after it, when the node may
+                // have acknowledged the data.
+                let at = self.now + self.disk_rng.random_range(0..=2 * duration);
                 self.queue.push(at, Event::PowerLoss { node: id, incarnation });
             }
         }
     }
 
     #[inline(always)]
-    fn step(&mut self, id: NodeId, input: Input<R>) -> Happening<W> {
+    fn step(&mut self, id: NodeId, input: Input<R>) -> WorldEvent<W> {
         let node = &mut self.nodes[index(id)];
-        let Some(running) = &mut node.running else { return Happening::Nothing };
-        if node.condition.squeezed {
-            return self.starve(id, Part::Process);
+        let Some(running) = &mut node.running else { return WorldEvent::Nothing };
+        if node.faults.out_of_memory {
+            return self.stop_for_lack_of(id, Part::Process);
         }
         let (core, effects) = (&mut running.core, &mut running.effects);
-        let (now, prompt) = (node.clock.shows(self.now), Prompt::of(&input));
-        if let Err(said) = guarded_at(id, || core.step(now, input, effects)) {
-            return self.break_down(id, prompt, &said);
+        let (now, input_kind) = (node.clock.read(self.now), InputKind::of(&input));
+        if let Err(panic_message) = guarded_at(id, || core.step(now, input, effects)) {
+            return self.handle_panic(id, input_kind, &panic_message);
         }
-        let long = node.step_ns;
-        if long > 0 {
-            node.busy_until = self.now + long;
+        let duration = node.step_ns;
+        if duration > 0 {
+            node.busy_until = self.now + duration;
         }
-        self.carry_out(id);
-        Happening::Step(id)
+        self.execute_effects(id);
+        WorldEvent::Step(id)
     }
 
-    /// A step of a node has panicked.
+    /// Takes down a node whose step panicked, and reports the violation.
     #[cold]
-    fn break_down(&mut self, id: NodeId, prompt: Prompt<R::Timer>, said: &str) -> Happening<W> {
+    fn handle_panic(
+        &mut self,
+        id: NodeId,
+        input_kind: InputKind<R::Timer>,
+        panic_message: &str,
+    ) -> WorldEvent<W> {
         let Some(mut running) = self.nodes[index(id)].running.take() else {
-            return Happening::Nothing;
+            return WorldEvent::Nothing;
         };
-        let breach = broken::breach(id, prompt, &mut running.effects, said);
+        let violation =
+            core_failures::panic_violation(id, input_kind, &mut running.effects, panic_message);
         self.observe(id, Observer::crashed);
-        self.tell(|| format!("{id} breaks: {}", breach.what));
-        Happening::Broken(breach)
+        self.log(|| format!("{id} panics: {}", violation.what));
+        WorldEvent::Broken(violation)
     }
 
-    /// Carries out the effects of a node's latest step.
+    /// Executes the effects of a node's latest step.
     #[inline]
-    fn carry_out(&mut self, id: NodeId) {
+    fn execute_effects(&mut self, id: NodeId) {
         if let Some(running) = &mut self.nodes[index(id)].running
             && !running.effects.is_empty()
         {
             running.effects.swap(&mut self.scratch);
-            self.carry_out_scratch(id);
+            self.execute_scratch(id);
         }
     }
 
-    fn carry_out_scratch(&mut self, id: NodeId) {
+    fn execute_scratch(&mut self, id: NodeId) {
         let mut effects = std::mem::take(&mut self.scratch);
         for effect in effects.drain(..) {
             let Some(running) = &mut self.nodes[index(id)].running else { break };
             match running.gate.waits_for(&effect) {
                 Some(_) => drop(running.gate.admit(effect)),
-                None => self.carry_out_one(id, effect),
+                None => self.execute_effect(id, effect),
             }
         }
         self.scratch = effects;
     }
 
     #[inline(always)]
-    fn carry_out_one(&mut self, id: NodeId, effect: Effect<R>) {
+    fn execute_effect(&mut self, id: NodeId, effect: Effect<R>) {
         match effect {
             Effect::Persist { ticket, writes } => {
                 self.nodes[index(id)].disk.write(ticket, writes);
@@ -736,21 +716,21 @@ impl<R: Replica, W> World<R, W> {
                 }
                 let envelope = self.observe(id, |observer, now| observer.sent(now, to, &message));
                 let envelope = envelope.map(Box::new);
-                self.send(id, to, Letter { message, envelope });
+                self.send(id, to, Packet { message, envelope });
             }
             Effect::Reply { to, reply, .. } => {
                 self.observe(id, |observer, now| observer.answered(now, to, &reply));
-                self.read_ends(id, to, &reply);
+                self.track_read_response(id, to, &reply);
                 if let Some(running) = &mut self.nodes[index(id)].running
-                    && let Some(place) = running.requests.iter().position(|known| *known == to)
+                    && let Some(position) = running.requests.iter().position(|known| *known == to)
                 {
-                    running.requests.swap_remove(place);
+                    running.requests.swap_remove(position);
                 }
-                self.answer(to, Heard::Reply(reply));
+                self.respond(to, Response::Reply(reply));
             }
             Effect::SetTimer { timer, at } => self.set_timer(id, timer, at),
             Effect::Note(note) => {
-                self.tell(|| format!("{id} {note}"));
+                self.log(|| format!("{id} {note}"));
                 self.observe(id, |observer, now| observer.noted(now, &note));
                 self.notes.push((id, note));
             }
@@ -758,17 +738,18 @@ impl<R: Replica, W> World<R, W> {
     }
 
     #[inline(always)]
-    fn send(&mut self, from: NodeId, to: NodeId, letter: Letter<R::Message>) {
-        let message = &letter.message;
-        match self.network.send((from, to), message, self.now, &self.climate) {
-            Fate::Lost => self.tell_message((from, to), MessageFate::Lost, message),
-            Fate::Waits => self.network.keep(from, to, letter),
-            Fate::Arrives(delay, copy) => {
-                if let Some(later) = copy {
-                    let letter = letter.clone();
-                    self.queue.push(self.now + later, Event::Deliver { from, to, letter });
+    fn send(&mut self, from: NodeId, to: NodeId, packet: Packet<R::Message>) {
+        let message = &packet.message;
+        match self.network.send((from, to), message, self.now, &self.environment) {
+            Delivery::Lost => self.record_message((from, to), MessageFate::Lost, message),
+            Delivery::Held => self.network.hold(from, to, packet),
+            Delivery::Arrives(delay, duplicate) => {
+                if let Some(duplicate_delay) = duplicate {
+                    let packet = packet.clone();
+                    self.queue
+                        .push(self.now + duplicate_delay, Event::Deliver { from, to, packet });
                 }
-                self.queue.push(self.now + delay, Event::Deliver { from, to, letter });
+                self.queue.push(self.now + delay, Event::Deliver { from, to, packet });
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Merged traces of nodes, over simulated runs.
+//! Tests of merged node traces from simulated runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,12 +10,12 @@ use rashomon_stores::replica::NodeId;
 use rashomon_systems::builtin::trace::verify::{Wrong, graph, verify};
 use rashomon_systems::builtin::trace::{Name, Order, Traces, order, shiviz};
 
-fn recorded(store: &str, seed: u64, told: RecordOptions) -> Recorded {
+fn recorded(store: &str, seed: u64, record: RecordOptions) -> Recorded {
     let settings = Settings {
-        profile: Stores.profile(store, 3).expect("there is such a store"),
+        profile: Stores.profile(store, 3).expect("a built-in store"),
         bug: None,
         workload: Default::default(),
-        nemesis: "all".parse().expect("there are such kinds"),
+        nemesis: "all".parse().expect("valid fault kinds"),
         schedule: None,
         swarm: false,
         choices: None,
@@ -24,10 +24,10 @@ fn recorded(store: &str, seed: u64, told: RecordOptions) -> Recorded {
         rate: 20.0,
         time_limit: Duration::from_secs(1),
     };
-    Stores.simulate(&Scenario::generate(seed, &settings), told).expect("it runs")
+    Stores.simulate(&Scenario::generate(seed, &settings), record).expect("the run completes")
 }
 
-/// The traces as they are written to files, and read from them.
+/// Parses the recorded traces from their file format.
 fn traces(recorded: &Recorded) -> Traces {
     let mut traces = Traces::default();
     for (_, trace) in &recorded.traces {
@@ -36,24 +36,24 @@ fn traces(recorded: &Recorded) -> Traces {
     traces
 }
 
-/// Mattern's theorem over whole runs with faults: what can be reached in the graph of who sent what to
-/// whom, and nothing else, comes later by the clocks.
+/// Checks Mattern's theorem on whole runs with faults: one event's vector clock precedes another's
+/// exactly if the causal graph has a path between them.
 #[test]
 fn clocks_order_exactly_what_happened_before() {
     for (store, seed) in [("raft", 1), ("paxos", 2), ("eventual:siblings", 3)] {
         let traces = traces(&recorded(store, seed, RecordOptions::NODE_TRACES));
-        let (graph, counted) = graph(&traces).expect("it makes sense");
+        let (graph, counted) = graph(&traces).expect("the traces are consistent");
         assert!(counted.received > 100 && counted.believed == 0, "{store}: {counted:?}");
-        // Every event is compared with all others, of every so many.
-        for place in graph.node_indices().step_by(graph.node_count() / 300 + 1) {
+        // Compare a sample of about 300 events with all other events.
+        for index in graph.node_indices().step_by(graph.node_count() / 300 + 1) {
             let mut later = BTreeSet::new();
-            let mut search = Dfs::new(&graph, place);
+            let mut search = Dfs::new(&graph, index);
             while let Some(next) = search.next(&graph) {
                 later.insert(next);
             }
             for other in graph.node_indices() {
-                let (one, two) = (graph[place], graph[other]);
-                let reached = other != place && later.contains(&other);
+                let (one, two) = (graph[index], graph[other]);
+                let reached = other != index && later.contains(&other);
                 assert_eq!(one.happened_before(two), reached, "{store}: {one:?}, {two:?}");
                 assert_eq!(order(one, two) == Order::Before, reached);
                 assert_eq!(order(two, one) == Order::After, reached);
@@ -63,7 +63,7 @@ fn clocks_order_exactly_what_happened_before() {
 }
 
 #[test]
-fn clocks_go_on_through_crashes_and_can_be_worked_out_again() {
+fn clocks_survive_crashes_and_can_be_recomputed() {
     let mut kinds = BTreeSet::new();
     let mut restarts = 0;
     for seed in 1..=12 {
@@ -87,49 +87,49 @@ fn clocks_go_on_through_crashes_and_can_be_worked_out_again() {
 }
 
 #[test]
-fn tracing_changes_nothing_and_is_the_same_again() {
+fn tracing_is_deterministic_and_does_not_affect_the_run() {
     for store in ["raft", "eventual"] {
         let runs = [RecordOptions::NODE_TRACES, RecordOptions::NODE_TRACES, RecordOptions::STORY];
-        let [once, again, other] = runs.map(|told| recorded(store, 5, told));
+        let [once, again, other] = runs.map(|record| recorded(store, 5, record));
         assert_eq!(once.traces, again.traces);
         assert!(once.events == other.events && once.traffic == other.traffic, "{store}");
         assert_eq!((once.traces.len(), other.traces.len()), (3, 0));
     }
 }
 
-/// The verification is not satisfied by anything: whatever is changed in one event is noticed.
+/// Checks that verification can fail: it must detect a change to a single event.
 #[test]
-fn wrong_traces_are_noticed() {
-    let right = traces(&recorded("raft", 1, RecordOptions::NODE_TRACES)).nodes().clone();
-    let node = *right.keys().next().expect("a node");
+fn damaged_traces_are_detected() {
+    let original = traces(&recorded("raft", 1, RecordOptions::NODE_TRACES)).nodes().clone();
+    let node = *original.keys().next().expect("a node");
     let is_receipt = |event: &Event| matches!(event.kind, Kind::Receive { .. });
-    let place = right[&node].iter().position(is_receipt).expect("it receives something");
+    let index = original[&node].iter().position(is_receipt).expect("a receive event");
     let damaged = |damage: &dyn Fn(&mut Vec<Event>)| {
-        let mut wrong = right.clone();
-        damage(wrong.get_mut(&node).expect("it is there"));
-        verify(&written(&wrong)).expect_err("it is wrong")
+        let mut wrong = original.clone();
+        damage(wrong.get_mut(&node).expect("the node has a trace"));
+        verify(&traces_from(&wrong)).expect_err("the damage is detected")
     };
-    assert!(verify(&written(&right)).is_ok());
-    let missing = damaged(&|events| drop(events.remove(place)));
+    assert!(verify(&traces_from(&original)).is_ok());
+    let missing = damaged(&|events| drop(events.remove(index)));
     assert!(matches!(missing, Wrong::Trace(_)), "{missing}");
     let unsent = damaged(&|events| {
-        if let Kind::Receive { number, .. } = &mut events[place].kind {
+        if let Kind::Receive { number, .. } = &mut events[index].kind {
             *number += 1_000_000;
         }
     });
     assert!(matches!(unsent, Wrong::NeverSent(_)), "{unsent}");
-    let knows_more = damaged(&|events| {
-        let clock = &mut events[place].clock;
+    let wrong_clock = damaged(&|events| {
+        let clock = &mut events[index].clock;
         let other = clock.iter().find(|(other, _)| *other != node).expect("its sender").0;
         clock.tick(other);
     });
-    assert!(matches!(knows_more, Wrong::Clock { .. }), "{knows_more}");
-    let only = [(node, right[&node].clone())].into();
-    assert!(verify(&written(&only)).expect("it may be right").believed > 0);
+    assert!(matches!(wrong_clock, Wrong::Clock { .. }), "{wrong_clock}");
+    let only = [(node, original[&node].clone())].into();
+    assert!(verify(&traces_from(&only)).expect("a partial trace is accepted").believed > 0);
 }
 
-/// Traces with these events.
-fn written(nodes: &BTreeMap<NodeId, Vec<Event>>) -> Traces {
+/// Builds traces by serializing and parsing the given events.
+fn traces_from(nodes: &BTreeMap<NodeId, Vec<Event>>) -> Traces {
     let mut traces = Traces::default();
     for events in nodes.values() {
         let line = |event| serde_json::to_string(event).expect("an event has a JSON form") + "\n";
@@ -140,7 +140,7 @@ fn written(nodes: &BTreeMap<NodeId, Vec<Event>>) -> Traces {
 }
 
 #[test]
-fn shiviz_gets_two_lines_an_event_and_every_host_counts_from_one() {
+fn shiviz_export_has_two_lines_per_event_and_counts_from_one() {
     let traces = traces(&recorded("raft", 1, RecordOptions::NODE_TRACES));
     let text = shiviz::export(&traces);
     let mut lines = text.lines();

@@ -1,7 +1,8 @@
-//! Which kinds of fault a simulated run has.
+//! Selects the fault kinds of a simulated run.
 //!
-//! The kinds are those of live runs. Partitions, kills and changes of members are steps of a schedule; the
-//! others are part of the [`Environment`](super::Environment), which troubles the world all along.
+//! The kinds are the same as in live runs. Partitions, kills and membership changes are steps of a
+//! schedule. The others are part of the [`Environment`](super::Environment), which applies
+//! throughout the run.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +11,8 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::{FaultKind, FaultKinds};
 
-/// The kinds that seeds are drawn from, in the order in which they are. Nodes that are stopped in order are
-/// no trouble of their own here: every kill loses at least as much.
+/// The kinds that a seed chooses from, in the order of their random draws. Graceful restarts are
+/// omitted, because a kill loses at least as much state.
 const SIMULATED: [FaultKind; 8] = [
     FaultKind::Partition,
     FaultKind::Kill,
@@ -23,56 +24,58 @@ const SIMULATED: [FaultKind; 8] = [
     FaultKind::Membership,
 ];
 
-/// Those of these kinds that are simulated, in the order in which seeds draw them.
-fn simulated(kinds: &FaultKinds) -> Vec<FaultKind> {
+/// Returns the members of `kinds` that are simulated, in the order of [`SIMULATED`].
+fn simulated_kinds(kinds: &FaultKinds) -> Vec<FaultKind> {
     SIMULATED.into_iter().filter(|kind| kinds.0.contains(kind)).collect()
 }
 
-/// Some of these kinds: all in a quarter of the draws, else any choice but none, each as likely as any other.
+/// Returns a random subset of the simulated `kinds`: all of them with probability 1/4, otherwise a
+/// uniformly random non-empty subset.
 pub(crate) fn draw(kinds: &FaultKinds, rng: &mut ChaCha8Rng) -> FaultKinds {
-    let kinds = simulated(kinds);
+    let kinds = simulated_kinds(kinds);
     if kinds.is_empty() || rng.random_range(0..4) == 0 {
         return FaultKinds(kinds.into_iter().collect());
     }
     loop {
-        let drawn: BTreeSet<FaultKind> =
+        let chosen: BTreeSet<FaultKind> =
             kinds.iter().copied().filter(|_| rng.random_bool(0.5)).collect();
-        if !drawn.is_empty() {
-            return FaultKinds(drawn);
+        if !chosen.is_empty() {
+            return FaultKinds(chosen);
         }
     }
 }
 
-/// These kinds for a system: of all those that it can have in a simulated run.
+/// Validates the requested fault kinds for a simulated run of `profile`. A request for all kinds is
+/// reduced to the supported ones.
 ///
 /// # Errors
-/// What it cannot have, when that was asked for by name.
-pub fn suiting(asked: FaultKinds, profile: &Profile) -> Result<FaultKinds, String> {
+/// If an unsupported kind was requested by name.
+pub fn suiting(requested: FaultKinds, profile: &Profile) -> Result<FaultKinds, String> {
     let name = &profile.name;
-    let cannot = |kind: &FaultKind| {
+    let is_unsupported = |kind: &FaultKind| {
         let is_missing = match kind {
             FaultKind::Partition => !profile.faults.0.contains(kind),
             FaultKind::Membership => !profile.changes_members,
             kind => !SIMULATED.contains(kind),
         };
-        is_missing && (*kind != FaultKind::Restart || asked.0.len() < FaultKind::ALL.len())
+        is_missing && (*kind != FaultKind::Restart || requested.0.len() < FaultKind::ALL.len())
     };
-    match asked.0.iter().find(|kind| cannot(kind)) {
-        None => Ok(asked),
-        Some(kind) if asked.0.len() < FaultKind::ALL.len() => {
-            Err(format!("{name} cannot have simulated faults of the kind {kind}"))
+    match requested.0.iter().find(|kind| is_unsupported(kind)) {
+        None => Ok(requested),
+        Some(kind) if requested.0.len() < FaultKind::ALL.len() => {
+            Err(format!("{name} does not support {kind} faults in the simulator"))
         }
         Some(_) => {
-            let fits = |kind: &FaultKind| !cannot(kind) && SIMULATED.contains(kind);
-            Ok(FaultKinds(asked.0.iter().copied().filter(fits).collect()))
+            let is_supported = |kind: &FaultKind| !is_unsupported(kind) && SIMULATED.contains(kind);
+            Ok(FaultKinds(requested.0.iter().copied().filter(is_supported).collect()))
         }
     }
 }
 
-/// Those that strike by a schedule.
+/// Returns the members of `kinds` that the generated schedule injects: partitions and kills.
 pub(crate) fn scheduled(kinds: &FaultKinds) -> FaultKinds {
-    let strikes = |kind: &FaultKind| matches!(kind, FaultKind::Partition | FaultKind::Kill);
-    FaultKinds(kinds.0.iter().copied().filter(strikes).collect())
+    let is_scheduled = |kind: &FaultKind| matches!(kind, FaultKind::Partition | FaultKind::Kill);
+    FaultKinds(kinds.0.iter().copied().filter(is_scheduled).collect())
 }
 
 #[cfg(test)]
@@ -82,14 +85,14 @@ mod tests {
     use super::*;
 
     fn kinds(text: &str) -> FaultKinds {
-        text.parse().expect("there are such kinds")
+        text.parse().expect("valid fault kinds")
     }
 
     #[test]
-    fn what_a_store_cannot_have_is_left_out_of_all_and_refused_by_name() {
+    fn unsupported_kinds_are_dropped_from_all_and_rejected_by_name() {
         let suiting = |text, store: &str| {
             let system = rashomon_systems::find(store).expect(store);
-            let profile = system.profile(1).expect("it runs on one node");
+            let profile = system.profile(1).expect("the store supports one node");
             suiting(kinds(text), &profile).map(|kinds| kinds.to_string())
         };
         assert_eq!(suiting("all", "raft"), Ok("all".into()));
@@ -101,13 +104,13 @@ mod tests {
     }
 
     #[test]
-    fn every_choice_of_kinds_is_drawn_but_the_empty_one() {
+    fn every_non_empty_subset_is_generated() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let three = kinds("partition,kill,disk");
-        let drawn: BTreeSet<String> =
+        let chosen: BTreeSet<String> =
             (0..200).map(|_| draw(&three, &mut rng).to_string()).collect();
-        assert_eq!(drawn.len(), 7, "{drawn:?}");
-        assert!(!drawn.contains("none"));
+        assert_eq!(chosen.len(), 7, "{chosen:?}");
+        assert!(!chosen.contains("none"));
         assert_eq!(draw(&FaultKinds::default(), &mut rng), FaultKinds::default());
     }
 }

@@ -1,4 +1,4 @@
-//! How long things take and how often they happen, as texts that people write.
+//! Latency distributions and probabilities, with human-readable text forms.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,35 +10,36 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{MICROSECOND, MILLISECOND};
 
-/// How long something takes, written `150us..450us`: never less than `least`, usually up to `spread` more, seldom many
-/// times that.
+/// A latency distribution, written `150us..450us`. A sample is at least `least`, usually at most
+/// `spread` more, and occasionally many times that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Latency {
-    /// The least, in nanoseconds.
+    /// Minimum latency, in nanoseconds.
     pub least: u64,
-    /// The usual spread, in nanoseconds.
+    /// Typical range above the minimum, in nanoseconds.
     pub spread: u64,
 }
 
 impl Latency {
-    /// How often the spread may double.
-    const DOUBLINGS: u32 = 5;
-    /// The longest that can be asked for, in nanoseconds.
-    const LONGEST: u64 = 3_600 * 1_000 * MILLISECOND;
+    /// Maximum number of times that a sample's spread is doubled.
+    const MAX_DOUBLINGS: u32 = 5;
+    /// Largest upper bound that the parser accepts, in nanoseconds.
+    const MAX: u64 = 3_600 * 1_000 * MILLISECOND;
 
-    /// At most that of a short way.
-    pub(crate) fn near(self) -> Self {
+    /// Caps this distribution at the latency of a local network.
+    pub(crate) fn local(self) -> Self {
         let least = self.least.min(150 * MICROSECOND);
         Latency { least, spread: self.spread.min(4 * MILLISECOND) }
     }
 
-    /// Draws one. Each doubling of the spread is half as likely as the one before: a heavy tail
-    /// made of whole numbers, because logarithms differ from machine to machine.
+    /// Returns a random latency, in nanoseconds. Each doubling of the spread is half as likely as
+    /// the previous one. This gives a heavy tail with integer arithmetic alone; logarithms differ
+    /// between machines.
     pub(crate) fn draw(self, rng: &mut ChaCha8Rng) -> u64 {
         let bits = rng.next_u64();
-        let doublings = (bits >> 32).trailing_zeros().min(Self::DOUBLINGS);
-        let within = ((u128::from(bits as u32) * u128::from(self.spread)) >> 32) as u64;
-        self.least + (within << doublings)
+        let doublings = (bits >> 32).trailing_zeros().min(Self::MAX_DOUBLINGS);
+        let offset = ((u128::from(bits as u32) * u128::from(self.spread)) >> 32) as u64;
+        self.least + (offset << doublings)
     }
 }
 
@@ -48,7 +49,7 @@ impl fmt::Display for Latency {
     }
 }
 
-/// Latencies are whole microseconds wherever they are drawn or read.
+/// Formats a latency in microseconds. Generated and parsed bounds are always whole microseconds.
 fn microseconds(nanoseconds: u64) -> String {
     format!("{}us", nanoseconds / MICROSECOND)
 }
@@ -59,13 +60,14 @@ impl FromStr for Latency {
     fn from_str(text: &str) -> Result<Self, EnvironmentError> {
         let error = || EnvironmentError::Latency(text.to_owned());
         let (least, most) = text.split_once("..").ok_or_else(error)?;
-        let read = |text: &str| -> Option<u64> {
+        let parse_value = |text: &str| -> Option<u64> {
             let time: Moment = text.parse().ok()?;
             u64::try_from(time.0.as_nanos()).ok().filter(|time| time % MICROSECOND == 0)
         };
-        let (least, most) = (read(least).ok_or_else(error)?, read(most).ok_or_else(error)?);
-        // So that even the longest can be counted in nanoseconds.
-        if most > Self::LONGEST {
+        let (least, most) =
+            (parse_value(least).ok_or_else(error)?, parse_value(most).ok_or_else(error)?);
+        // The limit keeps even the longest sample from overflowing as nanoseconds.
+        if most > Self::MAX {
             return Err(error());
         }
         let spread = most.checked_sub(least).ok_or_else(error)?;
@@ -73,22 +75,22 @@ impl FromStr for Latency {
     }
 }
 
-/// How often something happens: so many times in ten thousand, written `2.5%`.
+/// A probability in units of 1/10,000, written as a percentage such as `2.5%`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Chance(u16);
 
 impl Chance {
-    /// It never happens.
+    /// Probability zero.
     pub const NEVER: Chance = Chance(0);
 
-    /// So many times in ten thousand, which is the most.
+    /// Returns the probability `times` / 10,000, capped at 100 %.
     pub fn in_10_000(times: u16) -> Self {
         Chance(times.min(10_000))
     }
 
-    /// Whether it happens, if these bits are drawn.
+    /// Returns `true` with this probability, given uniformly random `bits`.
     pub(crate) fn happens(self, bits: u16) -> bool {
-        // All bits are less than 65,536, so that what has a chance of 100 % always happens.
+        // `bits` is less than 65,536, so a probability of 100 % always returns `true`.
         u32::from(bits) * 10_000 < u32::from(self.0) << 16
     }
 }
@@ -104,7 +106,7 @@ impl FromStr for Chance {
     type Err = EnvironmentError;
 
     fn from_str(text: &str) -> Result<Self, EnvironmentError> {
-        let read = || {
+        let parse_value = || {
             let (whole, fraction) = {
                 let number = text.strip_suffix('%')?;
                 number.split_once('.').unwrap_or((number, "0"))
@@ -117,23 +119,26 @@ impl FromStr for Chance {
             let times = whole.parse::<u16>().ok()?.checked_mul(100)?.checked_add(hundredths)?;
             (times <= 10_000).then_some(Chance(times))
         };
-        read().ok_or_else(|| EnvironmentError::Chance(text.to_owned()))
+        parse_value().ok_or_else(|| EnvironmentError::Chance(text.to_owned()))
     }
 }
 
-/// A text that is no part of a climate.
+/// An error from parsing a value of an [`Environment`](super::Environment).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EnvironmentError {
-    /// It is no latency.
-    #[error("{0:?} is no latency; write it as `150us..2ms`, in whole microseconds, up to an hour")]
+    /// The text is not a valid [`Latency`].
+    #[error(
+        "invalid latency {0:?}; write a range like `150us..2ms`, in whole microseconds, \
+         up to an hour"
+    )]
     Latency(String),
-    /// It is no chance.
-    #[error("{0:?} is no chance; write it as `2.5%`, with two decimals at most")]
+    /// The text is not a valid [`Chance`].
+    #[error("invalid probability {0:?}; write a percentage like `2.5%`, with at most two decimals")]
     Chance(String),
 }
 
-/// serde, as their text.
-macro_rules! as_text {
+/// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`.
+macro_rules! serde_as_string {
     ($type:ty) => {
         impl Serialize for $type {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -149,8 +154,8 @@ macro_rules! as_text {
     };
 }
 
-as_text!(Latency);
-as_text!(Chance);
+serde_as_string!(Latency);
+serde_as_string!(Chance);
 
 #[cfg(test)]
 mod tests {
@@ -159,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_certain_happens_and_what_is_impossible_does_not() {
+    fn chance_matches_its_probability() {
         assert!(Chance(10_000).happens(u16::MAX) && !Chance::NEVER.happens(0));
         let happened = (0..=u16::MAX).filter(|bits| Chance(250).happens(*bits)).count();
         assert_eq!(happened, 1_639, "2.5 % of 65,536");
@@ -168,7 +173,7 @@ mod tests {
     #[test]
     fn latencies_of_every_size_cover_their_spread() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        for spread in (0..32).map(|halvings| Latency::LONGEST >> halvings) {
+        for spread in (0..32).map(|halvings| Latency::MAX >> halvings) {
             let latency = Latency { least: 0, spread };
             let long = (0..1_000).filter(|_| latency.draw(&mut rng) > spread / 2).count();
             assert!((600..750).contains(&long), "{long} in the upper half of {latency}, or beyond");
@@ -179,10 +184,10 @@ mod tests {
     fn latencies_have_a_floor_and_a_tail() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let latency = Latency { least: 1_000, spread: 1_000 };
-        let mut drawn: Vec<u64> = (0..10_000).map(|_| latency.draw(&mut rng)).collect();
-        drawn.sort_unstable();
-        assert!(drawn[0] >= 1_000 && drawn[9_999] < 1_000 + (1_000 << Latency::DOUBLINGS));
-        assert!((1_500..2_200).contains(&drawn[5_000]), "the median is {}", drawn[5_000]);
-        assert!(drawn[9_900] > 5_000, "one in a hundred takes {}", drawn[9_900]);
+        let mut samples: Vec<u64> = (0..10_000).map(|_| latency.draw(&mut rng)).collect();
+        samples.sort_unstable();
+        assert!(samples[0] >= 1_000 && samples[9_999] < 1_000 + (1_000 << Latency::MAX_DOUBLINGS));
+        assert!((1_500..2_200).contains(&samples[5_000]), "the median is {}", samples[5_000]);
+        assert!(samples[9_900] > 5_000, "the 99th percentile is {}", samples[9_900]);
     }
 }

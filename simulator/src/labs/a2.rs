@@ -1,52 +1,52 @@
-//! 2A: elections.
+//! Lab 2A: leader election.
 
 use super::Failure;
 use super::lab::Lab;
-use super::steps::ELECTION;
+use super::steps::ELECTION_TIMEOUT;
 
-/// A leader is elected, and stays while nothing fails.
+/// Checks that a leader is elected and that the term stays the same without failures.
 pub(super) async fn initial_election(lab: &Lab) -> Result<(), Failure> {
-    lab.one_leader().await?;
+    lab.check_one_leader().await?;
     lab.sleep(50).await;
-    let term = lab.one_term()?;
-    lab.ensure(term >= 1, || "a leader leads no term".into())?;
-    lab.sleep(2 * ELECTION).await;
-    let later = lab.one_term()?;
-    lab.ensure(term == later, || format!("term {term} became {later} while nothing failed"))?;
-    lab.one_leader().await?;
+    let term = lab.check_terms()?;
+    lab.ensure(term >= 1, || "a leader was elected in term 0".into())?;
+    lab.sleep(2 * ELECTION_TIMEOUT).await;
+    let later = lab.check_terms()?;
+    lab.ensure(term == later, || format!("term {term} became {later} without a failure"))?;
+    lab.check_one_leader().await?;
     Ok(())
 }
 
-/// Leaders that are cut off are replaced while there is a majority, and only then.
+/// Checks that a disconnected leader is replaced if and only if a majority is connected.
 pub(super) async fn reelection(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
-    let first = lab.one_leader().await?;
+    let first = lab.check_one_leader().await?;
     lab.disconnect(first);
-    lab.one_leader().await?;
+    lab.check_one_leader().await?;
     lab.connect(first);
-    let second = lab.one_leader().await?;
+    let second = lab.check_one_leader().await?;
     let other = (second + 1) % servers;
     lab.disconnect(second);
     lab.disconnect(other);
-    lab.sleep(2 * ELECTION).await;
-    lab.no_leader()?;
+    lab.sleep(2 * ELECTION_TIMEOUT).await;
+    lab.check_no_leader()?;
     lab.connect(other);
-    lab.one_leader().await?;
+    lab.check_one_leader().await?;
     lab.connect(second);
-    lab.one_leader().await?;
+    lab.check_one_leader().await?;
     Ok(())
 }
 
-/// Whichever minority of seven servers is cut off, the rest has a leader.
+/// Checks that seven servers keep electing a leader while random minorities are disconnected.
 pub(super) async fn many_elections(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers() as u64;
-    lab.one_leader().await?;
+    lab.check_one_leader().await?;
     for _ in 0..10 {
-        let out = [(); 3].map(|()| lab.random(servers) as usize);
-        lab.disconnect_all(out);
-        lab.one_leader().await?;
-        lab.connect_all(out);
+        let disconnected = [(); 3].map(|()| lab.random(servers) as usize);
+        lab.disconnect_all(disconnected);
+        lab.check_one_leader().await?;
+        lab.connect_all(disconnected);
     }
-    lab.one_leader().await?;
+    lab.check_one_leader().await?;
     Ok(())
 }

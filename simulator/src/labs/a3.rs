@@ -1,19 +1,20 @@
-//! 3A: a key-value store over Raft.
+//! Lab 3A: a key-value store on top of Raft.
 
 use super::clerk::Clerk;
 use super::kv::{check_items, item};
 use super::lab::Lab;
-use super::steps::ELECTION;
+use super::steps::ELECTION_TIMEOUT;
 use super::{Failure, MILLISECOND};
 
-/// Five clients append to one key over a network that loses messages; nothing is there twice.
+/// Checks that no append is lost or duplicated when five clients append to one key over a lossy
+/// network.
 pub(super) async fn one_key(lab: &Lab) -> Result<(), Failure> {
     const APPENDS: usize = 10;
-    let mut clerk = Clerk::of_all(lab);
+    let mut clerk = Clerk::with_all_servers(lab);
     clerk.put("k", "").await?;
     let clients: Vec<_> = (0..5)
         .map(|client| {
-            let mut clerk = Clerk::of_all(lab);
+            let mut clerk = Clerk::with_all_servers(lab);
             lab.spawn(async move {
                 for nth in 0..APPENDS {
                     clerk.append("k", &item(client, nth)).await?;
@@ -29,38 +30,39 @@ pub(super) async fn one_key(lab: &Lab) -> Result<(), Failure> {
     (0..5).try_for_each(|client| check_items(lab, client, APPENDS, &value))
 }
 
-/// A minority that has the old leader serves nobody; when the network heals it serves all.
+/// Checks that a minority with the old leader serves no requests, and that its clients complete
+/// once the partition heals.
 pub(super) async fn one_partition(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
-    let mut clerk = Clerk::of_all(lab);
+    let mut clerk = Clerk::with_all_servers(lab);
     clerk.put("1", "13").await?;
-    let leader = lab.one_leader().await?;
+    let leader = lab.check_one_leader().await?;
     let minority = [leader, (leader + 1) % servers];
     lab.split(|server| minority.contains(&server));
 
-    let mut major = Clerk::new(lab, (0..servers).filter(|server| !minority.contains(server)));
-    major.put("1", "14").await?;
-    major.check("1", "14").await?;
+    let mut majority = Clerk::new(lab, (0..servers).filter(|server| !minority.contains(server)));
+    majority.put("1", "14").await?;
+    majority.check("1", "14").await?;
 
     let (mut writer, mut reader) = (Clerk::new(lab, minority), Clerk::new(lab, minority));
-    let reaches = [writer.reach.clone(), reader.reach.clone()];
+    let reachable_sets = [writer.reachable_servers.clone(), reader.reachable_servers.clone()];
     let put = lab.spawn(async move { writer.put("1", "15").await });
     let get = lab.spawn(async move { reader.get("1").await });
     lab.sleep(1_000).await;
-    lab.ensure(!put.is_over(), || "a put succeeded in a minority".into())?;
-    lab.ensure(!get.is_over(), || "a get succeeded in a minority".into())?;
-    major.check("1", "14").await?;
-    major.put("1", "16").await?;
-    major.check("1", "16").await?;
+    lab.ensure(!put.is_finished(), || "a put succeeded in a minority".into())?;
+    lab.ensure(!get.is_finished(), || "a get succeeded in a minority".into())?;
+    majority.check("1", "14").await?;
+    majority.put("1", "16").await?;
+    majority.check("1", "16").await?;
 
     lab.split(|_| false);
-    for reach in reaches {
-        reach.borrow_mut().extend(0..servers);
+    for reachable_servers in reachable_sets {
+        reachable_servers.borrow_mut().extend(0..servers);
     }
-    lab.sleep(ELECTION).await;
+    lab.sleep(ELECTION_TIMEOUT).await;
     let deadline = lab.now() + 3_000 * MILLISECOND;
-    while !(put.is_over() && get.is_over()) {
-        lab.ensure(lab.now() < deadline, || "the minority's clients still wait".into())?;
+    while !(put.is_finished() && get.is_finished()) {
+        lab.ensure(lab.now() < deadline, || "requests still block after healing".into())?;
         lab.sleep(20).await;
     }
     put.join().await?;
@@ -68,13 +70,13 @@ pub(super) async fn one_partition(lab: &Lab) -> Result<(), Failure> {
     clerk.check("1", "15").await
 }
 
-/// A client does one operation after the other, faster than heartbeats come.
+/// Checks that sequential operations complete faster than the heartbeat interval.
 pub(super) async fn speed(lab: &Lab) -> Result<(), Failure> {
     const OPERATIONS: usize = 1_000;
-    /// Three in the time of a heartbeat.
+    /// Allows three operations per heartbeat interval.
     const MILLISECONDS_MAX: u64 = OPERATIONS as u64 * 100 / 3;
-    let mut clerk = Clerk::of_all(lab);
-    // Wait until somebody leads.
+    let mut clerk = Clerk::with_all_servers(lab);
+    // Wait until a leader is elected.
     clerk.get("x").await?;
     let begin = lab.now();
     for nth in 0..OPERATIONS {

@@ -1,5 +1,5 @@
-//! The oracle of what servers have applied: all the same command at the same place, in order, and
-//! those that go on from a snapshot are where the commands before it lead to.
+//! Checks state machine safety: all servers apply the same command at each index, in order, and
+//! every snapshot equals the result of replaying the commands that it covers.
 
 use std::collections::BTreeMap;
 
@@ -9,59 +9,63 @@ use rashomon_stores::raft::log::{Entry, Index, Payload};
 use rashomon_stores::raft::snapshot::Snapshot;
 use rashomon_stores::replica::{NodeId, Replica};
 
-/// What servers have applied, by position in the log.
+/// The entries that the servers have applied, by log index.
 #[derive(Debug, Default)]
-pub(super) struct Applied {
-    /// What each entry that any server has applied says to the state machine; empty entries say nothing.
+pub(super) struct ApplyChecker {
+    /// The payload of each entry that some server has applied. `None` for no-op and membership
+    /// entries.
     entries: Vec<Option<Payload>>,
-    /// Where the commands are.
+    /// Log indexes of the entries that hold commands.
     commands: Vec<Index>,
-    /// How far each server is.
+    /// Last applied index of each server.
     servers: Vec<Index>,
-    /// The state after so many entries, for comparison; snapshots mostly get later.
+    /// Cached reference state, with the number of entries replayed into it. Snapshot indexes mostly
+    /// increase, so the replay can usually continue from here.
     replayed: (usize, Store),
 }
 
-impl Applied {
-    /// Nothing yet, on so many servers.
+impl ApplyChecker {
+    /// Creates the checker for a cluster of `servers` servers.
     pub(super) fn new(servers: usize) -> Self {
-        Applied { servers: vec![0; servers], ..Applied::default() }
+        ApplyChecker { servers: vec![0; servers], ..ApplyChecker::default() }
     }
 
-    /// A server crashed: what it had applied does not count until it has applied it again.
+    /// Resets the applied index of a server that crashed.
     pub(super) fn forget(&mut self, server: usize) {
         self.servers[server] = 0;
     }
 
-    /// How many commands some server has applied.
+    /// Returns the number of commands that at least one server has applied.
     pub(super) fn commands(&self) -> u64 {
         self.commands.len() as u64
     }
 
-    /// Takes in what a server applied in its latest step.
+    /// Checks and records the entries that a server applied in its latest step.
     pub(super) fn advance(&mut self, id: NodeId, core: &Raft) -> Result<(), String> {
         let server = usize::from(id.0) - 1;
-        let known = self.servers[server];
-        let now = core.status().applied_index;
-        if now < known {
-            return Err(format!("{id} had applied entry {known}, and now only {now}"));
+        let previous = self.servers[server];
+        let current = core.status().applied_index;
+        if current < previous {
+            return Err(format!(
+                "the applied index of {id} went back from {previous} to {current}"
+            ));
         }
-        if core.log().base().index > known
+        if core.log().base().index > previous
             && let Some(snapshot) = core.snapshot()
         {
             self.check_snapshot(id, snapshot)?;
         }
-        for index in known + 1..=now {
-            // What a snapshot covers was compared when others applied it.
+        for index in previous + 1..=current {
+            // Entries covered by a snapshot were checked when other servers applied them.
             if let Some(entry) = core.log().get(index) {
                 self.apply(id, entry)?;
             }
         }
-        self.servers[server] = now;
+        self.servers[server] = current;
         Ok(())
     }
 
-    /// A server applies an entry: the same as all others.
+    /// Checks that `entry` matches the entry that other servers applied at its index.
     fn apply(&mut self, id: NodeId, entry: &Entry) -> Result<(), String> {
         let index = entry.index;
         let command = match &entry.payload {
@@ -74,7 +78,7 @@ impl Applied {
                 Err(format!("{id} applies {command:?} as entry {index}, another server {agreed:?}"))
             }
             None if (self.entries.len() as Index) < index - 1 => {
-                Err(format!("{id} applies entry {index} and nobody the one before"))
+                Err(format!("{id} applies entry {index}, but no server applied the previous one"))
             }
             None => {
                 if command.is_some() {
@@ -86,32 +90,33 @@ impl Applied {
         }
     }
 
-    /// A server that goes on from a snapshot is where those were that applied every command.
+    /// Checks that `snapshot` equals the state after applying every command that it covers.
     fn check_snapshot(&mut self, id: NodeId, snapshot: &Snapshot) -> Result<(), String> {
         let index = snapshot.last.index as usize;
         if index > self.entries.len() {
-            return Err(format!("{id} has a snapshot up to {index}, which nobody has applied"));
+            return Err(format!("{id} has a snapshot up to {index}, which no server has applied"));
         }
-        let (reached, state) = &mut self.replayed;
-        if *reached > index {
-            (*reached, *state) = (0, Store::default());
+        let (replayed_count, state) = &mut self.replayed;
+        if *replayed_count > index {
+            (*replayed_count, *state) = (0, Store::default());
         }
-        for command in self.entries[*reached..index].iter().flatten() {
+        for command in self.entries[*replayed_count..index].iter().flatten() {
             command.execute(state);
         }
-        *reached = index;
+        *replayed_count = index;
         if *state == snapshot.state {
             return Ok(());
         }
-        Err(format!("{id} goes on from a snapshot up to {index} that is not the state there"))
+        Err(format!("the snapshot of {id} differs from the replayed state at index {index}"))
     }
 
-    /// How many servers have applied the command at a position, and what it writes.
+    /// Returns the number of servers that have applied command number `index`, and the value that
+    /// the command writes.
     pub(super) fn at(&self, index: u64) -> (usize, Option<Value>) {
-        let place = index.checked_sub(1).and_then(|before| self.commands.get(before as usize));
-        let Some(place) = place else { return (0, None) };
-        let servers = self.servers.iter().filter(|applied| *applied >= place).count();
-        let value = match &self.entries[*place as usize - 1] {
+        let log_index = index.checked_sub(1).and_then(|before| self.commands.get(before as usize));
+        let Some(log_index) = log_index else { return (0, None) };
+        let servers = self.servers.iter().filter(|applied| *applied >= log_index).count();
+        let value = match &self.entries[*log_index as usize - 1] {
             Some(Payload::Command(command)) => match &command.op {
                 Op::Put { value, .. } => Some(value.clone()),
                 _ => None,
@@ -121,19 +126,19 @@ impl Applied {
         (servers, value)
     }
 
-    /// How many commands there are up to an entry.
+    /// Returns the number of commands at log indexes up to and including `entry`.
     pub(super) fn commands_up_to(&self, entry: Index) -> u64 {
         self.commands.partition_point(|at| *at <= entry) as u64
     }
 
-    /// Servers that have applied equally much are in the same state.
+    /// Checks that servers with the same applied index have the same state.
     pub(super) fn same_states(cores: &[(NodeId, &Raft)]) -> Result<(), String> {
         let mut states = BTreeMap::new();
         for (id, core) in cores {
             let (other, store) =
                 *states.entry(core.status().applied_index).or_insert((id, core.store()));
             if store != core.store() {
-                return Err(format!("{other} and {id} applied the same, to different states"));
+                return Err(format!("{other} and {id} differ in state at the same applied index"));
             }
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! 2C: what servers know survives them; and networks that lose, delay and reorder.
+//! Lab 2C: persistence, and networks that lose, delay and reorder messages.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -7,36 +7,36 @@ use rashomon_stores::kv::Value;
 
 use super::Failure;
 use super::lab::Lab;
-use super::steps::{ELECTION, Retry};
+use super::steps::{ELECTION_TIMEOUT, Retry};
 
-/// Commands survive the restart of all servers, of leaders and of followers.
+/// Checks that commands survive restarts of all servers, of leaders and of followers.
 pub(super) async fn persist1(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
-    lab.one(11, servers, Retry::Yes).await?;
+    lab.commit(11, servers, Retry::Yes).await?;
     for server in 0..servers {
         lab.restart(server)?;
     }
-    lab.one(12, servers, Retry::Yes).await?;
+    lab.commit(12, servers, Retry::Yes).await?;
 
-    let leader = lab.one_leader().await?;
+    let leader = lab.check_one_leader().await?;
     lab.restart(leader)?;
-    lab.one(13, servers, Retry::Yes).await?;
+    lab.commit(13, servers, Retry::Yes).await?;
 
-    let leader = lab.one_leader().await?;
+    let leader = lab.check_one_leader().await?;
     lab.disconnect(leader);
-    lab.one(14, servers - 1, Retry::Yes).await?;
+    lab.commit(14, servers - 1, Retry::Yes).await?;
     lab.restart(leader)?;
-    lab.wait(4, servers, None).await?;
+    lab.wait_applied(4, servers, None).await?;
 
-    let follower = (lab.one_leader().await? + 1) % servers;
+    let follower = (lab.check_one_leader().await? + 1) % servers;
     lab.disconnect(follower);
-    lab.one(15, servers - 1, Retry::Yes).await?;
+    lab.commit(15, servers - 1, Retry::Yes).await?;
     lab.restart(follower)?;
-    lab.one(16, servers, Retry::Yes).await?;
+    lab.commit(16, servers, Retry::Yes).await?;
     Ok(())
 }
 
-/// Majorities that overlap in one server follow each other, with restarts between.
+/// Commits commands on successive majorities that overlap in one server, with restarts in between.
 pub(super) async fn persist2(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     let mut command = 10;
@@ -45,49 +45,49 @@ pub(super) async fn persist2(lab: &Lab) -> Result<(), Failure> {
         command
     };
     for _ in 0..5 {
-        lab.one(next(), servers, Retry::Yes).await?;
-        let leader = lab.one_leader().await?;
-        let [first, second, third, fourth] = [1, 2, 3, 4].map(|away| (leader + away) % servers);
+        lab.commit(next(), servers, Retry::Yes).await?;
+        let leader = lab.check_one_leader().await?;
+        let [first, second, third, fourth] = [1, 2, 3, 4].map(|offset| (leader + offset) % servers);
         lab.disconnect_all([first, second]);
-        lab.one(next(), servers - 2, Retry::Yes).await?;
+        lab.commit(next(), servers - 2, Retry::Yes).await?;
         lab.disconnect_all([leader, third, fourth]);
         lab.restart(first)?;
         lab.restart(second)?;
-        lab.sleep(ELECTION).await;
+        lab.sleep(ELECTION_TIMEOUT).await;
         lab.restart(third)?;
-        lab.one(next(), servers - 2, Retry::Yes).await?;
+        lab.commit(next(), servers - 2, Retry::Yes).await?;
         lab.connect_all([fourth, leader]);
     }
-    lab.one(1000, servers, Retry::Yes).await?;
+    lab.commit(1000, servers, Retry::Yes).await?;
     Ok(())
 }
 
-/// A leader and a follower crash; what they had committed without the third survives.
+/// Checks that a command committed by only the leader and one follower survives when both crash.
 pub(super) async fn persist3(lab: &Lab) -> Result<(), Failure> {
-    lab.one(101, 3, Retry::Yes).await?;
-    let leader = lab.one_leader().await?;
-    let [near, far] = [1, 2].map(|away| (leader + away) % 3);
+    lab.commit(101, 3, Retry::Yes).await?;
+    let leader = lab.check_one_leader().await?;
+    let [near, far] = [1, 2].map(|offset| (leader + offset) % 3);
     lab.disconnect(far);
-    lab.one(102, 2, Retry::Yes).await?;
+    lab.commit(102, 2, Retry::Yes).await?;
     lab.crash(leader);
     lab.crash(near);
     lab.connect(far);
     lab.restart(leader)?;
-    lab.one(103, 2, Retry::Yes).await?;
+    lab.commit(103, 2, Retry::Yes).await?;
     lab.restart(near)?;
-    lab.one(104, 3, Retry::Yes).await?;
+    lab.commit(104, 3, Retry::Yes).await?;
     let survivors = (1..=4).map(|index| lab.committed(index).1);
     let found = survivors.flatten().any(|command| command == Value::Int(102));
-    lab.ensure(found, || "command 102 was committed and is gone".into())
+    lab.ensure(found, || "committed command 102 was lost".into())
 }
 
-/// Leaders crash soon after they took a command up, many times: the situation of figure 8 in the
-/// paper, in which an entry of an earlier term must not be committed by counting.
+/// Repeatedly crashes a leader soon after it accepts a command. This provokes Figure 8 of the Raft
+/// paper: an entry from an earlier term must not be committed by counting replicas.
 pub(super) async fn figure_8(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
-    lab.one(lab.random_command(), 1, Retry::Yes).await?;
+    lab.commit(lab.random_command(), 1, Retry::Yes).await?;
     for _ in 0..1_000 {
-        let leader = start_everywhere(lab, |server| lab.is_up(server));
+        let leader = submit_to_all(lab, |server| lab.is_up(server));
         pause(lab).await;
         if let Some(leader) = leader {
             lab.crash(leader);
@@ -104,15 +104,15 @@ pub(super) async fn figure_8(lab: &Lab) -> Result<(), Failure> {
             lab.restart(server)?;
         }
     }
-    lab.one(lab.random_command(), servers, Retry::Yes).await?;
+    lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     Ok(())
 }
 
-/// Hands a command to every server that runs, and says who took it last and is eligible.
-fn start_everywhere(lab: &Lab, eligible: impl Fn(usize) -> bool) -> Option<usize> {
+/// Submits a command to every running server. Returns the last `eligible` server that accepted one.
+fn submit_to_all(lab: &Lab, eligible: impl Fn(usize) -> bool) -> Option<usize> {
     let mut leader = None;
     for server in 0..lab.servers() {
-        let started = lab.start(server, lab.random(10_000) as i64);
+        let started = lab.submit(server, lab.random(10_000) as i64);
         if started.is_some() && eligible(server) {
             leader = Some(server);
         }
@@ -120,39 +120,41 @@ fn start_everywhere(lab: &Lab, eligible: impl Fn(usize) -> bool) -> Option<usize
     leader
 }
 
-/// Usually a few milliseconds, sometimes half an election.
+/// Sleeps for a few milliseconds, or occasionally for up to half an election timeout.
 async fn pause(lab: &Lab) {
-    let longest = if lab.chance(0.1) { ELECTION / 2 } else { 13 };
+    let longest = if lab.chance(0.1) { ELECTION_TIMEOUT / 2 } else { 13 };
     lab.sleep(lab.random(longest)).await;
 }
 
-/// Many commands at the same time, over a network that loses some of it.
+/// Commits many concurrent commands over a lossy network.
 pub(super) async fn unreliable_agree(lab: &Lab) -> Result<(), Failure> {
-    let mut others = Vec::new();
+    let mut tasks = Vec::new();
     for round in 1..50 {
         for nth in 0..4 {
-            let own = lab.clone();
-            others.push(lab.spawn(async move { own.one(100 * round + nth, 1, Retry::Yes).await }));
+            let task_lab = lab.clone();
+            tasks.push(
+                lab.spawn(async move { task_lab.commit(100 * round + nth, 1, Retry::Yes).await }),
+            );
         }
-        lab.one(round, 1, Retry::Yes).await?;
+        lab.commit(round, 1, Retry::Yes).await?;
     }
     lab.network.borrow_mut().unreliable = false;
-    for other in others {
-        other.join().await?;
+    for task in tasks {
+        task.join().await?;
     }
-    lab.one(100, lab.servers(), Retry::Yes).await?;
+    lab.commit(100, lab.servers(), Retry::Yes).await?;
     Ok(())
 }
 
-/// As [`figure_8`], with cuts in place of crashes and answers that come much too late.
+/// Like [`figure_8`], but with disconnections instead of crashes, and with long response delays.
 pub(super) async fn figure_8_unreliable(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
-    lab.one(lab.random(10_000) as i64, 1, Retry::Yes).await?;
+    lab.commit(lab.random(10_000) as i64, 1, Retry::Yes).await?;
     for round in 0..1_000 {
         if round == 200 {
             lab.network.borrow_mut().reordering = true;
         }
-        let leader = start_everywhere(lab, |server| lab.is_connected(server));
+        let leader = submit_to_all(lab, |server| lab.is_connected(server));
         pause(lab).await;
         if let Some(leader) = leader
             && lab.chance(0.5)
@@ -164,35 +166,36 @@ pub(super) async fn figure_8_unreliable(lab: &Lab) -> Result<(), Failure> {
         }
     }
     lab.connect_all(0..servers);
-    lab.one(lab.random(10_000) as i64, servers, Retry::Yes).await?;
+    lab.commit(lab.random(10_000) as i64, servers, Retry::Yes).await?;
     Ok(())
 }
 
-/// Servers come and go while clients work; whatever a client saw committed stays.
+/// Crashes, restarts and disconnects servers under load, and checks that no committed command is
+/// lost.
 pub(super) async fn churn(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     let stop = Rc::new(Cell::new(false));
     let clients: Vec<_> =
         (0..3).map(|number| lab.spawn(churn_client(lab.clone(), number, stop.clone()))).collect();
     for _ in 0..20 {
-        let any = || lab.random(servers as u64) as usize;
+        let random_server = || lab.random(servers as u64) as usize;
         if lab.chance(0.2) {
-            lab.disconnect(any());
+            lab.disconnect(random_server());
         }
         if lab.chance(0.5) {
-            let server = any();
+            let server = random_server();
             if !lab.is_up(server) {
                 lab.start_server(server)?;
             }
             lab.connect(server);
         }
         if lab.chance(0.2) {
-            lab.crash(any());
+            lab.crash(random_server());
         }
-        // Long enough for some elections to be over and for others not to be.
-        lab.sleep(ELECTION * 7 / 10).await;
+        // Long enough for some elections to finish, but not all.
+        lab.sleep(ELECTION_TIMEOUT * 7 / 10).await;
     }
-    lab.sleep(ELECTION).await;
+    lab.sleep(ELECTION_TIMEOUT).await;
     lab.network.borrow_mut().unreliable = false;
     for server in 0..servers {
         if !lab.is_up(server) {
@@ -205,24 +208,24 @@ pub(super) async fn churn(lab: &Lab) -> Result<(), Failure> {
     for client in clients {
         seen.extend(client.join().await);
     }
-    lab.sleep(ELECTION).await;
-    let last = lab.one(lab.random_command(), servers, Retry::Yes).await?;
+    lab.sleep(ELECTION_TIMEOUT).await;
+    let last = lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     let mut log = Vec::new();
     for index in 1..=last {
-        log.extend(lab.wait(index, servers, None).await?);
+        log.extend(lab.wait_applied(index, servers, None).await?);
     }
     match seen.iter().find(|command| !log.contains(command)) {
-        Some(lost) => lab.fail(format!("a client saw {lost} committed, and it is gone")),
+        Some(lost) => lab.fail(format!("a client saw {lost} committed, but it was lost")),
         None => Ok(()),
     }
 }
 
-/// Commits random commands wherever it can, and says which it saw committed.
+/// Submits random commands until `stop` is set. Returns the commands that it saw committed.
 async fn churn_client(lab: Lab, number: u64, stop: Rc<Cell<bool>>) -> Vec<Value> {
     let mut seen = Vec::new();
     while !stop.get() {
         let command = lab.random_command();
-        let started = (0..lab.servers()).filter_map(|server| lab.start(server, command.clone()));
+        let started = (0..lab.servers()).filter_map(|server| lab.submit(server, command.clone()));
         let Some(started) = started.fold(None, |_, latest| Some(latest)) else {
             lab.sleep(79 + 17 * number).await;
             continue;

@@ -1,9 +1,9 @@
-//! Clerks: clients of the key-value store, who try until they succeed, each operation once.
+//! Clerks: the labs' key-value clients, which retry each operation until it succeeds.
 //!
-//! A clerk's calls go over the tests' network like those between servers: to servers that it can
-//! reach, lost and late if the network is unreliable. It follows what it is told of the leader and
-//! otherwise tries one server after the other. Sessions (Ongaro's dissertation, §6.3) make a call
-//! that is sent again take effect once.
+//! A clerk's RPCs follow the same rules as those between servers: they only get to reachable
+//! servers, and an unreliable network may lose or delay them. A clerk follows leader hints, and
+//! otherwise tries the servers in turn. Sessions (Ongaro's dissertation, §6.3) ensure that a
+//! retried write takes effect once.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -17,65 +17,65 @@ use super::lab::Lab;
 use super::network::{DELAY_MAX, LOSS};
 use super::{Failure, MILLISECOND};
 
-/// How long a clerk waits for an answer, in milliseconds.
-const PATIENCE: u64 = 500;
+/// Timeout for a response, in milliseconds.
+const RPC_TIMEOUT: u64 = 500;
 
-/// How long it takes at most to notice that a server cannot be reached, in milliseconds.
-const UNREACHABLE: u64 = 100;
+/// Maximum time to detect that a server is unreachable, in milliseconds.
+const UNREACHABLE_DELAY_MAX: u64 = 100;
 
-/// How long a clerk waits after it has tried all servers, in milliseconds.
-const PAUSE: u64 = 50;
+/// Delay after a clerk has tried all servers, in milliseconds.
+const RETRY_DELAY: u64 = 50;
 
-/// The servers that a clerk can reach; shared with whoever changes that.
-pub(super) type Reach = Rc<RefCell<BTreeSet<usize>>>;
+/// The servers that a clerk can reach. Shared, so that a test can change the set.
+pub(super) type Reachable = Rc<RefCell<BTreeSet<usize>>>;
 
-/// A client.
+/// A client of the key-value store.
 pub(super) struct Clerk {
     lab: Lab,
     name: Arc<str>,
     sequence: u64,
     server: usize,
-    /// The servers that it can reach.
-    pub(super) reach: Reach,
+    /// The servers that this clerk can reach.
+    pub(super) reachable_servers: Reachable,
 }
 
 impl Clerk {
-    /// A clerk who can reach these servers.
-    pub(super) fn new(lab: &Lab, reach: impl IntoIterator<Item = usize>) -> Self {
-        let reach = Rc::new(RefCell::new(reach.into_iter().collect()));
-        let name = format!("clerk {}", lab.count_clerk()).into();
-        Clerk { lab: lab.clone(), name, sequence: 0, server: 0, reach }
+    /// Creates a clerk that can reach only the given servers.
+    pub(super) fn new(lab: &Lab, reachable_servers: impl IntoIterator<Item = usize>) -> Self {
+        let reachable_servers = Rc::new(RefCell::new(reachable_servers.into_iter().collect()));
+        let name = format!("clerk {}", lab.next_clerk_id()).into();
+        Clerk { lab: lab.clone(), name, sequence: 0, server: 0, reachable_servers }
     }
 
-    /// A clerk who can reach all servers.
-    pub(super) fn of_all(lab: &Lab) -> Self {
+    /// Creates a clerk that can reach all servers.
+    pub(super) fn with_all_servers(lab: &Lab) -> Self {
         Clerk::new(lab, 0..lab.servers())
     }
 
-    /// The value of a key; nothing is empty.
+    /// Returns the value of `key`, or an empty string if it is absent.
     pub(super) async fn get(&mut self, key: &str) -> Result<String, Failure> {
         match self.call(Request::Read(key.into())).await {
             Output::Value(Value::Text(text)) => Ok(text.to_string()),
             Output::Value(Value::Null) => Ok(String::new()),
-            other => self.lab.fail(format!("get of {key} gives {other:?}")),
+            other => self.lab.fail(format!("get of {key} returned {other:?}")),
         }
     }
 
-    /// Sets the value of a key.
+    /// Sets `key` to `value`.
     pub(super) async fn put(&mut self, key: &str, value: &str) -> Result<(), Failure> {
         self.write(Op::Put { key: key.into(), value: Value::text(value) }).await
     }
 
-    /// Adds to the value of a key.
+    /// Appends `value` to the value of `key`.
     pub(super) async fn append(&mut self, key: &str, value: &str) -> Result<(), Failure> {
         self.write(Op::Append { key: key.into(), value: Value::text(value) }).await
     }
 
-    /// The value of a key is this.
+    /// Checks that `key` has the value `expected`.
     pub(super) async fn check(&mut self, key: &str, expected: &str) -> Result<(), Failure> {
         let value = self.get(key).await?;
         self.lab.ensure(value == expected, || {
-            format!("{key} is {}, not {}", end_of(&value), end_of(expected))
+            format!("{key} is {}, not {}", tail(&value), tail(expected))
         })
     }
 
@@ -84,11 +84,11 @@ impl Clerk {
         let session = Some(Session { client: self.name.clone(), sequence: self.sequence });
         match self.call(Request::Write(Command { session, op: op.clone() })).await {
             Output::Done => Ok(()),
-            other => self.lab.fail(format!("{op:?} gives {other:?}")),
+            other => self.lab.fail(format!("{op:?} returned {other:?}")),
         }
     }
 
-    /// Asks until somebody has done it.
+    /// Retries `request` until a server executes it.
     async fn call(&mut self, request: Request) -> Output {
         let servers = self.lab.servers();
         for attempt in 1.. {
@@ -101,35 +101,37 @@ impl Clerk {
                 _ => self.server = (self.server + 1) % servers,
             }
             if attempt % servers == 0 {
-                self.lab.sleep(PAUSE).await;
+                self.lab.sleep(RETRY_DELAY).await;
             }
         }
         unreachable!("attempts are not limited")
     }
 
-    /// Asks one server once; no answer if the call or the answer is lost, or takes too long.
+    /// Sends `request` once. Returns `None` if the request or the response is lost, or on a
+    /// timeout.
     async fn attempt(&self, request: &Request) -> Option<Reply> {
         let unreliable = self.lab.network.borrow().unreliable;
         if unreliable {
             let delay = self.lab.random(DELAY_MAX);
             self.lab.sleep_nanoseconds(delay).await;
         }
-        let reachable = self.reach.borrow().contains(&self.server) && self.lab.is_up(self.server);
+        let reachable =
+            self.reachable_servers.borrow().contains(&self.server) && self.lab.is_up(self.server);
         if !reachable || unreliable && self.lab.chance(LOSS) {
-            self.lab.sleep(self.lab.random(UNREACHABLE)).await;
+            self.lab.sleep(self.lab.random(UNREACHABLE_DELAY_MAX)).await;
             return None;
         }
-        let deadline = self.lab.now() + PATIENCE * MILLISECOND;
-        let reply = self.lab.ask(self.server, request.clone(), deadline).await;
+        let deadline = self.lab.now() + RPC_TIMEOUT * MILLISECOND;
+        let reply = self.lab.send_request(self.server, request.clone(), deadline).await;
         let lost = unreliable && self.lab.chance(LOSS);
         reply.filter(|_| !lost)
     }
 }
 
-/// The end of a text, for messages.
-pub(super) fn end_of(text: &str) -> String {
-    const SHOWN: usize = 60;
-    let skipped = text.chars().count().saturating_sub(SHOWN);
+/// Formats the last characters of `text` for an error message.
+pub(super) fn tail(text: &str) -> String {
+    const MAX_CHARS: usize = 60;
+    let skipped = text.chars().count().saturating_sub(MAX_CHARS);
     let end: String = text.chars().skip(skipped).collect();
     if skipped == 0 { format!("{end:?}") } else { format!("{skipped} characters and {end:?}") }
 }

@@ -1,99 +1,100 @@
-//! 2D: compaction of the log. Servers take a snapshot after every ten entries.
+//! Lab 2D: log compaction. Servers take a snapshot every ten entries.
 
 use super::Failure;
 use super::lab::Lab;
 use super::steps::Retry;
 
-/// After how many entries a snapshot takes their place.
+/// Number of entries between snapshots.
 pub(super) const INTERVAL: u64 = 10;
 
-/// What a server's disk may hold beside its snapshot, in bytes.
+/// Maximum bytes on a server's disk, excluding its snapshot.
 const SIZE_MAX: u64 = 2_000;
 
-/// What happens to a server while the others go on.
+/// The fault injected into one server while the others keep committing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
-    /// Nothing.
-    Stay,
-    /// It is disconnected.
-    Cut,
-    /// It crashes.
+pub(super) enum Fault {
+    /// No fault.
+    None,
+    /// The server is disconnected.
+    Disconnect,
+    /// The server crashes.
     Crash,
 }
 
-/// Servers fall behind while the others compact their logs, and catch up by snapshot.
-pub(super) async fn snapshots(lab: &Lab, fate: Fate) -> Result<(), Failure> {
+/// Makes servers lag while the others compact their logs, and checks that they catch up from a
+/// snapshot.
+pub(super) async fn snapshots(lab: &Lab, fault: Fault) -> Result<(), Failure> {
     let servers = lab.servers();
-    let rest = if fate == Fate::Stay { servers } else { servers - 1 };
-    lab.one(lab.random_command(), servers, Retry::Yes).await?;
-    let mut leader = lab.one_leader().await?;
+    let healthy = if fault == Fault::None { servers } else { servers - 1 };
+    lab.commit(lab.random_command(), servers, Retry::Yes).await?;
+    let mut leader = lab.check_one_leader().await?;
     for round in 0..30 {
         let follower = (leader + 1) % servers;
         let (victim, sender) = if round % 3 == 1 { (leader, follower) } else { (follower, leader) };
-        match fate {
-            Fate::Stay => {}
-            Fate::Cut => lab.disconnect(victim),
-            Fate::Crash => lab.crash(victim),
+        match fault {
+            Fault::None => {}
+            Fault::Disconnect => lab.disconnect(victim),
+            Fault::Crash => lab.crash(victim),
         }
-        if fate != Fate::Stay {
-            lab.one(lab.random_command(), rest, Retry::Yes).await?;
+        if fault != Fault::None {
+            lab.commit(lab.random_command(), healthy, Retry::Yes).await?;
         }
         for _ in 0..INTERVAL / 2 + lab.random(INTERVAL) {
-            lab.start(sender, lab.random_command());
+            lab.submit(sender, lab.random_command());
         }
-        lab.one(lab.random_command(), rest, Retry::Yes).await?;
-        lab.log_sizes_at_most(SIZE_MAX)?;
-        match fate {
-            Fate::Stay => continue,
-            Fate::Cut => lab.connect(victim),
-            Fate::Crash => lab.restart(victim)?,
+        lab.commit(lab.random_command(), healthy, Retry::Yes).await?;
+        lab.check_log_sizes(SIZE_MAX)?;
+        match fault {
+            Fault::None => continue,
+            Fault::Disconnect => lab.connect(victim),
+            Fault::Crash => lab.restart(victim)?,
         }
-        lab.one(lab.random_command(), servers, Retry::Yes).await?;
-        leader = lab.one_leader().await?;
+        lab.commit(lab.random_command(), servers, Retry::Yes).await?;
+        leader = lab.check_one_leader().await?;
     }
     Ok(())
 }
 
-/// Nobody falls behind.
+/// Checks compaction without faults.
 pub(super) async fn basic(lab: &Lab) -> Result<(), Failure> {
-    snapshots(lab, Fate::Stay).await
+    snapshots(lab, Fault::None).await
 }
 
-/// Servers that were disconnected catch up.
+/// Checks that disconnected servers catch up from a snapshot.
 pub(super) async fn install(lab: &Lab) -> Result<(), Failure> {
-    snapshots(lab, Fate::Cut).await
+    snapshots(lab, Fault::Disconnect).await
 }
 
-/// Servers that had crashed catch up.
+/// Checks that crashed servers catch up from a snapshot.
 pub(super) async fn install_crash(lab: &Lab) -> Result<(), Failure> {
-    snapshots(lab, Fate::Crash).await
+    snapshots(lab, Fault::Crash).await
 }
 
-/// All servers crash; they go on from their snapshots and logs.
+/// Checks that the servers recover from their snapshots and logs after all of them crash.
 pub(super) async fn all_crash(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
-    lab.one(lab.random_command(), servers, Retry::Yes).await?;
+    lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     for _ in 0..5 {
         for _ in 0..INTERVAL / 2 + lab.random(INTERVAL) {
-            lab.one(lab.random_command(), servers, Retry::Yes).await?;
+            lab.commit(lab.random_command(), servers, Retry::Yes).await?;
         }
-        let before = lab.one(lab.random_command(), servers, Retry::Yes).await?;
+        let before = lab.commit(lab.random_command(), servers, Retry::Yes).await?;
         restart_all(lab)?;
-        let after = lab.one(lab.random_command(), servers, Retry::Yes).await?;
-        lab.ensure(after > before, || format!("command {after} comes after command {before}"))?;
+        let after = lab.commit(lab.random_command(), servers, Retry::Yes).await?;
+        lab.ensure(after > before, || format!("the index went from {before} to {after}"))?;
     }
     Ok(())
 }
 
-/// A snapshot survives although nothing but the log is written between two restarts.
+/// Checks that a snapshot survives two restarts, between which only the log is written.
 pub(super) async fn init(lab: &Lab) -> Result<(), Failure> {
     let servers = lab.servers();
     for _ in 0..INTERVAL + 2 {
-        lab.one(lab.random_command(), servers, Retry::Yes).await?;
+        lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     }
     for _ in 0..2 {
         restart_all(lab)?;
-        lab.one(lab.random_command(), servers, Retry::Yes).await?;
+        lab.commit(lab.random_command(), servers, Retry::Yes).await?;
     }
     Ok(())
 }

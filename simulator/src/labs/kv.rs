@@ -1,5 +1,5 @@
-//! What the key-value tests have in common: clients at work while the network splits and servers
-//! crash, for three rounds; and what must be there in the end.
+//! Shared driver of the key-value tests. It runs three rounds of client load, with optional
+//! partitions and crashes, and checks the results.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -9,15 +9,15 @@ use rashomon_checker::linearizability::{self, Options, Verdict};
 use rashomon_checker::model::Model;
 
 use super::Failure;
-use super::clerk::{Clerk, end_of};
+use super::clerk::{Clerk, tail};
 use super::lab::Lab;
-use super::steps::ELECTION;
-use super::tasks::Spawned;
+use super::steps::ELECTION_TIMEOUT;
+use super::tasks::JoinHandle;
 use rashomon_harness::run::recorder::Entry;
 
-/// What a test of the store is made of.
+/// Parameters of a key-value test.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Trial {
+pub(super) struct KvTest {
     clients: usize,
     crashes: bool,
     partitions: bool,
@@ -26,95 +26,102 @@ pub(super) struct Trial {
 
 const ROUNDS: usize = 3;
 
-/// How long clients work in a round, in milliseconds.
-const WORK: u64 = 5_000;
+/// Duration of the client load in each round, in milliseconds.
+const ROUND_DURATION: u64 = 5_000;
 
-impl Trial {
-    /// So many clients, and nothing goes wrong.
+impl KvTest {
+    /// Returns a test with `clients` clients and no faults.
     pub(super) const fn clients(clients: usize) -> Self {
-        Trial { clients, crashes: false, partitions: false, log_size_max: None }
+        KvTest { clients, crashes: false, partitions: false, log_size_max: None }
     }
 
-    /// All servers crash in the end of a round.
+    /// Crashes all servers at the end of each round.
     pub(super) const fn crashes(self) -> Self {
-        Trial { crashes: true, ..self }
+        KvTest { crashes: true, ..self }
     }
 
-    /// The network splits in two, another way every second.
+    /// Repartitions the network at random about once a second.
     pub(super) const fn partitions(self) -> Self {
-        Trial { partitions: true, ..self }
+        KvTest { partitions: true, ..self }
     }
 
-    /// Servers compact their logs, which hold so many bytes at most.
+    /// Checks that compaction keeps each log within `log_size_max` bytes.
     pub(super) const fn compacting(self, log_size_max: u64) -> Self {
-        Trial { log_size_max: Some(log_size_max), ..self }
+        KvTest { log_size_max: Some(log_size_max), ..self }
     }
 }
 
-/// Clients append to a key each, and read just what they wrote.
-pub(super) async fn own_keys(lab: &Lab, trial: Trial) -> Result<(), Failure> {
-    let mut clerk = Clerk::of_all(lab);
+/// Checks that clients that each append to their own key read back exactly their own writes.
+pub(super) async fn own_keys(lab: &Lab, config: KvTest) -> Result<(), Failure> {
+    let mut clerk = Clerk::with_all_servers(lab);
     for _ in 0..ROUNDS {
         let begin = |number, done| append_to_own_key(lab.clone(), number, done);
-        let clients = round(lab, trial, begin).await?;
+        let clients = round(lab, config, begin).await?;
         for (number, client) in clients.into_iter().enumerate() {
             let appended = client.join().await?;
             let value = clerk.get(&number.to_string()).await?;
             check_items(lab, number, appended, &value)?;
         }
-        check_sizes(lab, trial)?;
+        check_sizes(lab, config)?;
     }
     Ok(())
 }
 
-/// Clients use the same keys, and one order must explain what they saw.
-pub(super) async fn shared_keys(lab: &Lab, trial: Trial) -> Result<(), Failure> {
-    let record = Record::default();
+/// Checks that the history of clients that share keys is linearizable.
+pub(super) async fn shared_keys(lab: &Lab, config: KvTest) -> Result<(), Failure> {
+    let recorder = Recorder::default();
     for _ in 0..ROUNDS {
         let begin = |number, done| {
-            use_shared_keys(lab.clone(), number as u64, trial.clients as u64, done, record.clone())
+            use_shared_keys(
+                lab.clone(),
+                number as u64,
+                config.clients as u64,
+                done,
+                recorder.clone(),
+            )
         };
-        for client in round(lab, trial, begin).await? {
+        for client in round(lab, config, begin).await? {
             client.join().await?;
         }
-        check_sizes(lab, trial)?;
+        check_sizes(lab, config)?;
     }
-    record.check(lab)
+    recorder.check(lab)
 }
 
-/// Lets clients work for a while, and everything go wrong that is to.
+/// Runs one round: spawns the clients and injects the configured faults.
 async fn round<T: 'static, F: Future<Output = T> + 'static>(
     lab: &Lab,
-    trial: Trial,
+    config: KvTest,
     begin: impl Fn(usize, Rc<Cell<bool>>) -> F,
-) -> Result<Vec<Spawned<T>>, Failure> {
+) -> Result<Vec<JoinHandle<T>>, Failure> {
     let done = Rc::new(Cell::new(false));
-    let clients = (0..trial.clients).map(|number| lab.spawn(begin(number, done.clone()))).collect();
+    let clients =
+        (0..config.clients).map(|number| lab.spawn(begin(number, done.clone()))).collect();
     let mut splits = None;
-    if trial.partitions {
+    if config.partitions {
         lab.sleep(1_000).await;
-        splits = Some(lab.spawn(split_again_and_again(lab.clone(), done.clone())));
+        splits = Some(lab.spawn(repartition_until_done(lab.clone(), done.clone())));
     }
-    lab.sleep(WORK).await;
+    lab.sleep(ROUND_DURATION).await;
     done.set(true);
     if let Some(splits) = splits {
         splits.join().await;
         lab.split(|_| false);
-        // Time for the parts to agree on who leads.
-        lab.sleep(ELECTION).await;
+        // Give the servers time to agree on a leader.
+        lab.sleep(ELECTION_TIMEOUT).await;
     }
-    if trial.crashes {
+    if config.crashes {
         (0..lab.servers()).for_each(|server| lab.crash(server));
-        lab.sleep(ELECTION).await;
+        lab.sleep(ELECTION_TIMEOUT).await;
         (0..lab.servers()).try_for_each(|server| lab.restart(server))?;
     }
     Ok(clients)
 }
 
-async fn split_again_and_again(lab: Lab, done: Rc<Cell<bool>>) {
+async fn repartition_until_done(lab: Lab, done: Rc<Cell<bool>>) {
     while !done.get() {
         lab.split(|_| lab.chance(0.5));
-        lab.sleep(ELECTION + lab.random(200)).await;
+        lab.sleep(ELECTION_TIMEOUT + lab.random(200)).await;
     }
 }
 
@@ -123,7 +130,7 @@ async fn append_to_own_key(
     number: usize,
     done: Rc<Cell<bool>>,
 ) -> Result<usize, Failure> {
-    let (key, mut clerk) = (number.to_string(), Clerk::of_all(&lab));
+    let (key, mut clerk) = (number.to_string(), Clerk::with_all_servers(&lab));
     let (mut appended, mut value) = (0, String::new());
     clerk.put(&key, "").await?;
     while !done.get() {
@@ -140,20 +147,20 @@ async fn append_to_own_key(
     Ok(appended)
 }
 
-/// A client's pause between two operations: at most this, in milliseconds. The tests know none,
-/// but their stores take about as long for an operation.
+/// Maximum think time between a client's operations, in milliseconds. The original tests have none,
+/// but their stores take about this long per operation.
 const THINK_MAX: u64 = 20;
 
 async fn think(lab: &Lab) {
     lab.sleep(lab.random(THINK_MAX + 1)).await;
 }
 
-/// What a client appends.
+/// Returns the `nth` value that `client` appends.
 pub(super) fn item(client: usize, nth: usize) -> String {
     format!("x {client} {nth} y")
 }
 
-/// All that a client has appended is there, once and in order.
+/// Checks that `value` contains each of the client's appends exactly once, in order.
 pub(super) fn check_items(
     lab: &Lab,
     client: usize,
@@ -164,17 +171,17 @@ pub(super) fn check_items(
     for nth in 0..appended {
         let item = item(client, nth);
         let Some(found) = value.find(&item) else {
-            return lab.fail(format!("{item:?} was appended and is not in {}", end_of(value)));
+            return lab.fail(format!("{item:?} was appended and is not in {}", tail(value)));
         };
-        lab.ensure(value.rfind(&item) == Some(found), || format!("{item:?} is there twice"))?;
-        lab.ensure(found >= end, || format!("{item:?} is out of order in {}", end_of(value)))?;
+        lab.ensure(value.rfind(&item) == Some(found), || format!("{item:?} appears twice"))?;
+        lab.ensure(found >= end, || format!("{item:?} is out of order in {}", tail(value)))?;
         end = found + item.len();
     }
     Ok(())
 }
 
-fn check_sizes(lab: &Lab, trial: Trial) -> Result<(), Failure> {
-    trial.log_size_max.map_or(Ok(()), |bound| lab.log_sizes_at_most(bound))
+fn check_sizes(lab: &Lab, config: KvTest) -> Result<(), Failure> {
+    config.log_size_max.map_or(Ok(()), |bound| lab.check_log_sizes(bound))
 }
 
 async fn use_shared_keys(
@@ -182,16 +189,16 @@ async fn use_shared_keys(
     client: u64,
     clients: u64,
     done: Rc<Cell<bool>>,
-    record: Record,
+    recorder: Recorder,
 ) -> Result<(), Failure> {
-    let (mut clerk, mut nth) = (Clerk::of_all(&lab), 0);
+    let (mut clerk, mut nth) = (Clerk::with_all_servers(&lab), 0);
     while !done.get() {
         think(&lab).await;
         let key = lab.random(clients).to_string();
         let item = item(client as usize, nth);
         nth += 1;
-        let begin = |f, value| record.add(&lab, client, EventType::Invoke, (f, &key, value));
-        let end = |f, value| record.add(&lab, client, EventType::Ok, (f, &key, value));
+        let begin = |f, value| recorder.add(&lab, client, EventType::Invoke, (f, &key, value));
+        let end = |f, value| recorder.add(&lab, client, EventType::Ok, (f, &key, value));
         match lab.random(1_000) {
             0..500 => {
                 begin("append", Value::text(&item));
@@ -213,29 +220,29 @@ async fn use_shared_keys(
     Ok(())
 }
 
-/// What clients did and saw.
+/// The history of the clients' operations.
 #[derive(Clone, Default)]
-struct Record(Rc<RefCell<Vec<Event>>>);
+struct Recorder(Rc<RefCell<Vec<Event>>>);
 
-impl Record {
-    fn add(&self, lab: &Lab, client: u64, kind: EventType, what: (&'static str, &str, Value)) {
+impl Recorder {
+    fn add(&self, lab: &Lab, client: u64, kind: EventType, operation: (&'static str, &str, Value)) {
         let mut events = self.0.borrow_mut();
-        let (f, key, value) = what;
+        let (f, key, value) = operation;
         let (process, key) = (Process::Client(client), Some(Value::text(key)));
         let entry = Entry { process, kind, f: f.into(), key, value, node: None, error: None };
         let index = events.len() as u64;
         events.push(entry.event(index, lab.now()));
     }
 
-    /// Whether one order explains it all.
+    /// Checks that the history is linearizable.
     fn check(&self, lab: &Lab) -> Result<(), Failure> {
         let events = self.0.borrow();
-        let judge = || -> Result<Verdict, Box<dyn std::error::Error>> {
+        let check_history = || -> Result<Verdict, Box<dyn std::error::Error>> {
             let history = History::from_events(&events)?;
             let model: Model = "kv".parse()?;
             Ok(linearizability::check(&history, &model, &Options::default())?)
         };
-        match judge() {
+        match check_history() {
             Ok(Verdict::Valid(_)) => Ok(()),
             Ok(Verdict::Invalid(why)) => lab.fail(why.sentence()),
             Ok(Verdict::Unknown(bound)) => lab.fail(format!("the history is undecided: {bound:?}")),

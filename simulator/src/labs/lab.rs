@@ -1,13 +1,12 @@
-//! The bench that the tests work at: a cluster in the simulated world, what they may do to it, and
-//! what they may ask of it.
+//! The fixture of the lab tests: a simulated cluster, with methods to inject faults and inspect
+//! servers.
 //!
-//! Three oracles watch all along, whatever the test: servers apply the same command at the same
-//! place and in order, what they applied does not shrink while they live, and Raft's own
-//! invariants hold ([`RaftWitness`]).
+//! Three properties are checked throughout every test: servers apply the same command at each index
+//! and in order, a running server's applied index never decreases, and Raft's own invariants hold
+//! ([`RaftWitness`]).
 //!
-//! Positions are counted as the tests do, in commands from 1: the empty entry with which a leader
-//! opens its term has none. Disks are those of the simulator, so a crash loses what was not synced,
-//! which the tests' original never does.
+//! As in the original tests, indexes count only commands, starting at 1, so a new leader's no-op
+//! entry has none. Unlike in the original tests, a crash loses unsynced writes.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,123 +22,124 @@ use rashomon_stores::raft::log::{HardState, Payload, Record, Term};
 use rashomon_stores::raft::{Options, Raft};
 use rashomon_stores::replica::{NodeId, Reply, Request, RequestId, Role};
 
-use super::applied::Applied;
-use super::network::{LabCourier, Rules};
-use super::tasks::{Ready, TaskId};
+use super::applied::ApplyChecker;
+use super::network::{LabPolicy, NetworkState};
+use super::tasks::{Scheduler, TaskId};
 use super::{Bound, Failure, Outcome};
 use crate::environment::Environment;
-use crate::world::{Happening, Heard, World};
+use crate::world::{Response, World, WorldEvent};
 use rashomon_harness::streams::{Stream, stream};
 use rashomon_stores::invariants::RaftWitness;
 use rashomon_stores::witness::Witness;
 
-/// The key that commands of the tests write to.
+/// The key that the tests' commands write to.
 const KEY: &str = "lab";
 
-/// A handle on the bench: a test and what it spawns each have one.
+/// A shared handle to the fixture. A test and each of its tasks hold one.
 #[derive(Clone)]
 pub(super) struct Lab {
-    bench: Rc<RefCell<Bench>>,
-    /// How the network treats messages, and what it counted.
-    pub(super) network: Rc<RefCell<Rules>>,
+    fixture: Rc<RefCell<Fixture>>,
+    /// The network's settings and counters.
+    pub(super) network: Rc<RefCell<NetworkState>>,
 }
 
-/// A cluster, and who waits for what.
-pub(super) struct Bench {
+/// The state behind a [`Lab`]: the cluster, the tasks and their pending requests.
+pub(super) struct Fixture {
     /// The simulated world.
     pub(super) world: World<Raft, TaskId>,
-    /// What the test itself draws from.
+    /// Random number generator for the test's own decisions.
     pub(super) rng: ChaCha8Rng,
-    /// Which servers are connected.
+    /// Whether each server is connected.
     pub(super) connected: Vec<bool>,
-    /// On which side of a split they are.
+    /// The side of the partition that each server is on.
     sides: Vec<bool>,
-    /// Which tasks are ready.
-    pub(super) ready: Ready,
-    /// Counts and what they must not exceed.
+    /// The spawned tasks and their run queue.
+    pub(super) scheduler: Scheduler,
+    /// The counts measured so far, with their limits.
     pub(super) bounds: Vec<Bound>,
-    witness: RaftWitness,
+    checker: RaftWitness,
     clerks: u64,
-    /// Who waits for an answer.
+    /// The task that is waiting for each pending request.
     waiting: BTreeMap<RequestId, TaskId>,
-    /// Answers that nobody has taken yet.
-    heard: BTreeMap<RequestId, Heard>,
-    applied: Applied,
+    /// Responses that their tasks have not consumed yet.
+    responses: BTreeMap<RequestId, Response>,
+    applied: ApplyChecker,
     requests: u64,
 }
 
-/// Where a leader has put a command, if nothing happens to it.
+/// The position at which a leader appended a command. The command may not be committed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Started {
-    /// Its position among the commands.
+pub(super) struct Submitted {
+    /// The command's index, counting only commands.
     pub(super) index: u64,
     /// The leader's term.
     pub(super) term: Term,
 }
 
 impl Lab {
-    /// A cluster of so many servers, all running and connected.
+    /// Creates a cluster of `servers` servers, all running and connected.
     pub(super) fn new(
         servers: usize,
         unreliable: bool,
         options: Options,
         seed: u64,
     ) -> Result<Self, Failure> {
-        let network = Rc::new(RefCell::new(Rules::new(servers, unreliable)));
+        let network = Rc::new(RefCell::new(NetworkState::new(servers, unreliable)));
         let mut world = World::new(servers as u16, options, Environment::FAIR, seed);
-        world.employ(LabCourier(network.clone()));
-        let witness = RaftWitness::default();
-        world.watch_for(&witness);
-        let bench = Bench {
+        world.set_delivery_policy(LabPolicy(network.clone()));
+        let checker = RaftWitness::default();
+        world.enable_tracking_for(&checker);
+        let fixture = Fixture {
             world,
             rng: stream(seed, Stream::Lab),
             connected: vec![true; servers],
             sides: vec![false; servers],
             bounds: Vec::new(),
-            witness,
-            applied: Applied::new(servers),
+            checker,
+            applied: ApplyChecker::new(servers),
             requests: 0,
             clerks: 0,
             waiting: BTreeMap::new(),
-            heard: BTreeMap::new(),
-            ready: Ready::default(),
+            responses: BTreeMap::new(),
+            scheduler: Scheduler::default(),
         };
-        let lab = Lab { bench: Rc::new(RefCell::new(bench)), network };
+        let lab = Lab { fixture: Rc::new(RefCell::new(fixture)), network };
         for server in 0..servers {
             lab.start_server(server)?;
         }
         Ok(lab)
     }
 
-    /// The bench, for as long as nobody waits.
-    pub(super) fn bench(&self) -> RefMut<'_, Bench> {
-        self.bench.borrow_mut()
+    /// Borrows the shared state. The borrow must not be held across an `await`.
+    pub(super) fn fixture(&self) -> RefMut<'_, Fixture> {
+        self.fixture.borrow_mut()
     }
 
-    /// Nanoseconds since the test began.
+    /// Returns the virtual time since the start of the test, in nanoseconds.
     pub(super) fn now(&self) -> u64 {
-        self.bench().now()
+        self.fixture().now()
     }
 
-    /// How many servers there are.
+    /// Returns the number of servers.
     pub(super) fn servers(&self) -> usize {
-        self.bench().connected.len()
+        self.fixture().connected.len()
     }
 
-    /// Starts a server from its disk, after a crash if it still runs. It is connected as before.
+    /// Starts a server from its disk, crashing it first if it is running. Does not change whether
+    /// it is connected.
     pub(super) fn start_server(&self, server: usize) -> Result<(), Failure> {
-        let mut bench = self.bench();
-        bench.crash(server);
-        let started = bench.world.start(id(server));
-        let Bench { world, witness, .. } = &mut *bench;
-        let seen = started.and_then(|()| world.show_started(witness));
-        seen.map_err(|breach| bench.failure(breach.to_string()))
+        let mut fixture = self.fixture();
+        fixture.crash(server);
+        let started = fixture.world.start(id(server));
+        let Fixture { world, checker, .. } = &mut *fixture;
+        let result = started.and_then(|()| world.check_started(checker));
+        result.map_err(|violation| fixture.failure(violation.to_string()))
     }
 
     /// Disconnects a server and crashes it.
     pub(super) fn crash(&self, server: usize) {
         self.disconnect(server);
-        self.bench().crash(server);
+        self.fixture().crash(server);
     }
 
     /// Starts a server from its disk and connects it.
@@ -149,14 +149,14 @@ impl Lab {
         Ok(())
     }
 
-    /// Connects a server to all that are connected.
+    /// Connects a server to all other connected servers.
     pub(super) fn connect(&self, server: usize) {
-        self.bench().reconnect(server, true);
+        self.fixture().set_connected(server, true);
     }
 
-    /// Disconnects a server from all others, both ways.
+    /// Disconnects a server from all others, in both directions.
     pub(super) fn disconnect(&self, server: usize) {
-        self.bench().reconnect(server, false);
+        self.fixture().set_connected(server, false);
     }
 
     /// Connects each of these servers.
@@ -169,213 +169,227 @@ impl Lab {
         servers.into_iter().for_each(|server| self.disconnect(server));
     }
 
-    /// Splits the network: those on one side do not hear those on the other.
+    /// Partitions the network into the servers for which `side` returns `true` and the rest.
     pub(super) fn split(&self, side: impl FnMut(usize) -> bool) {
-        // What decides may look at the bench, too.
+        // Call `side` before borrowing the state, because it may borrow the state too.
         let sides = (0..self.servers()).map(side).collect();
-        let mut bench = self.bench();
-        bench.sides = sides;
-        bench.rewire();
+        let mut fixture = self.fixture();
+        fixture.sides = sides;
+        fixture.apply_partitions();
     }
 
-    /// Whether a server is connected.
+    /// Returns `true` if the server is connected.
     pub(super) fn is_connected(&self, server: usize) -> bool {
-        self.bench().connected[server]
+        self.fixture().connected[server]
     }
 
-    /// Whether a server runs.
+    /// Returns `true` if the server is running.
     pub(super) fn is_up(&self, server: usize) -> bool {
-        self.bench().world.core(id(server)).is_some()
+        self.fixture().world.core(id(server)).is_some()
     }
 
-    /// Hands a command to a server, which takes it up if it leads: says at once where it will be.
-    pub(super) fn start(&self, server: usize, value: impl Into<Value>) -> Option<Started> {
-        self.bench().start(server, value.into())
+    /// Submits a command without waiting for it to commit. Returns its position, or `None` if the
+    /// server is not a leader or rejects it.
+    pub(super) fn submit(&self, server: usize, value: impl Into<Value>) -> Option<Submitted> {
+        self.fixture().submit(server, value.into())
     }
 
-    /// How many servers have applied the command at a position, and what it writes.
+    /// Returns the number of servers that have applied command number `index`, and the value that
+    /// the command writes.
     pub(super) fn committed(&self, index: u64) -> (usize, Option<Value>) {
-        self.bench().applied.at(index)
+        self.fixture().applied.at(index)
     }
 
-    /// The terms of the servers that run.
+    /// Returns the terms of the running servers.
     pub(super) fn terms(&self) -> Vec<Term> {
-        self.bench().world.cores().map(|(_, core)| core.hard_state().term).collect()
+        self.fixture().world.cores().map(|(_, core)| core.hard_state().term).collect()
     }
 
-    /// The disk of no server holds more than so many bytes beside its snapshot, as limits on
-    /// messages reckon.
-    pub(super) fn log_sizes_at_most(&self, bound: u64) -> Result<(), Failure> {
+    /// Checks that no server's disk holds more than `bound` bytes, excluding snapshots. Entries are
+    /// measured as for message size limits.
+    pub(super) fn check_log_sizes(&self, bound: u64) -> Result<(), Failure> {
         let size = |record: &Record| match record {
             Record::Entry(entry) => entry.size() as u64,
             Record::Hard(_) => std::mem::size_of::<HardState>() as u64,
             Record::Snapshot(_) => 0,
         };
         let largest = {
-            let bench = self.bench();
-            let disks = (0..bench.connected.len()).map(|server| bench.world.stored(id(server)));
+            let fixture = self.fixture();
+            let disks =
+                (0..fixture.connected.len()).map(|server| fixture.world.synced_records(id(server)));
             disks.map(|disk| disk.iter().map(|(_, record)| size(record)).sum()).max()
         };
         self.expect_at_most("bytes of log", largest.unwrap_or_default(), bound)
     }
 
-    /// The size of the largest snapshot that a server has, in bytes; 0 if none has one.
+    /// Returns the size in bytes of the largest snapshot on a running server, or 0 if there is
+    /// none.
     pub(super) fn largest_snapshot(&self) -> u64 {
-        let bench = self.bench();
-        let texts = bench.world.cores().filter_map(|(_, core)| Some(core.snapshot()?.text()));
+        let fixture = self.fixture();
+        let texts = fixture.world.cores().filter_map(|(_, core)| Some(core.snapshot()?.text()));
         texts.map(|text| text.len() as u64).max().unwrap_or_default()
     }
 
-    /// Calls dispatched so far, at all servers.
+    /// Returns the total number of RPCs delivered so far.
     pub(super) fn calls(&self) -> u64 {
         self.network.borrow().calls.iter().sum()
     }
 
-    /// Notes a count; it must not exceed its bound.
+    /// Records a count and checks that it does not exceed `bound`.
     pub(super) fn expect_at_most(
         &self,
         what: &'static str,
         count: u64,
         bound: u64,
     ) -> Result<(), Failure> {
-        self.bench().bounds.push(Bound { what, count, bound });
+        self.fixture().bounds.push(Bound { what, count, bound });
         self.ensure(count <= bound, || format!("{what}: {count}, more than {bound}"))
     }
 
-    /// Something must be so.
-    pub(super) fn ensure(&self, so: bool, why: impl FnOnce() -> String) -> Result<(), Failure> {
-        if so { Ok(()) } else { Err(self.bench().failure(why())) }
+    /// Fails with the message from `why` unless `condition` holds.
+    pub(super) fn ensure(
+        &self,
+        condition: bool,
+        why: impl FnOnce() -> String,
+    ) -> Result<(), Failure> {
+        if condition { Ok(()) } else { Err(self.fixture().failure(why())) }
     }
 
-    /// Something went wrong.
+    /// Returns a failure with the message `why`.
     pub(super) fn fail<T>(&self, why: impl Into<String>) -> Result<T, Failure> {
-        Err(self.bench().failure(why.into()))
+        Err(self.fixture().failure(why.into()))
     }
 
-    /// The number of a new clerk.
-    pub(super) fn count_clerk(&self) -> u64 {
-        let mut bench = self.bench();
-        bench.clerks += 1;
-        bench.clerks
+    /// Returns a unique number for a new clerk.
+    pub(super) fn next_clerk_id(&self) -> u64 {
+        let mut fixture = self.fixture();
+        fixture.clerks += 1;
+        fixture.clerks
     }
 
-    /// Asks a server something, and waits for the answer until a time; none if there is none.
-    pub(super) async fn ask(
+    /// Sends a request to a server and waits for the response. Returns `None` if the connection
+    /// fails or `deadline` passes.
+    pub(super) async fn send_request(
         &self,
         server: usize,
         request: Request,
         deadline: u64,
     ) -> Option<Reply> {
-        let request = self.bench().ask(server, request);
-        let mut ordered = false;
-        let heard = poll_fn(|_| {
-            let mut bench = self.bench();
-            if let Some(heard) = bench.heard.remove(&request) {
-                return Poll::Ready(Some(heard));
+        let request = self.fixture().send_request(server, request);
+        let mut is_timer_set = false;
+        let response = poll_fn(|_| {
+            let mut fixture = self.fixture();
+            if let Some(response) = fixture.responses.remove(&request) {
+                return Poll::Ready(Some(response));
             }
-            if bench.now() >= deadline {
-                bench.waiting.remove(&request);
+            if fixture.now() >= deadline {
+                fixture.waiting.remove(&request);
                 return Poll::Ready(None);
             }
-            if !std::mem::replace(&mut ordered, true) {
-                let task = bench.ready.current();
-                bench.waiting.insert(request, task);
-                bench.wake_at(deadline);
+            if !std::mem::replace(&mut is_timer_set, true) {
+                let task = fixture.scheduler.current();
+                fixture.waiting.insert(request, task);
+                fixture.wake_at(deadline);
             }
             Poll::Pending
         });
-        match heard.await? {
-            Heard::Reply(reply) => Some(reply),
-            Heard::NoConnection | Heard::ConnectionLost => None,
+        match response.await? {
+            Response::Reply(reply) => Some(reply),
+            Response::NoConnection | Response::ConnectionLost => None,
         }
     }
 
-    /// Looks at everything once more, and sums up.
+    /// Runs the final invariant checks and returns the test's statistics.
     pub(super) fn finish(&self) -> Result<Outcome, Failure> {
-        let mut bench = self.bench();
-        bench.glance()?;
-        let rules = self.network.borrow();
+        let mut fixture = self.fixture();
+        fixture.check_cluster()?;
+        let network_state = self.network.borrow();
         Ok(Outcome {
-            virtual_time: Duration::from_nanos(bench.now()),
-            calls: rules.calls.iter().sum(),
-            bytes: rules.bytes,
-            commands: bench.applied.commands(),
-            bounds: bench.bounds.clone(),
+            virtual_time: Duration::from_nanos(fixture.now()),
+            calls: network_state.calls.iter().sum(),
+            bytes: network_state.bytes,
+            commands: fixture.applied.commands(),
+            bounds: fixture.bounds.clone(),
         })
     }
 }
 
-impl Bench {
-    /// Nanoseconds since the test began.
+impl Fixture {
+    /// Returns the virtual time since the start of the test, in nanoseconds.
     pub(super) fn now(&self) -> u64 {
         self.world.now()
     }
 
-    /// Wakes the current task at a time.
+    /// Wakes the current task at `time`.
     pub(super) fn wake_at(&mut self, time: u64) {
-        let task = self.ready.current();
+        let task = self.scheduler.current();
         self.world.wake_at(time, task);
     }
 
-    /// Something went wrong at this time.
+    /// Creates a failure with the current time.
     pub(super) fn failure(&self, why: String) -> Failure {
         Failure { at: Duration::from_nanos(self.now()), why }
     }
 
-    /// Lets the next thing happen, before a time.
+    /// Processes the next event before time `limit`.
     ///
     /// # Errors
-    /// What an oracle finds wrong, or that the time is over.
+    /// If an invariant is violated or `limit` is reached.
     pub(super) fn advance(&mut self, limit: u64) -> Result<(), Failure> {
         match self.world.advance(limit) {
-            None => return Err(self.failure("the test takes too long".into())),
-            Some(Happening::Step(id)) => self.look_at(id)?,
-            Some(Happening::Broken(broken)) => return Err(self.failure(broken.to_string())),
-            Some(Happening::Wake(task)) => self.ready.wake(task),
-            Some(Happening::Heard(request, heard)) => {
-                // Nobody waits for what becomes of a command that is looked for in the logs.
+            None => return Err(self.failure("the test timed out".into())),
+            Some(WorldEvent::Step(id)) => self.check_step(id)?,
+            Some(WorldEvent::Broken(broken)) => return Err(self.failure(broken.to_string())),
+            Some(WorldEvent::Wake(task)) => self.scheduler.wake(task),
+            Some(WorldEvent::Response(request, response)) => {
+                // No task waits for the response to a submitted command; tests look for it in the
+                // logs.
                 if let Some(task) = self.waiting.remove(&request) {
-                    self.heard.insert(request, heard);
-                    self.ready.wake(task);
+                    self.responses.insert(request, response);
+                    self.scheduler.wake(task);
                 }
             }
-            // In a fair climate no node goes down by itself.
-            Some(Happening::Stopped(_) | Happening::Nothing) => {}
+            // Nodes never stop by themselves in the fault-free environment.
+            Some(WorldEvent::Stopped(_) | WorldEvent::Nothing) => {}
         }
         Ok(())
     }
 
-    fn look_at(&mut self, id: NodeId) -> Result<(), Failure> {
-        let seen = self.world.show_step(id, &mut self.witness);
+    fn check_step(&mut self, id: NodeId) -> Result<(), Failure> {
+        let result = self.world.check_step(id, &mut self.checker);
         let Some(core) = self.world.core(id) else { return Ok(()) };
         let applied = self.applied.advance(id, core);
-        seen.map_err(|breach| breach.to_string()).and(applied).map_err(|why| self.failure(why))
+        result
+            .map_err(|violation| violation.to_string())
+            .and(applied)
+            .map_err(|why| self.failure(why))
     }
 
-    fn glance(&mut self) -> Result<(), Failure> {
+    fn check_cluster(&mut self) -> Result<(), Failure> {
         let cores: Vec<(NodeId, &Raft)> = self.world.cores().collect();
-        let seen = self.witness.glanced(&cores, true).map_err(|breach| breach.to_string());
-        let agree = Applied::same_states(&cores);
-        seen.and(agree).map_err(|why| self.failure(why))
+        let result = self.checker.glanced(&cores, true).map_err(|violation| violation.to_string());
+        let agree = ApplyChecker::same_states(&cores);
+        result.and(agree).map_err(|why| self.failure(why))
     }
 
     fn crash(&mut self, server: usize) {
         if self.world.crash(id(server)) {
-            self.witness.crashed(id(server));
+            self.checker.crashed(id(server));
             self.applied.forget(server);
         }
     }
 
-    fn reconnect(&mut self, server: usize, connected: bool) {
+    fn set_connected(&mut self, server: usize, connected: bool) {
         self.connected[server] = connected;
-        self.rewire();
+        self.apply_partitions();
     }
 
-    /// Cuts the disconnected off from everybody, and the sides of a split from each other.
-    fn rewire(&mut self) {
+    /// Reapplies the link faults: isolates the disconnected servers and separates the two sides of
+    /// the partition.
+    fn apply_partitions(&mut self) {
         let servers = || 0..self.connected.len();
-        let nodes = |of: &dyn Fn(usize) -> bool| -> BTreeSet<Node> {
-            servers().filter(|server| of(*server)).map(|server| Node(id(server).0)).collect()
+        let nodes = |filter: &dyn Fn(usize) -> bool| -> BTreeSet<Node> {
+            servers().filter(|server| filter(*server)).map(|server| Node(id(server).0)).collect()
         };
         let mut grudge = Grudge::between(
             &nodes(&|server| !self.connected[server]),
@@ -386,37 +400,37 @@ impl Bench {
             (nodes(&|server| self.sides[server]), nodes(&|server| !self.sides[server]));
         grudge.extend(&Grudge::between(&left, &right, Ways::Both));
         self.world.heal();
-        self.world.strike(LinkFault::Cut, &grudge);
+        self.world.inject_link_fault(LinkFault::Cut, &grudge);
     }
 
-    fn ask(&mut self, server: usize, request: Request) -> RequestId {
+    fn send_request(&mut self, server: usize, request: Request) -> RequestId {
         self.requests += 1;
         let request_id = RequestId(self.requests);
-        self.world.take(id(server), request_id, request);
+        self.world.receive_request(id(server), request_id, request);
         request_id
     }
 
-    fn start(&mut self, server: usize, value: Value) -> Option<Started> {
-        let leads = |core: &&Raft| core.role() == Role::Leader;
-        let before = self.world.core(id(server)).filter(leads)?.log().last_index();
+    fn submit(&mut self, server: usize, value: Value) -> Option<Submitted> {
+        let is_leader = |core: &&Raft| core.role() == Role::Leader;
+        let before = self.world.core(id(server)).filter(is_leader)?.log().last_index();
         let op = Op::Put { key: KEY.into(), value };
-        self.ask(server, Request::Write(Command { session: None, op }));
-        let core = self.world.core(id(server)).filter(leads)?;
+        self.send_request(server, Request::Write(Command { session: None, op }));
+        let core = self.world.core(id(server)).filter(is_leader)?;
         let log = core.log();
         if log.last_index() == before {
             return None;
         }
-        let open = (core.commit_index() + 1..=log.last_index())
+        let uncommitted = (core.commit_index() + 1..=log.last_index())
             .filter(|index| {
                 matches!(log.get(*index).map(|e| &e.payload), Some(Payload::Command(_)))
             })
             .count() as u64;
-        let index = self.applied.commands_up_to(core.commit_index()) + open;
-        Some(Started { index, term: core.hard_state().term })
+        let index = self.applied.commands_up_to(core.commit_index()) + uncommitted;
+        Some(Submitted { index, term: core.hard_state().term })
     }
 }
 
-/// The name of a server; scripts count from 0.
+/// Converts a zero-based server number into a node ID.
 pub(super) fn id(server: usize) -> NodeId {
     NodeId(server as u16 + 1)
 }

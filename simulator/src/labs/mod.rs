@@ -1,21 +1,20 @@
-//! The lab tests of MIT's course on distributed systems (6.824, later 6.5840), against the Raft of
-//! this project, in the simulated world.
+//! The lab tests of MIT's distributed systems course (6.824, later 6.5840), run against this
+//! project's Raft in the simulator.
 //!
-//! What the tests do and demand is the course's (Morris, Kaashoek and others; the Raft labs follow
-//! Ongaro and Ousterhout's paper of 2014); each script here is written from a description of its
-//! steps and bounds, under the name by which it is known. Time is virtual and one seed decides
-//! everything, so a test that fails is run again, exactly, and a thousand seeds are a coffee
-//! break.
+//! The tests' steps and requirements come from the course (Morris, Kaashoek and others; the Raft
+//! labs follow Ongaro and Ousterhout's 2014 paper). Each test here was written from a description
+//! of its steps and bounds, and keeps its original name. Time is virtual and one seed determines
+//! the whole run, so a failure replays exactly and a thousand seeds are cheap to run.
 //!
-//! | module | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | `tasks` | scripts as futures over virtual time |
-//! | `network` | the tests' network: what is lost and late, and what is counted |
-//! | `lab`, `steps` | the bench: servers and connections; what scripts are made of |
-//! | `applied` | the oracle of what servers have applied |
-//! | `clerk`, `kv` | clients of the key-value store, and what its tests have in common |
-//! | `a2`, `b2`, ... | the tests, one file a lab |
-//! | `survey` | a test under many seeds |
+//! | `tasks` | an executor that runs tests as futures in virtual time |
+//! | `network` | message loss, delays and RPC counters |
+//! | `lab`, `steps` | the fixture, and the steps that tests are built from |
+//! | `applied` | checks the entries that servers apply |
+//! | `clerk`, `kv` | key-value clients, and the shared driver of the key-value tests |
+//! | `a2`, `b2`, ... | the tests, one file per lab |
+//! | `survey` | runs one test with many seeds |
 
 mod a2;
 mod a3;
@@ -41,14 +40,14 @@ use std::time::Duration;
 use rashomon_stores::raft::Options;
 use rashomon_stores::raft::mutants::Bug;
 
-use kv::Trial;
+use kv::KvTest;
 use lab::Lab;
 
 pub use survey::Survey;
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// How often a leader makes itself heard.
+/// Interval between a leader's heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(100);
 
 type Script = for<'a> fn(&'a Lab) -> Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
@@ -56,49 +55,49 @@ type Script = for<'a> fn(&'a Lab) -> Pin<Box<dyn Future<Output = Result<(), Fail
 /// A lab test.
 #[derive(Clone, Copy, Debug)]
 pub struct Test {
-    /// The name by which it is known.
+    /// The test's original name.
     pub name: &'static str,
-    /// How many servers it has.
+    /// Number of servers.
     pub servers: u16,
-    /// Whether the network loses and delays messages from the beginning.
+    /// Whether the network loses and delays messages from the start.
     unreliable: bool,
-    /// After how many entries a snapshot takes their place.
+    /// Number of entries between snapshots.
     snapshot_every: u64,
     script: Script,
 }
 
-/// How a test went that found nothing wrong.
+/// Statistics of a test that passed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// How long it took in the world's time.
+    /// Duration in virtual time.
     pub virtual_time: Duration,
-    /// Remote procedure calls that servers answered.
+    /// Number of RPCs delivered to servers.
     pub calls: u64,
-    /// The size of those calls and their answers.
+    /// Total size of the delivered requests and responses, in bytes.
     pub bytes: u64,
-    /// Commands that were committed.
+    /// Number of committed commands.
     pub commands: u64,
-    /// What was counted, and kept within its bound.
+    /// The counts that the test measured, with their limits.
     pub bounds: Vec<Bound>,
 }
 
-/// A count and the most it may be.
+/// A measured count and its upper limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bound {
-    /// What was counted.
+    /// Name of the measured quantity.
     pub what: &'static str,
-    /// How many there were.
+    /// The measured value.
     pub count: u64,
-    /// How many there may be.
+    /// The largest allowed value.
     pub bound: u64,
 }
 
-/// What a test found wrong.
+/// The failure of a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// When, in the world's time.
+    /// Virtual time of the failure.
     pub at: Duration,
-    /// What.
+    /// Description of the failure.
     pub why: String,
 }
 
@@ -122,7 +121,7 @@ macro_rules! test {
     };
 }
 
-/// Every test, in the order of the labs.
+/// All tests, in the order of the labs.
 pub const TESTS: &[Test] = &[
     test!("test_initial_election_2a", 3, a2::initial_election),
     test!("test_reelection_2a", 3, a2::reelection),
@@ -156,38 +155,38 @@ pub const TESTS: &[Test] = &[
         .compacting(d2::INTERVAL),
     test!("test_snapshot_all_crash_2d", 3, d2::all_crash).unreliable().compacting(d2::INTERVAL),
     test!("test_snapshot_init_2d", 3, d2::init).unreliable().compacting(d2::INTERVAL),
-    test!("test_basic_3a", 5, |lab| kv::own_keys(lab, Trial::clients(1))),
-    test!("test_concurrent_3a", 5, |lab| kv::own_keys(lab, Trial::clients(5))),
-    test!("test_unreliable_3a", 5, |lab| kv::own_keys(lab, Trial::clients(5))).unreliable(),
+    test!("test_basic_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(1))),
+    test!("test_concurrent_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(5))),
+    test!("test_unreliable_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(5))).unreliable(),
     test!("test_unreliable_one_key_3a", 3, a3::one_key).unreliable(),
     test!("test_one_partition_3a", 5, a3::one_partition),
     test!("test_many_partitions_one_client_3a", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(1).partitions()
+        KvTest::clients(1).partitions()
     )),
     test!("test_many_partitions_many_clients_3a", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(5).partitions()
+        KvTest::clients(5).partitions()
     )),
-    test!("test_persist_one_client_3a", 5, |lab| kv::own_keys(lab, Trial::clients(1).crashes())),
-    test!("test_persist_concurrent_3a", 5, |lab| kv::own_keys(lab, Trial::clients(5).crashes())),
+    test!("test_persist_one_client_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(1).crashes())),
+    test!("test_persist_concurrent_3a", 5, |lab| kv::own_keys(lab, KvTest::clients(5).crashes())),
     test!("test_persist_concurrent_unreliable_3a", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(5).crashes()
+        KvTest::clients(5).crashes()
     ))
     .unreliable(),
     test!("test_persist_partition_3a", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(5).crashes().partitions()
+        KvTest::clients(5).crashes().partitions()
     )),
     test!("test_persist_partition_unreliable_3a", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(5).crashes().partitions()
+        KvTest::clients(5).crashes().partitions()
     ))
     .unreliable(),
     test!("test_persist_partition_unreliable_linearizable_3a", 7, |lab| kv::shared_keys(
         lab,
-        Trial::clients(15).crashes().partitions()
+        KvTest::clients(15).crashes().partitions()
     ))
     .unreliable(),
     test!("test_speed_3a", 3, a3::speed),
@@ -196,34 +195,34 @@ pub const TESTS: &[Test] = &[
     test!("test_speed_3b", 3, a3::speed).compacting(b3::INTERVAL),
     test!("test_snapshot_recover_3b", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(1).crashes().compacting(b3::SIZE_MAX)
+        KvTest::clients(1).crashes().compacting(b3::SIZE_MAX)
     ))
     .compacting(b3::INTERVAL),
     test!("test_snapshot_recover_many_clients_3b", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(20).crashes().compacting(b3::SIZE_MAX)
+        KvTest::clients(20).crashes().compacting(b3::SIZE_MAX)
     ))
     .compacting(b3::INTERVAL),
     test!("test_snapshot_unreliable_3b", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(5).compacting(b3::SIZE_MAX)
+        KvTest::clients(5).compacting(b3::SIZE_MAX)
     ))
     .unreliable()
     .compacting(b3::INTERVAL),
     test!("test_snapshot_unreliable_recover_3b", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(5).crashes().compacting(b3::SIZE_MAX)
+        KvTest::clients(5).crashes().compacting(b3::SIZE_MAX)
     ))
     .unreliable()
     .compacting(b3::INTERVAL),
     test!("test_snapshot_unreliable_recover_concurrent_partition_3b", 5, |lab| kv::own_keys(
         lab,
-        Trial::clients(5).crashes().partitions().compacting(b3::SIZE_MAX)
+        KvTest::clients(5).crashes().partitions().compacting(b3::SIZE_MAX)
     ))
     .unreliable()
     .compacting(b3::INTERVAL),
     test!("test_snapshot_unreliable_recover_concurrent_partition_linearizable_3b", 7, |lab| {
-        kv::shared_keys(lab, Trial::clients(15).crashes().partitions().compacting(b3::SIZE_MAX))
+        kv::shared_keys(lab, KvTest::clients(15).crashes().partitions().compacting(b3::SIZE_MAX))
     })
     .unreliable()
     .compacting(b3::INTERVAL),
@@ -238,15 +237,15 @@ impl Test {
         Test { snapshot_every, ..self }
     }
 
-    /// The test of a name.
+    /// Returns the test called `name`.
     pub fn named(name: &str) -> Option<&'static Test> {
         TESTS.iter().find(|test| test.name == name)
     }
 
-    /// Runs it under a seed, against a Raft that may have a bug planted.
+    /// Runs the test with `seed`, optionally with a bug planted in Raft.
     ///
     /// # Errors
-    /// What it finds wrong.
+    /// If the test fails.
     pub fn run(&self, seed: u64, bug: Option<Bug>) -> Result<Outcome, Failure> {
         // The tests allow about ten heartbeats a second.
         let snapshot_every = self.snapshot_every;

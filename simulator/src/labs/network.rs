@@ -1,7 +1,7 @@
-//! The labs' network: what becomes of a message by the rules of the tests, and how many there were.
+//! The labs' network, which loses, delays and counts messages as the original tests do.
 //!
-//! The tests speak of remote procedure calls; here each half of a call is a message by itself, and
-//! may be lost or late by itself. A call is counted where it is dispatched, at its receiver.
+//! The original tests use RPCs. Here the request and the response are separate messages, each of
+//! which may be lost or delayed. An RPC is counted when its request is delivered.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -14,70 +14,72 @@ use rashomon_stores::replica::NodeId;
 
 use super::MILLISECOND;
 use crate::environment::Environment;
-use crate::network::{Courier, Fate};
+use crate::network::{Delivery, DeliveryPolicy};
 
-/// How the network treats messages, and what it counted.
+/// The network's settings and counters.
 #[derive(Clone, Debug)]
-pub(super) struct Rules {
-    /// Whether messages are lost and late.
+pub(super) struct NetworkState {
+    /// Whether messages may be lost or delayed.
     pub(super) unreliable: bool,
-    /// Whether most answers are held for long.
+    /// Whether most responses get a long delay.
     pub(super) reordering: bool,
-    /// Calls dispatched so far at each node.
+    /// Number of RPCs delivered to each node.
     pub(super) calls: Vec<u64>,
-    /// The size of all that was delivered, in bytes.
+    /// Total size of the delivered messages, in bytes.
     pub(super) bytes: u64,
 }
 
-/// A message or its answer is lost with this chance, on an unreliable network.
+/// Probability that an unreliable network loses a request or a response.
 pub(super) const LOSS: f64 = 0.1;
 
-/// The longest delay of a message on an unreliable network, in nanoseconds.
+/// Maximum extra delay of a request on an unreliable network, in nanoseconds.
 pub(super) const DELAY_MAX: u64 = 26 * MILLISECOND;
 
-impl Rules {
-    /// A network of so many nodes.
+impl NetworkState {
+    /// Creates the state of a network with `nodes` nodes.
     pub(super) fn new(nodes: usize, unreliable: bool) -> Self {
-        Rules { unreliable, reordering: false, calls: vec![0; nodes], bytes: 0 }
+        NetworkState { unreliable, reordering: false, calls: vec![0; nodes], bytes: 0 }
     }
 }
 
-/// The network's side of the rules that a test changes as it goes.
+/// Delivery policy that follows the shared settings, which a test may change while it runs.
 #[derive(Debug)]
-pub(super) struct LabCourier(pub(super) Rc<RefCell<Rules>>);
+pub(super) struct LabPolicy(pub(super) Rc<RefCell<NetworkState>>);
 
-impl Courier<Message> for LabCourier {
-    fn take(&mut self, message: &Message, rng: &mut ChaCha8Rng) -> Fate {
-        let rules = self.0.borrow();
-        if rules.unreliable && rng.random_bool(LOSS) {
-            return Fate::Lost;
+impl DeliveryPolicy<Message> for LabPolicy {
+    fn decide(&mut self, message: &Message, rng: &mut ChaCha8Rng) -> Delivery {
+        let network_state = self.0.borrow();
+        if network_state.unreliable && rng.random_bool(LOSS) {
+            return Delivery::Lost;
         }
         let mut delay = Environment::FAIR.latency.draw(rng);
-        if rules.unreliable && message.body.wants_an_answer() {
+        if network_state.unreliable && message.body.wants_an_answer() {
             delay += rng.random_range(0..=DELAY_MAX);
         }
-        if rules.reordering && !message.body.wants_an_answer() && rng.random_range(0..900) < 600 {
+        if network_state.reordering
+            && !message.body.wants_an_answer()
+            && rng.random_range(0..900) < 600
+        {
             let longest = rng.random_range(1..=2_000);
             delay += (200 + rng.random_range(0..longest)) * MILLISECOND;
         }
-        Fate::Arrives(delay, None)
+        Delivery::Arrives(delay, None)
     }
 
     fn delivered(&mut self, to: NodeId, message: &Message) {
-        let mut rules = self.0.borrow_mut();
-        rules.calls[usize::from(to.0) - 1] += u64::from(message.body.wants_an_answer());
-        rules.bytes += size(message);
+        let mut network_state = self.0.borrow_mut();
+        network_state.calls[usize::from(to.0) - 1] += u64::from(message.body.wants_an_answer());
+        network_state.bytes += size(message);
     }
 }
 
-/// The size of a message: what it carries, and as much for the rest as an entry has beside its
-/// command.
+/// Returns a message's size in bytes: its payload, plus the same fixed overhead as a log entry.
 fn size(message: &Message) -> u64 {
-    const REST: usize = 64;
-    let carried = match &message.body {
+    const OVERHEAD: usize = 64;
+    let payload = match &message.body {
         Body::Append { entries, .. } => entries.iter().map(Entry::size).sum(),
         Body::InstallSnapshot { chunk, .. } => chunk.text.len(),
         _ => 0,
     };
-    (REST + carried) as u64
+    (OVERHEAD + payload) as u64
 }

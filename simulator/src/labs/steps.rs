@@ -1,5 +1,5 @@
-//! The steps that tests are made of: who leads, what is committed, and one command from beginning
-//! to end. What each allows and how long it waits is part of the tests' definition.
+//! Building blocks of the tests: finding the leader, committing a command and waiting for an index.
+//! Their tolerances and timeouts are part of the tests' definition.
 
 use rand::RngExt;
 use rashomon_stores::kv::Value;
@@ -9,40 +9,40 @@ use rashomon_stores::replica::{Role, Status};
 use super::lab::{Lab, id};
 use super::{Failure, MILLISECOND};
 
-/// What the tests take for the time that an election takes at most, in milliseconds.
-pub(super) const ELECTION: u64 = 1_000;
+/// The election timeout that the tests assume, in milliseconds.
+pub(super) const ELECTION_TIMEOUT: u64 = 1_000;
 
-/// Whether a command is tried again when its leader does not commit it in time.
+/// Whether to resubmit a command that is not committed in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Retry {
-    /// It is; it may then be committed twice.
+    /// Resubmit the command, which may then be committed twice.
     Yes,
-    /// It is not: the first leader asked has to commit it.
+    /// The first leader that accepts the command must commit it.
     No,
 }
 
 impl Lab {
-    /// A number below another.
+    /// Returns a random number in `0..below`.
     pub(super) fn random(&self, below: u64) -> u64 {
-        self.bench().rng.random_range(0..below)
+        self.fixture().rng.random_range(0..below)
     }
 
-    /// Whether something with this chance happens.
+    /// Returns `true` with probability `chance`.
     pub(super) fn chance(&self, chance: f64) -> bool {
-        self.bench().rng.random_bool(chance)
+        self.fixture().rng.random_bool(chance)
     }
 
-    /// A command that is most likely like no other.
+    /// Returns a random command that is almost certainly unique.
     pub(super) fn random_command(&self) -> Value {
         Value::Int(self.random(1 << 62) as i64)
     }
 
     fn status(&self, server: usize) -> Option<Status> {
         use rashomon_stores::replica::Replica;
-        self.bench().world.core(id(server)).map(Replica::status)
+        self.fixture().world.core(id(server)).map(Replica::status)
     }
 
-    /// Every connected server: number and status.
+    /// Returns the number and status of every connected, running server.
     fn connected(&self) -> Vec<(usize, Status)> {
         (0..self.servers())
             .filter(|server| self.is_connected(*server))
@@ -50,8 +50,9 @@ impl Lab {
             .collect()
     }
 
-    /// The one server that leads the latest term among the connected ones, within 5 s.
-    pub(super) async fn one_leader(&self) -> Result<usize, Failure> {
+    /// Waits about 5 s at most for a connected leader, and returns the one with the highest term.
+    /// Fails if a term has two leaders.
+    pub(super) async fn check_one_leader(&self) -> Result<usize, Failure> {
         for _ in 0..10 {
             self.sleep(450 + self.random(100)).await;
             let mut leaders: Vec<(Term, usize)> = self
@@ -68,11 +69,11 @@ impl Lab {
                 return Ok(*server);
             }
         }
-        self.fail("no connected server leads")
+        self.fail("no connected server is a leader")
     }
 
-    /// No connected server leads.
-    pub(super) fn no_leader(&self) -> Result<(), Failure> {
+    /// Checks that no connected server is a leader.
+    pub(super) fn check_no_leader(&self) -> Result<(), Failure> {
         for (server, status) in self.connected() {
             let why = || format!("{} leads without a majority", id(server));
             self.ensure(status.role != Role::Leader, why)?;
@@ -80,8 +81,8 @@ impl Lab {
         Ok(())
     }
 
-    /// The term that all connected servers are in.
-    pub(super) fn one_term(&self) -> Result<Term, Failure> {
+    /// Checks that all connected servers agree on the term, and returns it.
+    pub(super) fn check_terms(&self) -> Result<Term, Failure> {
         let terms: Vec<Term> = self.connected().iter().map(|(_, status)| status.term).collect();
         let term = terms.first().copied().unwrap_or_default();
         self.ensure(terms.iter().all(|other| *other == term), || {
@@ -90,8 +91,8 @@ impl Lab {
         Ok(term)
     }
 
-    /// Commits a command on at least so many servers within 10 s, and says at which position.
-    pub(super) async fn one(
+    /// Commits `command` on at least `servers` servers within 10 s, and returns its index.
+    pub(super) async fn commit(
         &self,
         command: impl Into<Value>,
         servers: usize,
@@ -101,7 +102,7 @@ impl Lab {
         let begin = self.now();
         let mut next = 0;
         while self.now() < begin + 10_000 * MILLISECOND {
-            let Some(index) = self.start_somewhere(&mut next, &command) else {
+            let Some(index) = self.submit_to_any(&mut next, &command) else {
                 self.sleep(50).await;
                 continue;
             };
@@ -115,12 +116,13 @@ impl Lab {
         self.fail(format!("{command} was not committed on {servers} servers"))
     }
 
-    /// Hands a command to the first connected server that takes it, from a server on.
-    fn start_somewhere(&self, next: &mut usize, command: &Value) -> Option<u64> {
+    /// Offers `command` to the connected servers in turn, starting after `next`, until one accepts
+    /// it. Returns the command's index.
+    fn submit_to_any(&self, next: &mut usize, command: &Value) -> Option<u64> {
         for _ in 0..self.servers() {
             *next = (*next + 1) % self.servers();
             if self.is_connected(*next)
-                && let Some(started) = self.start(*next, command.clone())
+                && let Some(started) = self.submit(*next, command.clone())
             {
                 return Some(started.index);
             }
@@ -140,9 +142,9 @@ impl Lab {
         false
     }
 
-    /// Waits for a position to be applied on so many servers, and says what is there; nothing if a
-    /// server has moved on beyond a term.
-    pub(super) async fn wait(
+    /// Waits until `servers` servers have applied `index`, and returns the command. Returns `None`
+    /// if a server moves past `term`.
+    pub(super) async fn wait_applied(
         &self,
         index: u64,
         servers: usize,
@@ -165,7 +167,7 @@ impl Lab {
         }
         let (applied, value) = self.committed(index);
         self.ensure(applied >= servers, || {
-            format!("command {index} was applied by {applied} servers and not by {servers}")
+            format!("command {index} was applied by {applied} servers, expected {servers}")
         })?;
         Ok(value)
     }

@@ -1,4 +1,4 @@
-//! One test under many seeds.
+//! Runs one test with many seeds.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -8,26 +8,26 @@ use rayon::prelude::*;
 
 use super::{Bound, Failure, Outcome, Test};
 
-/// What came out of a test under many seeds.
+/// The combined results of one test over many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
-    /// How many seeds there were.
+    /// Number of seeds run.
     pub seeds: u64,
-    /// The seeds under which it failed, with what it found, in order.
+    /// The failing seeds with their failures, in order.
     pub failures: Vec<(u64, Failure)>,
-    /// The most calls of any seed.
+    /// Largest number of RPCs in a passing seed.
     pub calls_max: u64,
-    /// The longest virtual time of any seed, in seconds.
+    /// Longest virtual time of a passing seed, in seconds.
     pub seconds_max: f64,
-    /// The virtual time of all seeds together, in seconds.
+    /// Total virtual time of the passing seeds, in seconds.
     pub seconds: f64,
-    /// The worst of each count that has a bound.
+    /// For each measured quantity, the count that came closest to its limit.
     pub worst: Vec<Bound>,
 }
 
 impl Test {
-    /// Runs it under many seeds, on all processors. What comes out does not depend on how many
-    /// there are.
+    /// Runs the test with each of `seeds`, on all CPUs. The result does not depend on the number of
+    /// CPUs.
     pub fn survey(&self, seeds: RangeInclusive<u64>, bug: Option<Bug>) -> Survey {
         let run = |seed| (seed, self.run(seed, bug));
         let results: Vec<_> = seeds.into_par_iter().map(run).collect();
@@ -52,7 +52,7 @@ impl Survey {
         self.seconds += seconds;
         for bound in &outcome.bounds {
             let known = worst.entry(bound.what).or_insert(*bound);
-            // Bounds may differ between seeds: the worst is what comes closest to its own.
+            // Limits may differ between seeds, so compare the ratios of count to limit.
             if bound.count * known.bound > known.count * bound.bound {
                 *known = *bound;
             }

@@ -1,9 +1,9 @@
-//! Scripts that run in virtual time: a tester's steps one after the other, some of them side by
-//! side, as futures that wait for nothing but the simulated clock and each other.
+//! A single-threaded executor in virtual time. A test and the tasks that it spawns are futures that
+//! wait only for simulated events and for each other.
 //!
-//! There is one thread and no outside world, so a waker has nothing to wake: a future that waits
-//! leaves word with the bench which task to poll again, and when. Tasks are polled in the order
-//! in which they became ready, so the order is a function of the seed like everything else.
+//! Wakers are not used: a pending future registers its task ID with the fixture, which polls it
+//! again when its event occurs. Tasks are polled in the order in which they became ready, so the
+//! order depends only on the seed.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -15,17 +15,17 @@ use std::task::{Context, Poll, Waker};
 use super::lab::Lab;
 use super::{Failure, MILLISECOND};
 
-/// The number of a task; the script itself is the first.
+/// Identifier of a task. The test itself is [`MAIN_TASK`].
 pub(super) type TaskId = u64;
 
-/// What a task does.
+/// A spawned future.
 type Task = Pin<Box<dyn Future<Output = ()>>>;
 
-/// The longest that a script may take, in nanoseconds of the world's time: the tests' own limit.
-const LIMIT: u64 = 120_000 * MILLISECOND;
+/// Time limit of a test, in nanoseconds of virtual time. It matches the original tests.
+const TIME_LIMIT: u64 = 120_000 * MILLISECOND;
 
-/// A task that was spawned, for whoever wants what comes out of it.
-pub(super) struct Spawned<T> {
+/// A handle for awaiting the result of a spawned task.
+pub(super) struct JoinHandle<T> {
     slot: Rc<RefCell<Slot<T>>>,
     lab: Lab,
 }
@@ -33,61 +33,61 @@ pub(super) struct Spawned<T> {
 #[derive(Debug)]
 struct Slot<T> {
     result: Option<T>,
-    waits: Option<TaskId>,
+    waiter: Option<TaskId>,
 }
 
 impl Lab {
-    /// Lets the world go on for so many milliseconds.
+    /// Sleeps for `milliseconds` of virtual time.
     pub(super) async fn sleep(&self, milliseconds: u64) {
         self.sleep_nanoseconds(milliseconds * MILLISECOND).await;
     }
 
-    /// Lets the world go on for so many nanoseconds.
+    /// Sleeps for `nanoseconds` of virtual time.
     pub(super) async fn sleep_nanoseconds(&self, nanoseconds: u64) {
         let until = self.now() + nanoseconds;
-        let mut ordered = false;
+        let mut is_timer_set = false;
         poll_fn(|_| {
-            let mut bench = self.bench();
-            if bench.now() >= until {
+            let mut fixture = self.fixture();
+            if fixture.now() >= until {
                 return Poll::Ready(());
             }
-            if !std::mem::replace(&mut ordered, true) {
-                bench.wake_at(until);
+            if !std::mem::replace(&mut is_timer_set, true) {
+                fixture.wake_at(until);
             }
             Poll::Pending
         })
         .await;
     }
 
-    /// Begins something beside the script.
+    /// Spawns a task that runs concurrently with the test.
     pub(super) fn spawn<T: 'static>(
         &self,
         future: impl Future<Output = T> + 'static,
-    ) -> Spawned<T> {
-        let slot = Rc::new(RefCell::new(Slot { result: None, waits: None }));
+    ) -> JoinHandle<T> {
+        let slot = Rc::new(RefCell::new(Slot { result: None, waiter: None }));
         let (inner, lab) = (slot.clone(), self.clone());
-        self.bench().ready.spawn(Box::pin(async move {
+        self.fixture().scheduler.spawn(Box::pin(async move {
             let result = future.await;
             let mut slot = inner.borrow_mut();
             slot.result = Some(result);
-            if let Some(task) = slot.waits {
-                lab.bench().ready.wake(task);
+            if let Some(task) = slot.waiter {
+                lab.fixture().scheduler.wake(task);
             }
         }));
-        Spawned { slot, lab: self.clone() }
+        JoinHandle { slot, lab: self.clone() }
     }
 
-    /// Runs a script, and what it spawns, to the script's end.
+    /// Runs `script` and the tasks that it spawns until `script` finishes.
     ///
     /// # Errors
-    /// What the script finds wrong, what the oracles do, and that it takes too long.
+    /// If the script fails, an invariant is violated or the time limit is reached.
     pub(super) fn run(
         &self,
         script: impl Future<Output = Result<(), Failure>>,
     ) -> Result<(), Failure> {
         let mut script = std::pin::pin!(script);
         let mut context = Context::from_waker(Waker::noop());
-        self.bench().ready.wake(SCRIPT);
+        self.fixture().scheduler.wake(MAIN_TASK);
         loop {
             while let Some(task) = self.next_ready() {
                 let Some(mut future) = task else {
@@ -97,27 +97,27 @@ impl Lab {
                     }
                 };
                 if future.as_mut().poll(&mut context).is_pending() {
-                    self.bench().ready.put_back(future);
+                    self.fixture().scheduler.put_back(future);
                 }
             }
-            self.bench().advance(LIMIT)?;
+            self.fixture().advance(TIME_LIMIT)?;
         }
     }
 
     fn next_ready(&self) -> Option<Option<Task>> {
-        self.bench().ready.next()
+        self.fixture().scheduler.next()
     }
 }
 
-impl<T> Spawned<T> {
-    /// What comes out of the task, once it does.
+impl<T> JoinHandle<T> {
+    /// Waits for the task to finish and returns its result.
     pub(super) async fn join(self) -> T {
         poll_fn(|_| {
             let mut slot = self.slot.borrow_mut();
             match slot.result.take() {
                 Some(result) => Poll::Ready(result),
                 None => {
-                    slot.waits = Some(self.lab.bench().ready.current());
+                    slot.waiter = Some(self.lab.fixture().scheduler.current());
                     Poll::Pending
                 }
             }
@@ -125,31 +125,32 @@ impl<T> Spawned<T> {
         .await
     }
 
-    /// Whether something has come out of the task.
-    pub(super) fn is_over(&self) -> bool {
+    /// Returns `true` if the task has finished.
+    pub(super) fn is_finished(&self) -> bool {
         self.slot.borrow().result.is_some()
     }
 }
 
-/// The number of the script.
-const SCRIPT: TaskId = 0;
+/// Task ID of the test itself.
+const MAIN_TASK: TaskId = 0;
 
-/// The tasks, and which of them are ready; a part of the bench.
+/// The spawned tasks and the queue of tasks that are ready to be polled.
 #[derive(Default)]
-pub(super) struct Ready {
-    /// Those that were spawned; the place of one that is over or being polled is empty.
+pub(super) struct Scheduler {
+    /// The spawned tasks. A slot is `None` while its task is being polled, and after it has
+    /// finished.
     tasks: Vec<Option<Task>>,
     queue: VecDeque<TaskId>,
     current: TaskId,
 }
 
-impl Ready {
-    /// A task may go on.
+impl Scheduler {
+    /// Queues `task` to be polled.
     pub(super) fn wake(&mut self, task: TaskId) {
         self.queue.push_back(task);
     }
 
-    /// The task that is being polled.
+    /// Returns the task that is being polled.
     pub(super) fn current(&self) -> TaskId {
         self.current
     }
@@ -159,15 +160,16 @@ impl Ready {
         self.wake(self.tasks.len() as TaskId);
     }
 
-    /// Takes the task that goes on next; the script has no future here.
+    /// Takes the next ready task. Returns `Some(None)` for the main task, whose future is not
+    /// stored here.
     fn next(&mut self) -> Option<Option<Task>> {
         loop {
             self.current = self.queue.pop_front()?;
-            if self.current == SCRIPT {
+            if self.current == MAIN_TASK {
                 return Some(None);
             }
             let task = self.tasks[self.current as usize - 1].take();
-            // A task that is over may still be woken.
+            // A finished task may still be woken; skip it.
             if task.is_some() {
                 return Some(task);
             }

@@ -1,14 +1,15 @@
-//! The lab tests of MIT's course, under their own names, a few seeds each.
-//! `cargo run --release -p rashomon-simulator --features labs --example raft_labs -- --seeds 1..1000` looks further.
+//! Runs each lab test under its original name, with a few seeds. For more seeds, use
+//! `cargo run --release -p rashomon-simulator --features labs --example raft_labs -- --seeds
+//! 1..1000`.
 
 use super::{TESTS, Test};
 
-/// Every name here is a test of the library, and the other way round.
+/// Defines a `#[test]` for each name, and one that checks that the names match [`TESTS`].
 macro_rules! labs {
     ($($name:ident)*) => {
         $(#[test]
         fn $name() {
-            passes(stringify!($name));
+            assert_passes(stringify!($name));
         })*
 
         #[test]
@@ -73,9 +74,9 @@ labs! {
     test_snapshot_unreliable_recover_concurrent_partition_linearizable_3b
 }
 
-fn passes(name: &str) {
-    let test = Test::named(name).expect("a test of this name");
-    // The tests of the store have fifty times as much to do as the others.
+fn assert_passes(name: &str) {
+    let test = Test::named(name).expect("a known test");
+    // The key-value tests do about fifty times as much work as the others.
     let seeds = if name.contains("_3") { 1 } else { 3 };
     for seed in 1..=seeds {
         match test.run(seed, None) {
@@ -85,22 +86,22 @@ fn passes(name: &str) {
     }
 }
 
-/// Tests that cannot fail show nothing.
+/// Checks that the lab tests are able to fail.
 #[test]
-fn a_broken_raft_fails_a_lab_test() {
-    let bug = Some("stale-read".parse().expect("a bug of this name"));
+fn planted_bug_fails_a_lab_test() {
+    let bug = Some("stale-read".parse().expect("a known bug"));
     let test = Test::named("test_persist_partition_unreliable_linearizable_3a").expect("a test");
     let failed = (1..=5).filter_map(|seed| test.run(seed, bug).err()).next();
-    let why = failed.expect("stale reads are noticed").why;
+    let why = failed.expect("stale reads are detected").why;
     assert!(why.contains("read safety"), "{why}");
 }
 
 #[test]
-fn a_seed_decides_a_lab_test() {
+fn lab_tests_are_deterministic() {
     for name in
         ["test_count_2b", "test_unreliable_churn_2c", "test_persist_partition_unreliable_3a"]
     {
-        let test = Test::named(name).expect("a test of this name");
+        let test = Test::named(name).expect("a known test");
         assert_eq!(test.run(7, None), test.run(7, None), "{name}");
     }
 }

@@ -1,4 +1,4 @@
-//! What a schedule has made of the links: which are closed, and what is wrong with others.
+//! Link faults injected by the schedule: cut, held and degraded links.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,16 +9,16 @@ use rashomon_nemesis::{Grudge, LinkFault, Percent, Rate};
 use rashomon_stores::replica::NodeId;
 use serde::Serialize;
 
-/// How long a sender believes in a connection that leads nowhere: as long as a live node waits for a
-/// peer to take a message before it gives the connection up.
-const BELIEF: u64 = 300_000_000;
+/// Time for which a sender keeps using a half-open connection, in nanoseconds. It matches the time
+/// that a live node waits for a peer to accept a message before it drops the connection.
+const HALF_OPEN_TIMEOUT: u64 = 300_000_000;
 
-/// Directed links between any number of nodes: for each sender the receivers, a bit each.
+/// A set of directed links, stored as one bitset of receivers per sender.
 #[derive(Clone, Debug, Default)]
-struct Closed(Vec<Vec<u64>>);
+struct LinkSet(Vec<Vec<u64>>);
 
-impl Closed {
-    fn close(&mut self, grudge: &Grudge) {
+impl LinkSet {
+    fn insert_all(&mut self, grudge: &Grudge) {
         for (from, to) in grudge.links() {
             let (from, word) = (usize::from(from.0), usize::from(to.0) / 64);
             if self.0.len() <= from {
@@ -33,140 +33,148 @@ impl Closed {
     }
 
     #[inline]
-    fn has(&self, from: NodeId, to: NodeId) -> bool {
+    fn contains(&self, from: NodeId, to: NodeId) -> bool {
         let receivers = self.0.get(usize::from(from.0));
         let word = receivers.and_then(|receivers| receivers.get(usize::from(to.0) / 64));
         word.is_some_and(|word| word & (1 << (to.0 % 64)) != 0)
     }
 }
 
-/// What is wrong with a link that is open.
+/// The faults of a link that is neither cut nor held.
 #[derive(Clone, Copy, Debug, Default)]
-struct Drag {
-    /// How much longer messages take, in nanoseconds.
-    slow: u64,
-    lose: Option<Percent>,
+struct Degradation {
+    /// Mean extra delay of a message, in nanoseconds.
+    delay: u64,
+    loss: Option<Percent>,
     limit: Option<Rate>,
-    /// Until when a narrow link is taken by what was sent before.
-    taken: u64,
-    /// The next message breaks off.
-    breaks_off: bool,
-    /// Until when messages go to a connection that leads nowhere.
-    stranded: u64,
+    /// Time until which a rate-limited link is busy with earlier messages.
+    busy_until: u64,
+    /// Whether the next message is lost to a connection reset.
+    reset_pending: bool,
+    /// Time until which messages are lost to a half-open connection.
+    half_open_until: u64,
 }
 
-/// What the links make of a message.
+/// The effect of link faults on one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Passage {
-    /// It sets out, and takes so many nanoseconds longer.
+pub(super) enum LinkOutcome {
+    /// The message is sent, with this extra delay in nanoseconds.
     Open(u64),
-    /// It is lost.
+    /// The message is lost.
     Lost,
-    /// It waits until the link is healed.
-    Waits,
+    /// The message is held until the link heals.
+    Held,
 }
 
-/// The links between the nodes.
+/// The active faults of all links.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Links {
-    cut: Closed,
-    hold: Closed,
-    drags: BTreeMap<(NodeId, NodeId), Drag>,
+    cut: LinkSet,
+    hold: LinkSet,
+    degraded: BTreeMap<(NodeId, NodeId), Degradation>,
 }
 
 impl Links {
-    /// Lets this be wrong with these links from now on.
-    pub(super) fn strike(&mut self, trouble: LinkFault, grudge: &Grudge, now: u64) {
-        match trouble {
-            LinkFault::Cut => self.cut.close(grudge),
-            LinkFault::Hold => self.hold.close(grudge),
+    /// Injects `fault` into the links in `grudge`.
+    pub(super) fn inject(&mut self, fault: LinkFault, grudge: &Grudge, now: u64) {
+        match fault {
+            LinkFault::Cut => self.cut.insert_all(grudge),
+            LinkFault::Hold => self.hold.insert_all(grudge),
             _ => {
                 for (from, to) in grudge.links() {
-                    let drag = self.drags.entry((NodeId(from.0), NodeId(to.0))).or_default();
-                    drag.strike(trouble, now);
+                    let degradation =
+                        self.degraded.entry((NodeId(from.0), NodeId(to.0))).or_default();
+                    degradation.inject(fault, now);
                 }
             }
         }
     }
 
-    /// Whether a cut stops messages of a link.
+    /// Returns `true` if the link is cut.
     #[inline]
-    pub(super) fn cuts(&self, from: NodeId, to: NodeId) -> bool {
-        self.cut.has(from, to)
+    pub(super) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+        self.cut.contains(from, to)
     }
 
-    /// Whether messages of a link wait.
+    /// Returns `true` if the link holds messages back.
     #[inline]
-    pub(super) fn holds(&self, from: NodeId, to: NodeId) -> bool {
-        self.hold.has(from, to)
+    pub(super) fn is_held(&self, from: NodeId, to: NodeId) -> bool {
+        self.hold.contains(from, to)
     }
 
-    /// What becomes of a message that is sent now.
+    /// Applies the link's faults to a message sent at `now`.
     #[inline]
-    pub(super) fn pass<M: Serialize>(
+    pub(super) fn transmit<M: Serialize>(
         &mut self,
         (from, to): (NodeId, NodeId),
         message: &M,
         now: u64,
         rng: &mut ChaCha8Rng,
-    ) -> Passage {
-        if self.cuts(from, to) {
-            return Passage::Lost;
+    ) -> LinkOutcome {
+        if self.is_cut(from, to) {
+            return LinkOutcome::Lost;
         }
-        if self.holds(from, to) {
-            return Passage::Waits;
+        if self.is_held(from, to) {
+            return LinkOutcome::Held;
         }
-        match self.drags.get_mut(&(from, to)) {
-            Some(drag) => drag.pass(message, now, rng),
-            None => Passage::Open(0),
+        match self.degraded.get_mut(&(from, to)) {
+            Some(degradation) => degradation.transmit(message, now, rng),
+            None => LinkOutcome::Open(0),
         }
     }
 }
 
-impl Drag {
-    fn strike(&mut self, trouble: LinkFault, now: u64) {
-        match trouble {
-            LinkFault::Slow(by) => self.slow = u64::try_from(by.as_nanos()).unwrap_or(u64::MAX / 4),
-            LinkFault::Lose(chance) => self.lose = Some(chance),
+impl Degradation {
+    fn inject(&mut self, fault: LinkFault, now: u64) {
+        match fault {
+            LinkFault::Slow(by) => {
+                self.delay = u64::try_from(by.as_nanos()).unwrap_or(u64::MAX / 4)
+            }
+            LinkFault::Lose(chance) => self.loss = Some(chance),
             LinkFault::Limit(rate) => self.limit = Some(rate),
-            LinkFault::Reset => self.breaks_off = true,
-            LinkFault::Strand => self.stranded = now.saturating_add(BELIEF),
+            LinkFault::Reset => self.reset_pending = true,
+            LinkFault::Strand => self.half_open_until = now.saturating_add(HALF_OPEN_TIMEOUT),
             LinkFault::Cut | LinkFault::Hold => {}
         }
     }
 
-    fn pass<M: Serialize>(&mut self, message: &M, now: u64, rng: &mut ChaCha8Rng) -> Passage {
-        if now < self.stranded || std::mem::take(&mut self.breaks_off) {
-            return Passage::Lost;
+    fn transmit<M: Serialize>(
+        &mut self,
+        message: &M,
+        now: u64,
+        rng: &mut ChaCha8Rng,
+    ) -> LinkOutcome {
+        if now < self.half_open_until || std::mem::take(&mut self.reset_pending) {
+            return LinkOutcome::Lost;
         }
-        if self.lose.is_some_and(|chance| rng.random_range(0..100) < chance.get()) {
-            return Passage::Lost;
+        if self.loss.is_some_and(|chance| rng.random_range(0..100) < chance.get()) {
+            return LinkOutcome::Lost;
         }
-        let mut longer = match self.slow {
+        let mut extra_delay = match self.delay {
             0 => 0,
             by => by / 2 + rng.random_range(0..=by),
         };
         if let Some(rate) = self.limit {
-            let takes = rate.time_of(size(message)).as_nanos();
-            let takes = u64::try_from(takes).unwrap_or(u64::MAX / 4);
-            self.taken = self.taken.max(now).saturating_add(takes);
-            longer += self.taken - now;
+            let transmit_time = rate.time_of(size(message)).as_nanos();
+            let transmit_time = u64::try_from(transmit_time).unwrap_or(u64::MAX / 4);
+            self.busy_until = self.busy_until.max(now).saturating_add(transmit_time);
+            extra_delay += self.busy_until - now;
         }
-        Passage::Open(longer)
+        LinkOutcome::Open(extra_delay)
     }
 }
 
-/// How many bytes a message has in JSON: somewhat more than on a live link.
+/// Returns the size of `message` as JSON, which is somewhat more than its size on a live link.
 fn size<M: Serialize>(message: &M) -> usize {
     let mut counter = Counter(0);
     match serde_json::to_writer(&mut counter, message) {
         Ok(()) => counter.0,
-        // Live nodes could not send it either.
+        // A live node could not send such a message either.
         Err(_) => 0,
     }
 }
 
-/// Counts what is written to it.
+/// A writer that only counts bytes.
 struct Counter(usize);
 
 impl io::Write for Counter {
@@ -189,16 +197,16 @@ mod tests {
 
     const LINK: (NodeId, NodeId) = (NodeId(1), NodeId(2));
 
-    fn troubled(trouble: LinkFault) -> (Links, ChaCha8Rng) {
+    fn links_with(fault: LinkFault) -> (Links, ChaCha8Rng) {
         let mut links = Links::default();
-        links.strike(trouble, &[(Node(1), Node(2))].into_iter().collect(), 1_000);
+        links.inject(fault, &[(Node(1), Node(2))].into_iter().collect(), 1_000);
         (links, ChaCha8Rng::seed_from_u64(1))
     }
 
     #[test]
-    fn a_closed_link_closes_no_other_however_many_nodes_there_are() {
+    fn cut_affects_only_its_link_for_any_node_number() {
         let mut links = Links::default();
-        links.strike(
+        links.inject(
             LinkFault::Cut,
             &[(Node(3), Node(70)), (Node(200), Node(1))].into_iter().collect(),
             0,
@@ -206,41 +214,56 @@ mod tests {
         for (from, to, cut) in
             [(3, 70, true), (3, 6, false), (70, 3, false), (200, 1, true), (200, 65, false)]
         {
-            assert_eq!(links.cuts(NodeId(from), NodeId(to)), cut, "{from} -> {to}");
+            assert_eq!(links.is_cut(NodeId(from), NodeId(to)), cut, "{from} -> {to}");
         }
     }
 
     #[test]
-    fn one_message_breaks_off_and_the_next_passes() {
-        let (mut links, mut rng) = troubled(LinkFault::Reset);
-        assert_eq!(links.pass((LINK.1, LINK.0), &1, 1_000, &mut rng), Passage::Open(0));
-        assert_eq!(links.pass(LINK, &1, 1_000, &mut rng), Passage::Lost);
-        assert_eq!(links.pass(LINK, &1, 1_000, &mut rng), Passage::Open(0));
+    fn reset_drops_exactly_one_message() {
+        let (mut links, mut rng) = links_with(LinkFault::Reset);
+        assert_eq!(links.transmit((LINK.1, LINK.0), &1, 1_000, &mut rng), LinkOutcome::Open(0));
+        assert_eq!(links.transmit(LINK, &1, 1_000, &mut rng), LinkOutcome::Lost);
+        assert_eq!(links.transmit(LINK, &1, 1_000, &mut rng), LinkOutcome::Open(0));
     }
 
     #[test]
-    fn what_is_sent_to_a_dead_connection_is_lost_until_it_is_given_up() {
-        let (mut links, mut rng) = troubled(LinkFault::Strand);
-        assert_eq!(links.pass(LINK, &1, 1_000 + BELIEF - 1, &mut rng), Passage::Lost);
-        assert_eq!(links.pass(LINK, &1, 1_000 + BELIEF, &mut rng), Passage::Open(0));
+    fn half_open_connection_drops_messages_until_it_times_out() {
+        let (mut links, mut rng) = links_with(LinkFault::Strand);
+        assert_eq!(
+            links.transmit(LINK, &1, 1_000 + HALF_OPEN_TIMEOUT - 1, &mut rng),
+            LinkOutcome::Lost
+        );
+        assert_eq!(
+            links.transmit(LINK, &1, 1_000 + HALF_OPEN_TIMEOUT, &mut rng),
+            LinkOutcome::Open(0)
+        );
     }
 
     #[test]
-    fn a_narrow_link_takes_its_time_and_one_message_after_the_other() {
-        let (mut links, mut rng) = troubled(LinkFault::Limit(Rate::new(100).expect("a rate")));
+    fn rate_limited_link_sends_messages_one_at_a_time() {
+        let (mut links, mut rng) = links_with(LinkFault::Limit(Rate::new(100).expect("a rate")));
         // Six bytes in JSON, at ten milliseconds each.
         let message = "abcd";
-        let takes = 60_000_000;
-        assert_eq!(links.pass(LINK, &message, 5_000, &mut rng), Passage::Open(takes));
-        assert_eq!(links.pass(LINK, &message, 5_000, &mut rng), Passage::Open(2 * takes));
-        let later = 5_000 + 2 * takes;
-        assert_eq!(links.pass(LINK, &message, later, &mut rng), Passage::Open(takes));
+        let transmit_time = 60_000_000;
+        assert_eq!(
+            links.transmit(LINK, &message, 5_000, &mut rng),
+            LinkOutcome::Open(transmit_time)
+        );
+        assert_eq!(
+            links.transmit(LINK, &message, 5_000, &mut rng),
+            LinkOutcome::Open(2 * transmit_time)
+        );
+        let later = 5_000 + 2 * transmit_time;
+        assert_eq!(
+            links.transmit(LINK, &message, later, &mut rng),
+            LinkOutcome::Open(transmit_time)
+        );
     }
 
     #[test]
-    fn as_many_are_lost_as_it_says() {
-        let (mut links, mut rng) = troubled(LinkFault::Lose(Percent::new(30).expect("per cent")));
-        let is_lost = |_: &u32| links.pass(LINK, &1, 0, &mut rng) == Passage::Lost;
+    fn lossy_link_drops_the_configured_share() {
+        let (mut links, mut rng) = links_with(LinkFault::Lose(Percent::new(30).expect("per cent")));
+        let is_lost = |_: &u32| links.transmit(LINK, &1, 0, &mut rng) == LinkOutcome::Lost;
         let lost = (0..10_000).filter(is_lost).count();
         assert!((2_700..3_300).contains(&lost), "{lost} of 10000");
     }

@@ -1,4 +1,4 @@
-//! The network between the nodes: which links are closed, and what becomes of a message.
+//! The simulated network, which decides whether and when each message is delivered.
 
 mod links;
 
@@ -14,48 +14,54 @@ use rashomon_stores::replica::{NodeId, NodeMap};
 
 use serde::{Deserialize, Serialize};
 
-use self::links::{Links, Passage};
+use self::links::{LinkOutcome, Links};
 use super::environment::{Chance, Environment};
 
-/// How many times as long as usual a message takes on each directed link; drawn when the first
-/// one is sent there.
+/// The latency multiplier of each directed link, chosen at random when the link is first used.
 #[derive(Clone, Debug, Default)]
-struct Distances(NodeMap<NodeMap<u64>>);
+struct LatencyFactors(NodeMap<NodeMap<u64>>);
 
-impl Distances {
-    fn of(&mut self, from: NodeId, to: NodeId, most: u32, rng: &mut ChaCha8Rng) -> u64 {
-        if most <= 1 {
+impl LatencyFactors {
+    fn get_or_draw(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        max_factor: u32,
+        rng: &mut ChaCha8Rng,
+    ) -> u64 {
+        if max_factor <= 1 {
             return 1;
         }
         // Most links are fast.
-        let draw = || if rng.random_bool(0.7) { 1 } else { rng.random_range(2..=most).into() };
+        let draw =
+            || if rng.random_bool(0.7) { 1 } else { rng.random_range(2..=max_factor).into() };
         *self.0.entry(from).get_or_insert_default().entry(to).get_or_insert_with(draw)
     }
 }
 
-/// What the network did to messages, over a run.
+/// Network statistics of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
-    /// Messages that nodes sent each other.
+    /// Number of messages sent between nodes.
     pub sent: u64,
-    /// Messages that arrived at a node that was up, copies included.
+    /// Number of messages delivered to a running node, including duplicates.
     pub delivered: u64,
-    /// Messages lost at random.
+    /// Number of messages lost at random.
     pub lost: u64,
-    /// Messages that were sent on twice.
+    /// Number of messages that were duplicated.
     pub duplicated: u64,
-    /// Messages that were held for long at random.
+    /// Number of messages that got a long random delay.
     pub held: u64,
-    /// Messages lost in a cut, or in what else a schedule did to a link.
+    /// Number of messages lost to a partition or another scheduled link fault.
     pub stopped: u64,
-    /// Messages that waited for a held link to open.
+    /// Number of messages that waited for a held link to heal.
     pub waited: u64,
-    /// Messages that a slow or narrow link delayed.
+    /// Number of messages delayed by a slow or rate-limited link.
     pub slowed: u64,
 }
 
 impl Traffic {
-    /// Adds what another run saw.
+    /// Adds the counts of `other` to `self`.
     pub(super) fn add(&mut self, other: Traffic) {
         self.sent += other.sent;
         self.delivered += other.delivered;
@@ -68,157 +74,162 @@ impl Traffic {
     }
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Letter<M> {
+pub(super) struct Packet<M> {
     pub(super) message: M,
-    /// Only if nodes are observed.
+    /// Metadata for tracing and snapshots. Present only if nodes are observed.
     pub(super) envelope: Option<Box<Envelope>>,
 }
 
-/// What becomes of a message that is sent.
+/// The network's decision about a sent message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
-    /// It arrives after so many nanoseconds, and perhaps once more.
+pub(super) enum Delivery {
+    /// The message arrives after this many nanoseconds. The second value is the delay of a
+    /// duplicate, if any.
     Arrives(u64, Option<u64>),
-    /// It does not arrive.
+    /// The message is lost.
     Lost,
-    /// It waits for the network to heal.
-    Waits,
+    /// The message is held until the network heals.
+    Held,
 }
 
-/// Somebody who takes the place of the climate: decides what becomes of messages by what they say,
-/// and may count them.
-pub(super) trait Courier<M>: Debug {
-    /// Takes a message that is sent, and says what becomes of it if no closed link stops it.
-    fn take(&mut self, message: &M, rng: &mut ChaCha8Rng) -> Fate;
+/// A custom delivery policy that replaces the environment's random loss and latency. It may inspect
+/// and count messages.
+pub(super) trait DeliveryPolicy<M>: Debug {
+    /// Decides how `message` is delivered. The decision applies only if no link fault drops or
+    /// holds the message.
+    fn decide(&mut self, message: &M, rng: &mut ChaCha8Rng) -> Delivery;
 
-    /// A message arrives at a node that is up.
+    /// Called when `message` is delivered to a running node.
     fn delivered(&mut self, to: NodeId, message: &M);
 }
 
-/// The network.
+/// The network between the nodes, and between clients and nodes.
 #[derive(Clone, Debug)]
 pub(super) struct Network<M> {
     rng: ChaCha8Rng,
-    courier: Option<Rc<RefCell<dyn Courier<M>>>>,
-    distances: Distances,
+    policy: Option<Rc<RefCell<dyn DeliveryPolicy<M>>>>,
+    latency_factors: LatencyFactors,
     links: Links,
-    /// Messages that wait for their link to open, in the order of sending.
-    waiting: Vec<(NodeId, NodeId, Letter<M>)>,
+    /// Messages that are waiting for a held link to heal, in the order in which they were held.
+    held_messages: Vec<(NodeId, NodeId, Packet<M>)>,
     pub(super) traffic: Traffic,
 }
 
 impl<M: Serialize> Network<M> {
-    /// A network without closed links.
+    /// Creates a network without link faults.
     pub(super) fn new(rng: ChaCha8Rng) -> Self {
-        let (links, distances) = (Links::default(), Distances::default());
-        let (waiting, traffic) = (Vec::new(), Traffic::default());
-        Network { rng, courier: None, distances, links, waiting, traffic }
+        let (links, latency_factors) = (Links::default(), LatencyFactors::default());
+        let (held_messages, traffic) = (Vec::new(), Traffic::default());
+        Network { rng, policy: None, latency_factors, links, held_messages, traffic }
     }
 
-    /// Hands all messages from now on to a courier.
+    /// Makes `policy` decide the delivery of all further messages.
     #[cfg(any(test, feature = "labs"))]
-    pub(super) fn employ(&mut self, courier: impl Courier<M> + 'static) {
-        self.courier = Some(Rc::new(RefCell::new(courier)));
+    pub(super) fn set_delivery_policy(&mut self, policy: impl DeliveryPolicy<M> + 'static) {
+        self.policy = Some(Rc::new(RefCell::new(policy)));
     }
 
-    /// Lets this be wrong with these links from now on.
-    pub(super) fn strike(&mut self, trouble: LinkFault, grudge: &Grudge, now: u64) {
-        self.links.strike(trouble, grudge, now);
+    /// Injects `fault` into the links in `grudge`.
+    pub(super) fn inject(&mut self, fault: LinkFault, grudge: &Grudge, now: u64) {
+        self.links.inject(fault, grudge, now);
     }
 
-    /// Whether a link between two nodes is closed, either way.
-    pub(super) fn is_parted(&self, one: NodeId, other: NodeId) -> bool {
+    /// Returns `true` if the link between two nodes is cut or held in either direction.
+    pub(super) fn is_partitioned(&self, one: NodeId, other: NodeId) -> bool {
         !self.is_open(one, other) || !self.is_open(other, one)
     }
 
-    /// Opens every link and gives back what waited.
-    pub(super) fn heal(&mut self) -> Vec<(NodeId, NodeId, Letter<M>)> {
+    /// Heals all links and returns the held messages.
+    pub(super) fn heal(&mut self) -> Vec<(NodeId, NodeId, Packet<M>)> {
         self.links = Links::default();
-        std::mem::take(&mut self.waiting)
+        std::mem::take(&mut self.held_messages)
     }
 
-    /// Whether a message that is about to arrive does; a cut also takes what is on its way.
-    pub(super) fn lets_in(&mut self, from: NodeId, to: NodeId) -> bool {
-        let open = !self.links.cuts(from, to);
+    /// Returns `false`, and counts the loss, if an arriving message must be dropped. A cut also
+    /// drops messages that are already in flight.
+    pub(super) fn admit(&mut self, from: NodeId, to: NodeId) -> bool {
+        let open = !self.links.is_cut(from, to);
         self.traffic.stopped += u64::from(!open);
         open
     }
 
-    /// Whether a message that is about to arrive has to wait: a hold also stops what is on its way.
-    pub(super) fn holds(&self, from: NodeId, to: NodeId) -> bool {
-        self.links.holds(from, to)
+    /// Returns `true` if an arriving message must be held. A hold also applies to messages that are
+    /// already in flight.
+    pub(super) fn is_held(&self, from: NodeId, to: NodeId) -> bool {
+        self.links.is_held(from, to)
     }
 
-    /// Whether nothing stops messages of a link.
+    /// Returns `true` if the link is neither cut nor held.
     pub(super) fn is_open(&self, from: NodeId, to: NodeId) -> bool {
-        !self.links.cuts(from, to) && !self.links.holds(from, to)
+        !self.links.is_cut(from, to) && !self.links.is_held(from, to)
     }
 
-    /// Keeps a message until its link opens.
-    pub(super) fn keep(&mut self, from: NodeId, to: NodeId, letter: Letter<M>) {
+    /// Holds a message until its link heals.
+    pub(super) fn hold(&mut self, from: NodeId, to: NodeId, packet: Packet<M>) {
         self.traffic.waited += 1;
-        self.waiting.push((from, to, letter));
+        self.held_messages.push((from, to, packet));
     }
 
-    /// Counts a message that arrives at a node that is up.
+    /// Counts a message that is delivered to a running node.
     pub(super) fn delivered(&mut self, to: NodeId, message: &M) {
         self.traffic.delivered += 1;
-        if let Some(courier) = &mut self.courier {
-            courier.borrow_mut().delivered(to, message);
+        if let Some(policy) = &mut self.policy {
+            policy.borrow_mut().delivered(to, message);
         }
     }
 
-    /// Decides what becomes of a message.
+    /// Decides whether and when a message is delivered.
     pub(super) fn send(
         &mut self,
         (from, to): (NodeId, NodeId),
         message: &M,
         now: u64,
-        climate: &Environment,
-    ) -> Fate {
+        environment: &Environment,
+    ) -> Delivery {
         self.traffic.sent += 1;
-        let taken =
-            self.courier.as_mut().map(|courier| courier.borrow_mut().take(message, &mut self.rng));
-        let longer = match self.links.pass((from, to), message, now, &mut self.rng) {
-            Passage::Open(longer) => longer,
-            Passage::Waits => return Fate::Waits,
-            Passage::Lost => {
+        let decision =
+            self.policy.as_mut().map(|policy| policy.borrow_mut().decide(message, &mut self.rng));
+        let extra_delay = match self.links.transmit((from, to), message, now, &mut self.rng) {
+            LinkOutcome::Open(extra_delay) => extra_delay,
+            LinkOutcome::Held => return Delivery::Held,
+            LinkOutcome::Lost => {
                 self.traffic.stopped += 1;
-                return Fate::Lost;
+                return Delivery::Lost;
             }
         };
-        if let Some(fate) = taken {
-            return fate;
+        if let Some(delivery) = decision {
+            return delivery;
         }
         let bits = self.rng.next_u64();
-        // Three chances out of one draw.
+        // One random number supplies the bits for three independent decisions.
         let happens = |shift: u32, chance: Chance| chance.happens((bits >> shift) as u16);
-        if happens(0, climate.loss) {
+        if happens(0, environment.loss) {
             self.traffic.lost += 1;
-            return Fate::Lost;
+            return Delivery::Lost;
         }
-        let distance = self.distances.of(from, to, climate.uneven, &mut self.rng);
-        let mut delay = climate.latency.draw(&mut self.rng) * distance + longer;
-        self.traffic.slowed += u64::from(longer > 0);
-        if happens(16, climate.holding) {
+        let factor = self.latency_factors.get_or_draw(from, to, environment.uneven, &mut self.rng);
+        let mut delay = environment.latency.draw(&mut self.rng) * factor + extra_delay;
+        self.traffic.slowed += u64::from(extra_delay > 0);
+        if happens(16, environment.holding) {
             self.traffic.held += 1;
-            delay += self.rng.random_range(0..=climate.held_max);
+            delay += self.rng.random_range(0..=environment.held_max);
         }
-        let copy = happens(32, climate.duplication)
-            .then(|| climate.latency.draw(&mut self.rng) * distance);
-        self.traffic.duplicated += u64::from(copy.is_some());
-        Fate::Arrives(delay, copy)
+        let duplicate = happens(32, environment.duplication)
+            .then(|| environment.latency.draw(&mut self.rng) * factor);
+        self.traffic.duplicated += u64::from(duplicate.is_some());
+        Delivery::Arrives(delay, duplicate)
     }
 
-    /// What becomes of a request of a client or the answer to it. They travel on a connection, so
-    /// they arrive once; a connection seldom breaks. Clients are near the nodes, however far these
-    /// are from each other.
-    pub(super) fn send_to_client(&mut self, climate: &Environment) -> Option<u64> {
+    /// Returns the delay of a client request or response, or `None` if it is lost.
+    ///
+    /// Client traffic uses a connection, so it is never duplicated and rarely lost. Clients have
+    /// local latency even if the nodes are far apart.
+    pub(super) fn client_delay(&mut self, environment: &Environment) -> Option<u64> {
         let bits = self.rng.next_u64();
-        let lost = bits & 0xf == 0 && climate.loss.happens((bits >> 16) as u16);
-        (!lost).then(|| climate.latency.near().draw(&mut self.rng))
+        let lost = bits & 0xf == 0 && environment.loss.happens((bits >> 16) as u16);
+        (!lost).then(|| environment.latency.local().draw(&mut self.rng))
     }
 }
 
@@ -240,46 +251,52 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_is_of_one_direction_and_also_takes_what_is_on_its_way() {
+    fn cut_is_one_way_and_drops_messages_in_flight() {
         let mut network = network();
-        network.strike(LinkFault::Cut, &one_way(1, 2), 0);
-        assert_eq!(network.send((A, B), &1, 0, &Environment::FAIR), Fate::Lost);
-        assert!(!network.lets_in(A, B));
-        assert!(matches!(network.send((B, A), &1, 0, &Environment::FAIR), Fate::Arrives(_, None)));
-        assert!(network.lets_in(B, A));
+        network.inject(LinkFault::Cut, &one_way(1, 2), 0);
+        assert_eq!(network.send((A, B), &1, 0, &Environment::FAIR), Delivery::Lost);
+        assert!(!network.admit(A, B));
+        assert!(matches!(
+            network.send((B, A), &1, 0, &Environment::FAIR),
+            Delivery::Arrives(_, None)
+        ));
+        assert!(network.admit(B, A));
         assert_eq!(network.traffic.stopped, 2);
         network.heal();
-        assert!(network.lets_in(A, B));
+        assert!(network.admit(A, B));
     }
 
     #[test]
-    fn what_is_held_comes_out_in_order_when_the_network_heals() {
+    fn held_messages_are_released_in_order_on_heal() {
         let mut network = network();
-        network.strike(LinkFault::Hold, &one_way(2, 1), 0);
+        network.inject(LinkFault::Hold, &one_way(2, 1), 0);
         for message in 1..=3 {
-            assert_eq!(network.send((B, A), &1, 0, &Environment::FAIR), Fate::Waits);
-            network.keep(B, A, Letter { message, envelope: None });
+            assert_eq!(network.send((B, A), &1, 0, &Environment::FAIR), Delivery::Held);
+            network.hold(B, A, Packet { message, envelope: None });
         }
         let messages: Vec<u8> = network.heal().into_iter().map(|(_, _, it)| it.message).collect();
         assert_eq!(messages, [1, 2, 3]);
-        assert!(matches!(network.send((B, A), &1, 0, &Environment::FAIR), Fate::Arrives(_, None)));
+        assert!(matches!(
+            network.send((B, A), &1, 0, &Environment::FAIR),
+            Delivery::Arrives(_, None)
+        ));
         assert!(network.heal().is_empty());
     }
 
     #[test]
-    fn chances_come_true_as_often_as_they_say() {
+    fn random_faults_match_their_probabilities() {
         let mut network = network();
         let chance = Chance::in_10_000(2_500);
-        let climate =
+        let environment =
             Environment { loss: chance, duplication: chance, holding: chance, ..Environment::FAIR };
         for _ in 0..10_000 {
-            network.send((A, B), &1, 0, &climate);
+            network.send((A, B), &1, 0, &environment);
         }
         let Traffic { sent, lost, duplicated, held, .. } = network.traffic;
         assert_eq!(sent, 10_000);
         assert!((2_300..2_700).contains(&lost), "{lost} lost");
-        for some in [duplicated, held] {
-            assert!((1_700..2_050).contains(&some), "{some} of the three quarters that arrive");
+        for count in [duplicated, held] {
+            assert!((1_700..2_050).contains(&count), "{count} of the three quarters that arrive");
         }
     }
 }

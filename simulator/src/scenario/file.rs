@@ -1,7 +1,7 @@
-//! Reading and writing scenario files of any release.
+//! Reads and writes scenario files of any release.
 //!
-//! An unknown key is an error, because users edit these files. The exception is a file whose header says that a later
-//! release wrote it.
+//! An unknown key is an error, because users edit these files. The exception is a file whose header
+//! shows that a later release wrote it.
 
 use std::path::Path;
 
@@ -11,13 +11,14 @@ use serde_json::{Map, Value};
 
 use super::{Scenario, ScenarioError};
 
-/// The start of the comment that names the version. A key would make the file unreadable for earlier releases.
+/// Prefix of the comment that names the version. A key would make the file unreadable for earlier
+/// releases.
 const HEADER: &str = "# rashomon ";
 
-/// The keys of a scenario, and of its table `climate`.
+/// The keys of a scenario, and of its table `environment`.
 const KEYS: &str = "store bug guarantees expect workload nodes seed time_limit operation_timeout mixture \
     schedule operations roam client_links values sessionless small_limits climate";
-const CLIMATE_KEYS: &str =
+const ENVIRONMENT_KEYS: &str =
     "latency fsync loss duplication holding held_max uneven power_loss drift_ppm every";
 
 /// The contents of a scenario file.
@@ -28,7 +29,7 @@ pub struct ScenarioFile {
     pub scenario: Scenario,
     /// The version of Rashomon that wrote the file, if its header names one.
     pub version: Option<String>,
-    /// Keys that only another release knows, and that have no effect.
+    /// Keys from another release, which were ignored.
     pub ignored: Vec<String>,
 }
 
@@ -63,8 +64,8 @@ impl ScenarioFile {
         let mut ignored = Vec::from_iter(fields.remove("luck").map(|_| "luck".to_owned()));
         if is_newer {
             remove_unknown(&mut fields, KEYS, "", &mut ignored);
-            if let Some(Value::Object(climate)) = fields.get_mut("climate") {
-                remove_unknown(climate, CLIMATE_KEYS, "climate.", &mut ignored);
+            if let Some(Value::Object(environment)) = fields.get_mut("climate") {
+                remove_unknown(environment, ENVIRONMENT_KEYS, "climate.", &mut ignored);
             }
         }
         let scenario = serde_json::from_value(fields.into()).map_err(toml::de::Error::custom)?;
@@ -113,7 +114,7 @@ mod tests {
     /// Serde lists the expected keys when it meets an unknown one.
     #[test]
     fn the_lists_of_keys_are_complete() {
-        for (text, known) in [("x = 1", KEYS), ("[climate]\nx = 1", CLIMATE_KEYS)] {
+        for (text, known) in [("x = 1", KEYS), ("[climate]\nx = 1", ENVIRONMENT_KEYS)] {
             let error = toml::from_str::<Scenario>(text).unwrap_err();
             let expected = error.message().split('`').skip(3).step_by(2);
             let mut expected: Vec<&str> = expected.filter(|key| *key != "contract").collect();
@@ -126,7 +127,7 @@ mod tests {
 
     #[test]
     fn keys_of_the_first_release_are_converted() {
-        let parse = |more: &str| ScenarioFile::parse(&format!("{more}\n{SCENARIO}"));
+        let parse = |extra_keys: &str| ScenarioFile::parse(&format!("{extra_keys}\n{SCENARIO}"));
         let lease = parse("reads = 'lease'\nluck = '1s 7'").unwrap();
         assert_eq!(
             (&*lease.scenario.store, lease.ignored),

@@ -1,16 +1,16 @@
-//! A run from a checkpoint is the run from the start.
+//! Tests that resuming from a checkpoint gives the same result as running from the start.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::script::{Planned, Script};
 use rashomon_nemesis::{Schedule, Step};
 
-use super::choices::open;
+use super::choices::any_settings;
 use super::*;
 use crate::checkpoints::Checkpoints;
 
-/// The scenario with some items less, or an earlier end.
-fn changed(scenario: &Scenario, rng: &mut ChaCha8Rng) -> Scenario {
+/// Returns the scenario with some steps or operations removed, or with an earlier time limit.
+fn mutated(scenario: &Scenario, rng: &mut ChaCha8Rng) -> Scenario {
     let from = scenario.time_limit.mul_f64(rng.random_range(0.2..1.0));
     let gap = from..from + Duration::from_millis(rng.random_range(50..700));
     let (mut steps, mut operations) =
@@ -21,35 +21,36 @@ fn changed(scenario: &Scenario, rng: &mut ChaCha8Rng) -> Scenario {
         2..4 => operations.retain(|it| !gap.contains(&it.at)),
         _ => time_limit = from,
     }
-    Scenario { time_limit, ..with(scenario, steps, operations) }
+    Scenario { time_limit, ..with_parts(scenario, steps, operations) }
 }
 
-fn with(scenario: &Scenario, steps: Vec<Step>, operations: Vec<Planned>) -> Scenario {
+fn with_parts(scenario: &Scenario, steps: Vec<Step>, operations: Vec<Planned>) -> Scenario {
     let schedule = Schedule::new(scenario.schedule.seed(), steps);
     Scenario { schedule, operations: Script::new(operations), ..scenario.clone() }
 }
 
-/// The same with round times, so that much happens at the very moment of a checkpoint.
+/// Rounds the scenario's times, so that many events coincide with a checkpoint.
 fn rounded(scenario: &Scenario) -> Scenario {
     let down = |at: Duration| Duration::from_millis(at.as_millis() as u64 / 100 * 100);
     let steps = scenario.schedule.steps().iter().map(|it| Step { at: down(it.at), ..it.clone() });
     let operations =
         scenario.operations.operations().iter().map(|it| Planned { at: down(it.at), ..it.clone() });
-    with(scenario, steps.collect(), operations.collect())
+    with_parts(scenario, steps.collect(), operations.collect())
 }
 
 #[test]
-fn a_run_from_a_checkpoint_records_what_it_does_from_the_start() {
+fn resumed_run_equals_a_run_from_the_start() {
     let (mut skipped, mut all) = (0, 0);
     let stores = ["raft", "paxos", "raft", "eventual"].into_iter().cycle();
     for (seed, store) in (1..=8).zip(stores) {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let base = Scenario::generate(seed, &open(store, None));
+        let base = Scenario::generate(seed, &any_settings(store, None));
         let mut checkpoints = Checkpoints::new(if seed <= 4 { rounded(&base) } else { base });
         for _ in 0..8 {
-            let scenario = changed(&checkpoints.base, &mut rng);
-            let whole = Stores.simulate(&scenario, RecordOptions::NOTHING).expect("it runs");
-            let resumed = Stores.resume(&scenario, &mut checkpoints).expect("it runs");
+            let scenario = mutated(&checkpoints.base, &mut rng);
+            let whole =
+                Stores.simulate(&scenario, RecordOptions::NOTHING).expect("the run completes");
+            let resumed = Stores.resume(&scenario, &mut checkpoints).expect("the run completes");
             assert!(format!("{whole:?}") == format!("{resumed:?}"), "{}", scenario.to_toml());
             all += whole.simulated;
             if rng.random_bool(0.3) {

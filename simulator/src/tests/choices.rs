@@ -1,54 +1,55 @@
-//! Seeds that draw everything.
+//! Tests of `--workload any`, where the seed picks all parameters.
 
 use std::collections::BTreeSet;
 
 use super::*;
 use crate::{Choices, Values};
 
-pub(super) fn open(store: &str, bug: Option<&str>) -> Settings {
+pub(super) fn any_settings(store: &str, bug: Option<&str>) -> Settings {
     let profile = profile(store, if store == "single" { 1 } else { 5 });
-    let usual = settings(WorkloadName::default(), "all", bug);
+    let defaults = settings(WorkloadName::default(), "all", bug);
     Settings {
         choices: Choices::new(store, None, None, None),
-        nemesis: crate::environment::suiting(usual.nemesis.clone(), &profile)
-            .expect("some suit it"),
+        nemesis: crate::environment::suiting(defaults.nemesis.clone(), &profile)
+            .expect("the store supports some faults"),
         time_limit: Duration::from_secs(3),
         profile,
-        ..usual
+        ..defaults
     }
 }
 
 #[test]
-fn what_is_not_given_is_drawn_and_can_be_written_down() {
-    let different = |choices: Option<Choices>| {
+fn unspecified_parameters_vary_and_round_trip_through_toml() {
+    let count_distinct = |choices: Option<Choices>| {
         let settings =
-            Settings { choices, time_limit: Duration::from_secs(1), ..open("raft", None) };
+            Settings { choices, time_limit: Duration::from_secs(1), ..any_settings("raft", None) };
         let mut seen: [BTreeSet<String>; 4] = Default::default();
         for seed in 1..80 {
-            let it = Scenario::generate(seed, &settings);
-            assert_eq!(toml::from_str(&it.to_toml()).as_ref(), Ok(&it));
-            let drawn = [
-                it.store,
-                it.nodes.to_string(),
-                it.workload.to_string(),
-                format!("{:?}", it.values),
+            let scenario = Scenario::generate(seed, &settings);
+            assert_eq!(toml::from_str(&scenario.to_toml()).as_ref(), Ok(&scenario));
+            let chosen = [
+                scenario.store,
+                scenario.nodes.to_string(),
+                scenario.workload.to_string(),
+                format!("{:?}", scenario.values),
             ];
-            seen.iter_mut().zip(drawn).for_each(|(seen, drawn)| _ = seen.insert(drawn));
+            seen.iter_mut().zip(chosen).for_each(|(seen, chosen)| _ = seen.insert(chosen));
         }
         seen.map(|seen| seen.len())
     };
-    assert_eq!(different(Choices::new("raft", None, None, None)), [6, 5, 10, 4]);
+    assert_eq!(count_distinct(Choices::new("raft", None, None, None)), [6, 5, 10, 4]);
     assert_eq!(
-        different(Choices::new("raft:reads=read-index", Some(3), None, None)),
+        count_distinct(Choices::new("raft:reads=read-index", Some(3), None, None)),
         [1, 1, 10, 4]
     );
 }
 
 #[test]
-fn sound_stores_are_never_blamed() {
+fn correct_stores_have_no_violations() {
     for store in ["raft", "paxos", "eventual", "single"] {
         for seed in 1..=if cfg!(debug_assertions) { 15 } else { 500 } {
-            let run = run_seed(&open(store, None), seed, RecordOptions::NOTHING).expect("it runs");
+            let run = run_seed(&any_settings(store, None), seed, RecordOptions::NOTHING)
+                .expect("the run completes");
             let results = run.judged.results;
             assert!(
                 results.verdict == VerdictWord::Valid || results.untested,
@@ -60,10 +61,11 @@ fn sound_stores_are_never_blamed() {
     }
 }
 
-/// Nodes that have just started may all be alike, and yet have less than they will serve soon.
+/// Freshly restarted nodes may agree with each other and still lack data that they will serve
+/// shortly afterwards.
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn no_store_is_blamed_when_all_its_nodes_are_down_at_the_end() {
+fn killing_all_nodes_at_the_end_causes_no_false_violation() {
     for store in ["raft:reads=local", "raft:reads=lease", "paxos", "eventual"] {
         let settings = Settings {
             profile: profile(store, 2),
@@ -72,18 +74,19 @@ fn no_store_is_blamed_when_all_its_nodes_are_down_at_the_end() {
             time_limit: Duration::from_secs(2),
             ..settings(workload("set"), "none", None)
         };
-        assert_eq!(explored(&settings, seeds(150), 2, true).violations, [0; 0], "{store}");
+        assert_eq!(explore_seeds(&settings, seeds(150), 2, true).violations, [0; 0], "{store}");
     }
 }
 
 #[test]
-fn a_run_without_operations_has_tested_nothing() {
+fn run_without_operations_is_untested() {
     for store in ["raft", "paxos", "eventual", "single"] {
-        let settings = Settings { time_limit: Duration::from_micros(1), ..open(store, None) };
+        let settings =
+            Settings { time_limit: Duration::from_micros(1), ..any_settings(store, None) };
         for seed in 1..=40 {
-            let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("it is judged");
+            let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("the seed runs");
             let results = run.judged.results;
-            // Accounts of a bank are read in the end all the same.
+            // The bank workload still reads its accounts at the end.
             let is_read = !run.judged.history.is_empty() && results.verdict == VerdictWord::Valid;
             assert!(results.untested || is_read, "{}: {}", results.reproduce, results.why);
         }
@@ -104,8 +107,9 @@ fn shrinking_keeps_only_the_choices_that_a_bug_needs() {
         small_limits: true,
         ..Scenario::generate(1, &settings)
     };
-    let shrunk =
-        crate::shrink::shrink(&Stores, scenario, 100).expect("it runs").expect("it is wrong");
+    let shrunk = crate::shrink::shrink(&Stores, scenario, 100)
+        .expect("the run completes")
+        .expect("a violation");
     let Scenario { store, values, sessionless, small_limits, .. } = shrunk.run.scenario;
     assert_eq!((&*store, values, sessionless, small_limits), ("raft", Values::Integers, 10, false));
 }

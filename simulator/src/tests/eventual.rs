@@ -1,5 +1,5 @@
-//! The eventual store in simulated runs: its guarantees hold, and every planted bug breaks the one that
-//! its entry in the catalogue names.
+//! Tests that the eventual store's guarantees hold in simulation, and that each planted bug
+//! violates the guarantee named in its catalogue entry.
 
 use std::collections::BTreeMap;
 
@@ -10,24 +10,24 @@ use rashomon_stores::eventual::{Eventual, Note, Options, mutants};
 use rashomon_stores::replica::{NodeId, Replica};
 use rashomon_stores::witness::{Breach, NoWitness, Witness};
 
-use super::{explored, profile, seeds, settings, workload};
+use super::{explore_seeds, profile, seeds, settings, workload};
 use crate::system::Unwatched;
 use crate::verdict::{Seed, run_scenario, run_seed};
 use crate::{RecordOptions, Scenario, Settings, Simulated, Stores, Subject};
 
-fn eventual(store: &str, work: &str, nemesis: &str) -> Settings {
-    let settings = settings(workload(work), nemesis, None);
+fn eventual(store: &str, workload_name: &str, nemesis: &str) -> Settings {
+    let settings = settings(workload(workload_name), nemesis, None);
     Settings { profile: profile(store, 3), nodes: 3, ..settings }
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn every_kind_of_it_keeps_its_guarantees_and_converges() {
+fn every_variant_satisfies_its_guarantees_and_converges() {
     let all = &["register", "delete", "set", "counter"][..];
     // Sets and counters have no siblings.
     let values = &all[..2];
     let (mut crashes, mut sometimes) = (0, BTreeMap::new());
-    for (store, works) in [
+    for (store, workload_names) in [
         ("eventual", all),
         ("eventual:handoff=off", all),
         ("eventual:sessions", all),
@@ -36,42 +36,42 @@ fn every_kind_of_it_keeps_its_guarantees_and_converges() {
         ("eventual:r=2,w=2", all),
         ("eventual:siblings,r=2,w=2", values),
     ] {
-        for work in works {
-            let found = explored(&eventual(store, work, "all"), seeds(12), 2, true);
+        for workload_name in workload_names {
+            let found = explore_seeds(&eventual(store, workload_name, "all"), seeds(12), 2, true);
             let why = found.first.map(|run| run.judged.results.why);
-            assert_eq!((found.violations.len(), why), (0, None), "{store}, {work}");
-            assert!(found.unknown.is_empty(), "{store}, {work}: {:?}", found.unknown);
+            assert_eq!((found.violations.len(), why), (0, None), "{store}, {workload_name}");
+            assert!(found.unknown.is_empty(), "{store}, {workload_name}: {:?}", found.unknown);
             crashes += found.coverage.hardship.crashes_with_loss;
-            for (what, count) in found.coverage.sometimes {
-                *sometimes.entry(what).or_insert(0) += count;
+            for (name, count) in found.coverage.sometimes {
+                *sometimes.entry(name).or_insert(0) += count;
             }
         }
     }
     assert!(crashes > 0, "no crash lost anything");
-    for what in ["differences found", "deleted keys collected", "concurrent values kept"] {
-        assert!(sometimes[what] > 0, "never any {what}: {sometimes:?}");
+    for name in ["differences found", "deleted keys collected", "concurrent values kept"] {
+        assert!(sometimes[name] > 0, "no occurrence of {name}: {sometimes:?}");
     }
 }
 
-/// The elements that reads lacked although they were acknowledged before the read began, and how many
-/// reads there were.
-fn missed(events: &[Event]) -> (Vec<String>, usize) {
+/// Returns the elements that a read missed although they were acknowledged before it was invoked,
+/// and the number of reads.
+fn missed_writes(events: &[Event]) -> (Vec<String>, usize) {
     let mut acknowledged: BTreeMap<&Value, Vec<&Value>> = BTreeMap::new();
-    let mut due: BTreeMap<u64, Vec<&Value>> = BTreeMap::new();
+    let mut required: BTreeMap<u64, Vec<&Value>> = BTreeMap::new();
     let (mut missed, mut reads) = (Vec::new(), 0);
     for event in events {
         let (Process::Client(client), Some(key)) = (&event.process, &event.key) else { continue };
         match (&*event.f, event.kind) {
             ("add", EventType::Ok) => acknowledged.entry(key).or_default().push(&event.value),
             ("read", EventType::Invoke) => {
-                due.insert(*client, acknowledged.get(key).cloned().unwrap_or_default());
+                required.insert(*client, acknowledged.get(key).cloned().unwrap_or_default());
             }
             ("read", EventType::Ok) => {
                 let read: &[Value] =
                     if let Value::List(elements) = &event.value { elements } else { &[] };
-                let due = due.remove(client).expect("it was begun");
-                let lacks = due.into_iter().filter(|element| !read.contains(element));
-                missed.extend(lacks.map(|element| format!("{element} in {event:?}")));
+                let required = required.remove(client).expect("the read was invoked");
+                let missing = required.into_iter().filter(|element| !read.contains(element));
+                missed.extend(missing.map(|element| format!("{element} in {event:?}")));
                 reads += 1;
             }
             _ => {}
@@ -80,13 +80,13 @@ fn missed(events: &[Event]) -> (Vec<String>, usize) {
     (missed, reads)
 }
 
-/// Whichever client wrote it, and whichever node is asked.
+/// The property must hold regardless of which client wrote and which node serves the read.
 #[test]
-fn quorums_that_overlap_read_all_that_was_acknowledged() {
+fn overlapping_quorums_read_all_acknowledged_writes() {
     let run = |store: &str, seed: u64| {
         let settings = eventual(store, "set", "partition,kill,link");
-        let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("it runs");
-        missed(&run.recorded.events)
+        let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("the run completes");
+        missed_writes(&run.recorded.events)
     };
     for store in ["eventual:r=2,w=2", "eventual:r=3,w=1", "eventual:r=1,w=3"] {
         let mut all = 0;
@@ -97,17 +97,18 @@ fn quorums_that_overlap_read_all_that_was_acknowledged() {
         }
         assert!(all > 300, "{store}: {all} reads");
     }
-    assert!((1..=12).any(|seed| !run("eventual", seed).0.is_empty()), "one node is no quorum");
+    assert!((1..=12).any(|seed| !run("eventual", seed).0.is_empty()), "r=1,w=1 misses writes");
 }
 
-/// Compares digests with the data that they stand for: convergence is judged by digests.
+/// Checks that two nodes have equal digests exactly when they have equal data. The convergence
+/// check relies on this.
 #[derive(Clone)]
-struct Digests {
-    alike: u64,
+struct DigestChecker {
+    equal: u64,
     different: u64,
 }
 
-impl Witness<Eventual> for Digests {
+impl Witness<Eventual> for DigestChecker {
     fn noted(&mut self, node: NodeId, note: &Note, core: &Eventual) -> Result<(), Breach> {
         NoWitness.noted(node, note, core)
     }
@@ -121,51 +122,58 @@ impl Witness<Eventual> for Digests {
     fn glanced(&mut self, cores: &[(NodeId, &Eventual)], _: bool) -> Result<(), Breach> {
         for pair in cores.windows(2) {
             let [(one, left), (other, right)] = pair else { continue };
-            let alike = left.objects().eq(right.objects());
-            if alike != (left.status().digest == right.status().digest) {
-                return Err(Breach::new("digests", format!("{one} and {other}: alike is {alike}")));
+            let equal = left.objects().eq(right.objects());
+            if equal != (left.status().digest == right.status().digest) {
+                return Err(Breach::new(
+                    "digests",
+                    format!("{one} and {other}: equal data: {equal}"),
+                ));
             }
-            *(if alike { &mut self.alike } else { &mut self.different }) += 1;
+            *(if equal { &mut self.equal } else { &mut self.different }) += 1;
         }
         Ok(())
     }
 
     fn sightings(&self) -> Vec<(&'static str, u64)> {
-        vec![("alike", self.alike), ("different", self.different)]
+        vec![("alike", self.equal), ("different", self.different)]
     }
 }
 
-struct Digested;
+struct DigestSubject;
 
-impl Subject for Digested {
+impl Subject for DigestSubject {
     type Core = Eventual;
-    type Witness = Digests;
+    type Witness = DigestChecker;
 
     fn options(&self) -> Options {
         Options::default()
     }
 
-    fn witness(&self) -> Digests {
-        Digests { alike: 0, different: 0 }
+    fn witness(&self) -> DigestChecker {
+        DigestChecker { equal: 0, different: 0 }
     }
 }
 
 #[test]
-fn digests_are_the_same_exactly_when_the_data_is() {
+fn digests_are_equal_exactly_when_the_data_is_equal() {
     let mut seen = BTreeMap::new();
-    for (seed, work) in (1..=12).zip(["register", "delete", "set", "counter"].iter().cycle()) {
-        let scenario = Scenario::generate(seed, &eventual("eventual", work, "partition,kill,link"));
-        let recorded = Digested.simulate(&scenario, RecordOptions::NOTHING).expect("it runs");
-        assert_eq!(recorded.breach, None, "seed {seed}, {work}");
-        for (what, count) in recorded.sightings {
-            *seen.entry(what).or_insert(0) += count;
+    for (seed, workload_name) in
+        (1..=12).zip(["register", "delete", "set", "counter"].iter().cycle())
+    {
+        let scenario =
+            Scenario::generate(seed, &eventual("eventual", workload_name, "partition,kill,link"));
+        let recorded =
+            DigestSubject.simulate(&scenario, RecordOptions::NOTHING).expect("the run completes");
+        assert_eq!(recorded.breach, None, "seed {seed}, {workload_name}");
+        for (name, count) in recorded.sightings {
+            *seen.entry(name).or_insert(0) += count;
         }
     }
     assert!(seen["alike"] > 20 && seen["different"] > 20, "{seen:?}");
 }
 
-/// The settings in which a mutant is hunted.
-fn hunted(mutant: &Mutant) -> Settings {
+/// Returns the settings that the catalogue recommends for finding `mutant`.
+fn settings_for(mutant: &Mutant) -> Settings {
     let store = Store::Eventual(Default::default()).hunted_with(mutant).to_string();
     let nodes = mutant.hunt.nodes;
     let settings = eventual(&store, mutant.hunt.workload, mutant.hunt.nemesis);
@@ -173,8 +181,8 @@ fn hunted(mutant: &Mutant) -> Settings {
     Settings { profile: profile(&store, nodes), nodes, bug, ..settings }
 }
 
-/// The guarantees of the store that clients saw broken.
-fn broken(run: &Seed) -> Vec<&str> {
+/// Returns the claimed guarantees that the history violates.
+fn violated_guarantees(run: &Seed) -> Vec<&str> {
     let rows = run.judged.results.guarantees.iter();
     let rows = rows.filter(|row| row.given && row.verdict == Kept::Violated);
     rows.map(|row| &*row.guarantee).collect()
@@ -182,32 +190,38 @@ fn broken(run: &Seed) -> Vec<&str> {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn every_mutant_breaks_the_guarantee_that_it_names_and_no_control_any() {
+fn mutants_violate_their_guarantee_and_controls_violate_none() {
     for mutant in mutants::table() {
-        let settings = hunted(mutant);
+        let settings = settings_for(mutant);
         let run = |seed: u64| {
             let scenario = Scenario::generate(seed, &settings);
-            run_scenario(&Unwatched, scenario, RecordOptions::NOTHING).expect("it runs")
+            run_scenario(&Unwatched, scenario, RecordOptions::NOTHING).expect("the run completes")
         };
         match mutant.shows {
             Shows::Broken(guarantee) => {
-                let is_seen = (1..=100).any(|seed| broken(&run(seed)).contains(&guarantee));
-                assert!(is_seen, "{} escapes", mutant.name);
+                let is_seen =
+                    (1..=100).any(|seed| violated_guarantees(&run(seed)).contains(&guarantee));
+                assert!(is_seen, "{} was not detected", mutant.name);
             }
             Shows::Nothing(_) => {
                 for seed in 1..=seeds(15) {
-                    assert_eq!(broken(&run(seed)), [""; 0], "{}, seed {seed}", mutant.name);
+                    assert_eq!(
+                        violated_guarantees(&run(seed)),
+                        [""; 0],
+                        "{}, seed {seed}",
+                        mutant.name
+                    );
                 }
             }
             Shows::Invariant(_) => {
                 let is_seen = |seed| {
                     let scenario = Scenario::generate(seed, &settings);
                     let run = run_scenario(&Stores, scenario, RecordOptions::NOTHING);
-                    run.expect("it runs").recorded.breach.is_some()
+                    run.expect("the run completes").recorded.breach.is_some()
                 };
-                assert!((1..=100).any(is_seen), "{} escapes", mutant.name);
+                assert!((1..=100).any(is_seen), "{} was not detected", mutant.name);
             }
-            other => panic!("{} shows {other:?}, which nobody looks for here", mutant.name),
+            other => panic!("{} shows {other:?}, which this test does not handle", mutant.name),
         }
     }
 }

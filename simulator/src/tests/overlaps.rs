@@ -1,4 +1,4 @@
-//! Overlapping faults end one by one.
+//! Tests that overlapping faults are healed independently.
 
 use rashomon_checker::history::{Event, EventType};
 
@@ -7,15 +7,15 @@ use crate::environment::Environment;
 use crate::verdict::run_scenario;
 use crate::{RecordOptions, Scenario, Stores};
 
-/// Whether five Raft nodes acknowledge a write between 5 s and 8 s.
+/// Returns `true` if five Raft nodes acknowledge a write between 5 s and 8 s under `schedule`.
 fn serves_after(schedule: &str) -> bool {
     let mut settings = settings(workload("register"), "none", None);
     settings.schedule = Some(schedule.parse().expect(schedule));
     let scenario = Scenario { climate: Environment::FAIR, ..Scenario::generate(1, &settings) };
-    let run = run_scenario(&Stores, scenario, RecordOptions::NOTHING).expect("it runs");
+    let run = run_scenario(&Stores, scenario, RecordOptions::NOTHING).expect("the run completes");
     let stored = run.scenario.resolved(&run.recorded).to_toml();
     let stored: Scenario = toml::from_str(&stored).expect("a scenario");
-    let again = run_scenario(&Stores, stored, RecordOptions::NOTHING).expect("it runs");
+    let again = run_scenario(&Stores, stored, RecordOptions::NOTHING).expect("the run completes");
     let is_late_write = |event: &&Event| {
         let is_late = event.time.is_some_and(|ns| (5_000_000_000..8_000_000_000).contains(&ns));
         &*event.f == "write" && event.kind == EventType::Ok && is_late
@@ -26,7 +26,7 @@ fn serves_after(schedule: &str) -> bool {
 }
 
 #[test]
-fn a_majority_stays_faulty_when_the_fault_of_another_node_ends() {
+fn healing_one_node_leaves_other_nodes_faulty() {
     for (fault, undo) in [("kill", "restart"), ("pause", "resume"), ("fill", "clear")] {
         let majority = format!("at 1s {fault} n1, n2, n3");
         assert!(!serves_after(&format!("{majority}; at 2s {fault} n4 for 1s")), "{fault}");

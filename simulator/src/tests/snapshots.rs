@@ -1,4 +1,4 @@
-//! Tests of snapshots, by what the traces of the same runs say of them.
+//! Tests that validate snapshots against the node traces of the same runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -16,26 +16,26 @@ use crate::verdict::run_seed;
 use crate::{RecordOptions, Recorded, Scenario, Settings, Simulated, Snapshots, Subject};
 use rashomon_stores::witness::{Breach, NoWitness, Witness};
 
-const OFTEN: Snapshots = Snapshots { every: Duration::from_millis(300), bug: None };
+const PERIODIC: Snapshots = Snapshots { every: Duration::from_millis(300), bug: None };
 const ALL: RecordOptions =
-    RecordOptions { node_traces: true, snapshots: Some(OFTEN), ..RecordOptions::NOTHING };
+    RecordOptions { node_traces: true, snapshots: Some(PERIODIC), ..RecordOptions::NOTHING };
 
-/// What is kept of a cut: of every node its incarnation and clock, and of every link what was recorded on
-/// it, by the incarnations and numbers of messages, and how many were missing.
+/// Summary of a snapshot: each node's incarnation and vector clock, and each link's recorded
+/// messages.
 #[derive(Clone, Debug, Default)]
-struct Kept {
+struct CutSummary {
     nodes: BTreeMap<NodeId, (u64, Vector)>,
     links: BTreeMap<(NodeId, NodeId), Recording>,
 }
 
-/// The messages that were recorded on a link, and how many were missing.
+/// The messages recorded on a link, as (incarnation, number), and the number of missing messages.
 type Recording = (Vec<(u64, u64)>, u64);
 
-/// Eventual stores, of which every cut is kept.
+/// A subject and invariant checker for the eventual store that saves every snapshot.
 #[derive(Clone, Debug, Default)]
-struct Keeper(Arc<Mutex<Vec<Kept>>>);
+struct CutRecorder(Arc<Mutex<Vec<CutSummary>>>);
 
-impl Witness<Eventual> for Keeper {
+impl Witness<Eventual> for CutRecorder {
     fn noted(
         &mut self,
         node: NodeId,
@@ -56,16 +56,16 @@ impl Witness<Eventual> for Keeper {
     }
 
     fn cut(&mut self, cut: &Cut<Eventual, Message>) -> Result<(), Breach> {
-        let mut kept = Kept::default();
+        let mut summary = CutSummary::default();
         for (node, part) in &cut.parts {
             let clock = part.clock.clone().expect("nodes are traced");
-            kept.nodes.insert(*node, (part.incarnation, clock));
+            summary.nodes.insert(*node, (part.incarnation, clock));
             for (from, channel) in &part.channels {
                 let names = channel.messages.iter().map(|it| (it.incarnation, it.number));
-                kept.links.insert((*from, *node), (names.collect(), channel.missing));
+                summary.links.insert((*from, *node), (names.collect(), channel.missing));
             }
         }
-        self.0.lock().expect("nobody panicked").push(kept);
+        self.0.lock().expect("the lock is not poisoned").push(summary);
         Ok(())
     }
 
@@ -74,16 +74,16 @@ impl Witness<Eventual> for Keeper {
     }
 }
 
-impl Subject for Keeper {
+impl Subject for CutRecorder {
     type Core = Eventual;
-    type Witness = Keeper;
+    type Witness = CutRecorder;
 
     fn options(&self) -> Options {
         Options::default()
     }
 
-    fn witness(&self) -> Keeper {
-        Keeper(self.0.clone())
+    fn witness(&self) -> CutRecorder {
+        CutRecorder(self.0.clone())
     }
 }
 
@@ -92,11 +92,11 @@ fn eventual(seed: u64, nemesis: &str) -> Scenario {
     Scenario::generate(seed, &Settings { profile: profile("eventual", 3), nodes: 3, ..settings })
 }
 
-/// Messages of one incarnation of a sender on a link.
+/// A sender, its incarnation, and a receiver.
 type Link = (NodeId, u64, NodeId);
 
-/// What the traces say: when each message was sent, by its number and the number of that event at its
-/// sender, and when it was first received.
+/// Extracts all messages from the traces. For each link, maps a message's number to the event
+/// numbers of its send and of its first receipt.
 fn traffic(recorded: &Recorded) -> BTreeMap<Link, BTreeMap<u64, (u64, Option<u64>)>> {
     let events: Vec<_> = recorded
         .traces
@@ -112,26 +112,28 @@ fn traffic(recorded: &Recorded) -> BTreeMap<Link, BTreeMap<u64, (u64, Option<u64
     }
     for event in &events {
         if let Kind::Receive { from, sent_in, number } = event.kind {
-            let link = traffic.get_mut(&(from, sent_in, event.node)).expect("somebody sent it");
-            let first = &mut link.get_mut(&number).expect("somebody sent it").1;
+            let link = traffic.get_mut(&(from, sent_in, event.node)).expect("the message was sent");
+            let first = &mut link.get_mut(&number).expect("the message was sent").1;
             *first = Some(first.map_or(event.number(), |known| known.min(event.number())));
         }
     }
     traffic
 }
 
-/// Mattern's criterion: a cut is consistent if no node knows more of another than what that had done by
-/// its own cut. And what was recorded on the links is what was sent before the cut and not received
-/// before it, but for what was counted as missing.
+/// Mattern's criterion: a cut is consistent if no node's clock includes an event that lies after
+/// another node's cut. In addition, each link must have recorded the messages that were sent before
+/// the cut and not received before it, except for those counted as missing.
 #[test]
-fn every_cut_is_consistent_and_has_all_that_was_on_its_way() {
-    let (mut cuts, mut exact, mut on_their_way) = (0, 0, 0);
+fn every_cut_is_consistent_and_includes_messages_in_flight() {
+    let (mut cuts, mut exact, mut in_flight) = (0, 0, 0);
     for seed in 1..=16 {
         let nemesis = if seed % 2 == 0 { "all" } else { "link,partition" };
-        let keeper = Keeper::default();
-        let recorded = keeper.simulate(&eventual(seed, nemesis), ALL).expect("it runs");
+        let recorder = CutRecorder::default();
+        let recorded = recorder.simulate(&eventual(seed, nemesis), ALL).expect("the run completes");
         let traffic = traffic(&recorded);
-        for Kept { nodes, links } in keeper.0.lock().expect("nobody panicked").iter() {
+        for CutSummary { nodes, links } in
+            recorder.0.lock().expect("the lock is not poisoned").iter()
+        {
             cuts += 1;
             for (node, (_, clock)) in nodes {
                 for (other, (_, theirs)) in nodes {
@@ -145,48 +147,54 @@ fn every_cut_is_consistent_and_has_all_that_was_on_its_way() {
             for ((from, to), (recorded, missing)) in links {
                 let ((incarnation, sent_by), (own, seen_by)) = (&nodes[from], &nodes[to]);
                 if (*incarnation, *own) != (1, 1) {
-                    // Nobody counts what was sent to, or by, an incarnation that is gone.
+                    // Messages to or from an earlier incarnation are not tracked.
                     continue;
                 }
                 let empty = BTreeMap::new();
                 let link = traffic.get(&(*from, 1, *to)).unwrap_or(&empty);
-                let on_its_way = |(sent, received): &(u64, Option<u64>)| {
+                let is_in_flight = |(sent, received): &(u64, Option<u64>)| {
                     *sent <= sent_by.get(*from) && received.is_none_or(|at| at > seen_by.get(*to))
                 };
                 let expected: BTreeSet<(u64, u64)> = link
                     .iter()
-                    .filter(|(_, times)| on_its_way(times))
+                    .filter(|(_, times)| is_in_flight(times))
                     .map(|(number, _)| (1, *number))
                     .collect();
                 let found: BTreeSet<(u64, u64)> = recorded.iter().copied().collect();
-                assert_eq!(found.len(), recorded.len(), "seed {seed}: nothing is there twice");
+                assert_eq!(
+                    found.len(),
+                    recorded.len(),
+                    "seed {seed}: a message was recorded twice"
+                );
                 assert!(found.is_subset(&expected), "seed {seed}: {found:?} in {expected:?}");
-                // What an earlier snapshot gave up as lost is not counted again.
+                // Messages that an earlier snapshot counted as missing are not counted again.
                 let unseen = (expected.len() - found.len()) as u64;
                 assert!(*missing <= unseen, "seed {seed}: {missing} of {unseen}");
                 let lost = link.values().filter(|(_, received)| received.is_none()).count() as u64;
                 assert!(unseen <= lost + missing, "seed {seed}: {unseen}, {lost} lost");
                 exact += u64::from(unseen == 0);
-                on_their_way += found.len();
+                in_flight += found.len();
             }
         }
     }
-    assert!(cuts > 60 && exact > 200 && on_their_way > 50, "{cuts} {exact} {on_their_way}");
+    assert!(cuts > 60 && exact > 200 && in_flight > 50, "{cuts} {exact} {in_flight}");
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-fn neither_snapshots_nor_traces_disturb_a_run() {
+fn snapshots_and_traces_do_not_affect_a_run() {
     for store in ["raft", "paxos", "eventual:siblings"] {
         let settings = settings(workload("register"), "all", None);
         let settings = Settings { profile: profile(store, 5), ..settings };
         for seed in 1..=seeds(6) {
-            let [watched, alone] = [ALL, RecordOptions::NOTHING]
-                .map(|told| run_seed(&settings, seed, told).expect("it runs").recorded);
-            assert!(watched.events == alone.events, "{store}, seed {seed}: another history");
-            // After the last read an eventual store is watched until a snapshot shows it converged.
-            let same = watched.traffic == alone.traffic || store.starts_with("eventual");
-            assert!(same, "{store}, seed {seed}: other messages");
+            let [watched, plain] = [ALL, RecordOptions::NOTHING].map(|record| {
+                run_seed(&settings, seed, record).expect("the run completes").recorded
+            });
+            assert!(watched.events == plain.events, "{store}, seed {seed}: histories differ");
+            // After the final reads, an eventual store keeps running until a snapshot shows that it
+            // has converged, so its traffic may differ.
+            let same = watched.traffic == plain.traffic || store.starts_with("eventual");
+            assert!(same, "{store}, seed {seed}: the traffic differs");
         }
     }
 }

@@ -1,64 +1,65 @@
-//! What nodes said to each other within a stretch of time, and what of it was lost: for a report that shows why
-//! it came to a violation.
+//! Records the messages between nodes, including lost ones, so that a report can show what led to a
+//! violation.
 
 use rashomon_harness::results::{MessageFate, MessageLine};
 use rashomon_stores::replica::{NodeId, Replica};
 
 use super::World;
 
-/// A stretch of time, in nanoseconds since the run began.
+/// A time interval, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stretch {
-    /// Its beginning.
+    /// Start of the interval, inclusive.
     pub from_ns: u64,
-    /// Its end.
+    /// End of the interval, inclusive.
     pub to_ns: u64,
 }
 
-/// Longer messages are cut.
-const LONGEST: usize = 120;
+/// Maximum number of characters recorded per message.
+const MAX_MESSAGE_CHARS: usize = 120;
 
-/// Writes down what is said within a stretch of time.
+/// Collects the messages within a time interval.
 #[derive(Clone, Debug)]
-pub(crate) struct Listener {
-    pub(crate) during: Stretch,
-    pub(crate) heard: Vec<MessageLine>,
+pub(crate) struct MessageRecorder {
+    pub(crate) interval: Stretch,
+    pub(crate) messages: Vec<MessageLine>,
 }
 
 impl<R: Replica, W> World<R, W> {
-    /// Tells what became of a message, to the story and to the listener.
+    /// Records a message and its outcome in the event log and the message recorder, if they are
+    /// enabled.
     #[inline]
-    pub(super) fn tell_message(
+    pub(super) fn record_message(
         &mut self,
         link: (NodeId, NodeId),
         fate: MessageFate,
         message: &R::Message,
     ) {
-        if self.story.is_some() || self.listener.is_some() {
-            self.write_down(link, fate, message);
+        if self.event_log.is_some() || self.message_recorder.is_some() {
+            self.record_message_slow(link, fate, message);
         }
     }
 
     #[cold]
-    fn write_down(
+    fn record_message_slow(
         &mut self,
         (from, to): (NodeId, NodeId),
         fate: MessageFate,
         message: &R::Message,
     ) {
-        self.tell(|| match fate {
+        self.log(|| match fate {
             MessageFate::Arrived => format!("{from} -> {to}  {message:?}"),
             MessageFate::Lost => format!("{from} -> {to}  lost: {message:?}"),
             MessageFate::Cut => format!("{from} -> {to}  lost in the cut: {message:?}"),
             MessageFate::Held => format!("{from} -> {to}  held: {message:?}"),
         });
         let now = self.now();
-        if let Some(Listener { during, heard }) = &mut self.listener
-            && (during.from_ns..=during.to_ns).contains(&now)
+        if let Some(MessageRecorder { interval, messages }) = &mut self.message_recorder
+            && (interval.from_ns..=interval.to_ns).contains(&now)
         {
-            let text: String = format!("{message:?}").chars().take(LONGEST).collect();
+            let text: String = format!("{message:?}").chars().take(MAX_MESSAGE_CHARS).collect();
             let (from, to) = (from.to_string(), to.to_string());
-            heard.push(MessageLine { time_ns: now, from, to, fate, text });
+            messages.push(MessageLine { time_ns: now, from, to, fate, text });
         }
     }
 }

@@ -1,229 +1,235 @@
-//! Faults of single nodes that a schedule begins and ends. Random faults
-//! are in `mishaps`.
+//! Node faults that the schedule injects and heals. Unscheduled faults are in `random_faults`.
 
 use std::time::Duration;
 
 use rashomon_nemesis::{FileFault, KeptFaults, Node, NodeFault, Part, Percent};
 use rashomon_stores::replica::{NodeId, Replica};
 
-use super::{Event, Happening, Rot, World, index};
+use super::{Corruption, Event, World, WorldEvent, index};
 use crate::random_faults::RandomFault;
 use rashomon_stores::witness::Breach;
 
-/// How often a throttled node runs and stands still, in nanoseconds.
+/// Length of one pause-and-run cycle of a throttled node, in nanoseconds.
 const THROTTLE_PERIOD: u64 = 100_000_000;
 
-/// How a node is, by the schedule.
+/// The scheduled faults that are active on a node.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Condition {
-    /// It stands still until it is told to go on.
-    pub(super) stopped: bool,
-    /// What share of the processor's time it gets, if not all.
+pub(super) struct ScheduledFaults {
+    /// Whether the node is paused until the schedule resumes it.
+    pub(super) paused: bool,
+    /// The node's share of CPU time, if it is throttled.
     throttle: Option<Percent>,
-    /// It gets no more memory.
-    pub(super) squeezed: bool,
-    /// How many per cent of the right rate its clock goes at.
-    rate: Percent,
-    /// How long the turns are by which its clock is fast and slow, in nanoseconds.
+    /// Whether the node's memory allocations fail.
+    pub(super) out_of_memory: bool,
+    /// The clock's rate, as a percentage of the correct rate.
+    clock_rate: Percent,
+    /// Duration of each fast or slow phase of a strobing clock, in nanoseconds.
     strobe: Option<u64>,
-    /// How often it was told to do something by turns: what it did so before, it does along with it.
-    changes: u64,
-    /// How much longer each sync of its disk takes, in nanoseconds.
-    pub(super) stall: u64,
-    /// Its disk is full.
-    pub(super) full: bool,
-    /// The next sync of its disk fails.
-    pub(super) balks: bool,
-    /// It went down for want of memory, or because its disk was full or failed.
-    starved: Option<Part>,
+    /// Generation counter, used to ignore stale phase events. A throttle and a strobe share one
+    /// chain of events, which each new injection replaces.
+    generation: u64,
+    /// Extra duration of each fsync, in nanoseconds.
+    pub(super) fsync_delay: u64,
+    /// Whether the disk is full.
+    pub(super) disk_full: bool,
+    /// Whether the next fsync fails.
+    pub(super) fsync_fails: bool,
+    /// The resource whose failure stopped the node, if any: its memory or its disk.
+    lacked_resource: Option<Part>,
 }
 
-impl Default for Condition {
+impl Default for ScheduledFaults {
     fn default() -> Self {
-        let (stopped, squeezed) = (false, false);
-        let (full, balks) = (false, false);
-        let (throttle, strobe, starved) = (None, None, None);
-        let (rate, changes, stall) = (Percent::WHOLE, 0, 0);
-        Condition {
-            stopped,
+        let (paused, out_of_memory) = (false, false);
+        let (disk_full, fsync_fails) = (false, false);
+        let (throttle, strobe, lacked_resource) = (None, None, None);
+        let (clock_rate, generation, fsync_delay) = (Percent::WHOLE, 0, 0);
+        ScheduledFaults {
+            paused,
             throttle,
-            squeezed,
-            rate,
+            out_of_memory,
+            clock_rate,
             strobe,
-            changes,
-            stall,
-            full,
-            balks,
-            starved,
+            generation,
+            fsync_delay,
+            disk_full,
+            fsync_fails,
+            lacked_resource,
         }
     }
 }
 
 impl<R: Replica, W> World<R, W> {
-    /// Lets an ailment befall a node, if it runs; says whether it does.
-    pub(crate) fn ail(&mut self, id: NodeId, ailment: NodeFault) -> bool {
+    /// Injects a fault. Returns `false` if the node is down.
+    pub(crate) fn inject_node_fault(&mut self, id: NodeId, fault: NodeFault) -> bool {
         let now = self.now;
         let node = &mut self.nodes[index(id)];
         if node.running.is_none() {
             return false;
         }
         let ns = |by: Duration| u64::try_from(by.as_nanos()).unwrap_or(u64::MAX / 4);
-        if matches!(ailment, NodeFault::Throttle(_) | NodeFault::Strobe(_)) {
-            node.condition.changes += 1;
+        if matches!(fault, NodeFault::Throttle(_) | NodeFault::Strobe(_)) {
+            node.faults.generation += 1;
         }
-        let turn = Event::Turn { node: id, changes: node.condition.changes, slow: false };
-        match ailment {
-            NodeFault::Pause => node.condition.stopped = true,
+        let first_phase =
+            Event::NextPhase { node: id, generation: node.faults.generation, slow: false };
+        match fault {
+            NodeFault::Pause => node.faults.paused = true,
             NodeFault::Throttle(share) => {
-                node.condition.throttle = Some(share);
-                self.queue.push(now, turn);
+                node.faults.throttle = Some(share);
+                self.queue.push(now, first_phase);
             }
-            NodeFault::Squeeze => node.condition.squeezed = true,
+            NodeFault::Squeeze => node.faults.out_of_memory = true,
             NodeFault::Leap(by) => node.clock.jump(now, ns(by)),
-            NodeFault::Drift(rate) => {
-                (node.condition.rate, node.condition.strobe) = (rate, None);
-                node.clock.change_rate(now, ppm(rate));
+            NodeFault::Drift(clock_rate) => {
+                (node.faults.clock_rate, node.faults.strobe) = (clock_rate, None);
+                node.clock.change_rate(now, ppm(clock_rate));
             }
             NodeFault::Strobe(by) => {
-                node.condition.strobe = Some(ns(by).max(1));
-                self.queue.push(now, turn);
+                node.faults.strobe = Some(ns(by).max(1));
+                self.queue.push(now, first_phase);
             }
-            NodeFault::Stall(by) => node.condition.stall = ns(by),
-            NodeFault::Fill => node.condition.full = true,
-            NodeFault::Balk => node.condition.balks = true,
+            NodeFault::Stall(by) => node.faults.fsync_delay = ns(by),
+            NodeFault::Fill => node.faults.disk_full = true,
+            NodeFault::Balk => node.faults.fsync_fails = true,
         }
-        if ailment.part() == Part::Clock {
-            self.retime(id);
+        if fault.part() == Part::Clock {
+            self.reschedule_timers(id);
         }
         true
     }
 
-    /// Ends the faults of a part of every node, except `kept`. Restarts the nodes that these faults stopped, and
-    /// returns their number.
+    /// Heals the faults of `part` on every node, except those in `kept`. Restarts the nodes that
+    /// these faults stopped, and returns their number.
     ///
     /// # Errors
-    /// As of [`World::start`].
-    pub(crate) fn cure(&mut self, part: Part, kept: &KeptFaults) -> Result<u64, Breach> {
-        let mut starved = 0;
+    /// See [`World::start`].
+    pub(crate) fn heal_node_faults(
+        &mut self,
+        part: Part,
+        kept: &KeptFaults,
+    ) -> Result<u64, Breach> {
+        let mut restarted = 0;
         for id in self.ids() {
             let now = self.now;
             let node = &mut self.nodes[index(id)];
-            let keeps = |fault| kept.contains(Node(id.0), fault);
+            let is_kept = |fault| kept.contains(Node(id.0), fault);
             match part {
                 Part::Process => {
-                    node.condition.throttle.take_if(|share| !keeps(NodeFault::Throttle(*share)));
-                    node.condition.squeezed &= keeps(NodeFault::Squeeze);
-                    if !keeps(NodeFault::Pause)
-                        && std::mem::take(&mut node.condition.stopped)
+                    node.faults.throttle.take_if(|share| !is_kept(NodeFault::Throttle(*share)));
+                    node.faults.out_of_memory &= is_kept(NodeFault::Squeeze);
+                    if !is_kept(NodeFault::Pause)
+                        && std::mem::take(&mut node.faults.paused)
                         && !node.backlog.is_empty()
                     {
                         self.queue.push(node.busy_until.max(now), Event::Resume { node: id });
                     }
                 }
-                Part::Clock if keeps(NodeFault::Drift(Percent::WHOLE)) => {}
+                Part::Clock if is_kept(NodeFault::Drift(Percent::WHOLE)) => {}
                 Part::Clock => {
-                    let strobes = node.condition.strobe.take().is_some();
-                    if strobes || node.condition.rate != Percent::WHOLE {
-                        node.condition.rate = Percent::WHOLE;
+                    let was_strobing = node.faults.strobe.take().is_some();
+                    if was_strobing || node.faults.clock_rate != Percent::WHOLE {
+                        node.faults.clock_rate = Percent::WHOLE;
                         node.clock.change_rate(now, 0);
-                        self.retime(id);
+                        self.reschedule_timers(id);
                     }
                 }
                 Part::Disk => {
-                    if !keeps(NodeFault::Stall(Duration::ZERO)) {
-                        node.condition.stall = 0;
+                    if !is_kept(NodeFault::Stall(Duration::ZERO)) {
+                        node.faults.fsync_delay = 0;
                     }
-                    node.condition.full &= keeps(NodeFault::Fill);
-                    node.condition.balks &= keeps(NodeFault::Balk);
+                    node.faults.disk_full &= is_kept(NodeFault::Fill);
+                    node.faults.fsync_fails &= is_kept(NodeFault::Balk);
                 }
             }
-            let lacked = &mut self.nodes[index(id)].condition.starved;
-            let still_lacks = keeps(NodeFault::Squeeze) || keeps(NodeFault::Fill);
-            if lacked.take_if(|what| *what == part && !still_lacks).is_some() {
-                starved += 1;
+            let lacked = &mut self.nodes[index(id)].faults.lacked_resource;
+            let still_lacks = is_kept(NodeFault::Squeeze) || is_kept(NodeFault::Fill);
+            if lacked.take_if(|resource| *resource == part && !still_lacks).is_some() {
+                restarted += 1;
                 self.start(id)?;
             }
         }
-        Ok(starved)
+        Ok(restarted)
     }
 
-    /// What a throttled node or a strobing clock does by turns: its next turn comes.
-    pub(super) fn turn(&mut self, id: NodeId, changes: u64, slow: bool) {
+    /// Starts the next phase of a throttled node or a strobing clock.
+    pub(super) fn next_phase(&mut self, id: NodeId, generation: u64, slow: bool) {
         let now = self.now;
         let node = &mut self.nodes[index(id)];
-        let (throttle, strobe) = (node.condition.throttle, node.condition.strobe);
-        if node.condition.changes != changes || (throttle, strobe) == (None, None) {
+        let (throttle, strobe) = (node.faults.throttle, node.faults.strobe);
+        if node.faults.generation != generation || (throttle, strobe) == (None, None) {
             return;
         }
         if let Some(share) = throttle {
-            let stands = THROTTLE_PERIOD / 100 * (100 - u64::from(share.get().min(100)));
-            node.busy_until = node.busy_until.max(now + stands);
+            let pause = THROTTLE_PERIOD / 100 * (100 - u64::from(share.get().min(100)));
+            node.busy_until = node.busy_until.max(now + pause);
         }
-        let rate = if slow { 10 } else { 190 };
+        let clock_rate = if slow { 10 } else { 190 };
         if strobe.is_some() {
-            node.clock.change_rate(now, (rate - 100) * 10_000);
+            node.clock.change_rate(now, (clock_rate - 100) * 10_000);
         }
-        let next = Event::Turn { node: id, changes, slow: !slow };
+        let next = Event::NextPhase { node: id, generation, slow: !slow };
         self.queue.push(now + strobe.unwrap_or(THROTTLE_PERIOD), next);
         if strobe.is_some() {
-            self.retime(id);
+            self.reschedule_timers(id);
         }
     }
 
-    /// Does this to the data of a node that is down; says whether there was anything to do it to. What is
-    /// spoilt is found when it starts again.
-    pub(crate) fn damage_data(&mut self, id: NodeId, damage: FileFault) -> bool {
+    /// Applies a file fault to a node that is down. Returns `false` if the node is running or there
+    /// is no data to apply it to. Corruption is detected at the next start.
+    pub(crate) fn inject_file_fault(&mut self, id: NodeId, fault: FileFault) -> bool {
         let node = &mut self.nodes[index(id)];
         if node.running.is_some() {
             return false;
         }
-        match damage {
+        match fault {
             FileFault::Flip | FileFault::Truncate => {
-                let is_there = node.disk.some_slot(&mut self.mishaps).is_some();
-                if is_there && node.rot == Rot::Sound {
-                    node.rot = Rot::Damaged;
+                let has_records = node.disk.random_slot(&mut self.fault_rng).is_some();
+                if has_records && node.corruption == Corruption::Intact {
+                    node.corruption = Corruption::Undetected;
                 }
-                is_there
+                has_records
             }
             FileFault::Save => {
                 node.disk.save();
                 true
             }
             FileFault::Rollback => {
-                let is_back = node.disk.roll_back();
-                if is_back && node.rot == Rot::Found {
-                    self.end(
+                let is_restored = node.disk.roll_back();
+                if is_restored && node.corruption == Corruption::Detected {
+                    self.record_end(
                         id,
                         RandomFault::BitRot,
                         true,
                         "what was saved was put back".to_owned(),
                     );
                 }
-                if is_back {
-                    self.nodes[index(id)].rot = Rot::Sound;
+                if is_restored {
+                    self.nodes[index(id)].corruption = Corruption::Intact;
                 }
-                is_back
+                is_restored
             }
         }
     }
 
-    /// A node finds no memory, or cannot make durable what it is to write, and stops until there is some.
-    pub(super) fn starve(&mut self, id: NodeId, of: Part) -> Happening<W> {
-        let condition = &mut self.nodes[index(id)].condition;
-        condition.starved = Some(of);
-        let what = match of {
-            Part::Disk if condition.full => "room on its disk",
+    /// Stops a node that is out of memory or cannot sync its disk. It restarts when the fault
+    /// heals.
+    pub(super) fn stop_for_lack_of(&mut self, id: NodeId, part: Part) -> WorldEvent<W> {
+        let faults = &mut self.nodes[index(id)].faults;
+        faults.lacked_resource = Some(part);
+        let resource = match part {
+            Part::Disk if faults.disk_full => "room on its disk",
             Part::Disk => "way to sync its disk",
             Part::Process | Part::Clock => "memory",
         };
-        self.hardship.disk_failures += u64::from(of == Part::Disk);
-        self.tell(|| format!("{id} finds no {what} and stops"));
-        self.go_down(id);
-        Happening::Stopped(id)
+        self.stats.disk_failures += u64::from(part == Part::Disk);
+        self.log(|| format!("{id} finds no {resource} and stops"));
+        self.take_down(id);
+        WorldEvent::Stopped(id)
     }
 }
 
-/// Millionths by which a clock of this rate goes too fast.
-fn ppm(rate: Percent) -> i64 {
-    (i64::from(rate.get()) - 100) * 10_000
+/// Converts a clock rate in per cent into its error in parts per million.
+fn ppm(clock_rate: Percent) -> i64 {
+    (i64::from(clock_rate.get()) - 100) * 10_000
 }

@@ -3,30 +3,30 @@
 use rashomon_stores::replica::{NodeId, Reply, RequestId};
 use rashomon_stores::witness::Breach;
 
-/// What a client hears of a request.
+/// The result of a request, as its client sees it.
 #[derive(Clone, Debug)]
-pub(crate) enum Heard {
-    /// The node's answer.
+pub(crate) enum Response {
+    /// The node's response.
     Reply(Reply),
-    /// There is no node to connect to: the request never arrived.
+    /// The connection failed, so the request never arrived.
     NoConnection,
-    /// The node went down with the request.
+    /// The node went down while the request was pending.
     ConnectionLost,
 }
 
-/// What the driver of a run may have to react to.
+/// The result of processing one event, which the driver may have to handle.
 #[derive(Clone, Debug)]
-pub(crate) enum Happening<W> {
-    /// A core took a step; [`super::World::show_step`] shows it to a witness.
+pub(crate) enum WorldEvent<W> {
+    /// A core took a step. [`super::World::check_step`] checks its invariants.
     Step(NodeId),
-    /// A client hears of a request.
-    Heard(RequestId, Heard),
-    /// A wake-up call that the driver ordered.
+    /// A response reached a client.
+    Response(RequestId, Response),
+    /// One of the driver's timers fired.
     Wake(W),
-    /// A core panicked, or does not come to an end: the run cannot go on.
+    /// A core panicked, failed to restart or livelocked, so the run cannot continue.
     Broken(Breach),
-    /// A node went down by itself.
+    /// A node went down outside the schedule's steps, for example after a failed fsync.
     Stopped(NodeId),
-    /// Something that concerns nobody else.
+    /// The event needs no action from the driver.
     Nothing,
 }

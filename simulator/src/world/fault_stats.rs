@@ -1,40 +1,40 @@
-//! What the nodes of a world went through, counted.
+//! Statistics on node faults.
 
 use serde::{Deserialize, Serialize};
 
-/// What nodes went through, over a run.
+/// Counts of the node faults in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hardship {
-    /// Crashes.
+    /// Number of crashes.
     pub crashes: u64,
-    /// Crashes that lost something written and not synced.
+    /// Number of crashes that lost unsynced writes.
     pub crashes_with_loss: u64,
-    /// The batches lost.
+    /// Number of unsynced batches lost in crashes.
     pub lost_batches: u64,
-    /// Pauses.
+    /// Number of random pauses.
     pub pauses: u64,
-    /// Clocks that leapt ahead.
+    /// Number of random clock jumps.
     pub clock_jumps: u64,
-    /// Deadlines that they leapt over.
+    /// Number of timer deadlines that those jumps skipped over.
     pub deadlines_jumped: u64,
-    /// Times that a clock changed its rate.
+    /// Number of random changes of a clock's rate.
     pub rate_changes: u64,
-    /// Times that a node had a slow processor.
+    /// Number of periods with a slow CPU.
     pub slow_cpus: u64,
-    /// Times that an fsync failed or there was no room for a write, and the node stopped.
+    /// Number of times that a node stopped because of an fsync failure or a full disk.
     pub disk_failures: u64,
-    /// Those in which the disk was full.
+    /// Number of those stops that were caused by a random full-disk fault.
     pub writes_without_room: u64,
-    /// Nodes that stayed down for good because a record on their disk was damaged.
+    /// Number of nodes lost to a corrupted record on their disk.
     pub lost_nodes: u64,
-    /// Mishaps that befell a leader.
+    /// Number of random faults that affected a leader.
     pub of_leaders: u64,
-    /// Fsyncs.
+    /// Number of completed fsyncs.
     pub syncs: u64,
 }
 
 impl Hardship {
-    /// Adds what the nodes of another run went through.
+    /// Adds the counts of `other` to `self`.
     pub(crate) fn add(&mut self, other: Hardship) {
         self.crashes += other.crashes;
         self.crashes_with_loss += other.crashes_with_loss;
@@ -51,8 +51,8 @@ impl Hardship {
         self.syncs += other.syncs;
     }
 
-    /// What a run should reach sometimes, whatever the core.
-    pub(crate) fn sightings(&self) -> Vec<(&'static str, u64)> {
+    /// Returns the coverage counters that apply to every core.
+    pub(crate) fn coverage_counters(&self) -> Vec<(&'static str, u64)> {
         vec![
             ("crashes that lost unsynced data", self.crashes_with_loss),
             ("pauses", self.pauses),

@@ -1,4 +1,4 @@
-//! Cores that break: they panic, do not return from a step, or cause events without end.
+//! Reports cores that panic, loop within a step, or generate events without end.
 
 use std::fmt;
 
@@ -6,10 +6,10 @@ use rashomon_stores::replica::{Effects, Input, NodeId, Replica};
 
 use rashomon_stores::witness::Breach;
 
-/// The input that a core got when it broke.
+/// The input that a core was handling when it failed.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Prompt<Timer> {
-    /// Its disk.
+pub(super) enum InputKind<Timer> {
+    /// Recovery from the disk at startup.
     Start,
     Message(NodeId),
     Request,
@@ -17,94 +17,96 @@ pub(super) enum Prompt<Timer> {
     Stored,
 }
 
-impl<Timer> Prompt<Timer> {
+impl<Timer> InputKind<Timer> {
     pub(super) fn of<R: Replica<Timer = Timer>>(input: &Input<R>) -> Self
     where
         Timer: Copy,
     {
         match input {
-            Input::Message { from, .. } => Prompt::Message(*from),
-            Input::Request { .. } => Prompt::Request,
-            Input::Timer(timer) => Prompt::Timer(*timer),
-            Input::Stored(_) => Prompt::Stored,
+            Input::Message { from, .. } => InputKind::Message(*from),
+            Input::Request { .. } => InputKind::Request,
+            Input::Timer(timer) => InputKind::Timer(*timer),
+            Input::Stored(_) => InputKind::Stored,
         }
     }
 }
 
-impl<Timer: fmt::Debug> fmt::Display for Prompt<Timer> {
+impl<Timer: fmt::Debug> fmt::Display for InputKind<Timer> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Prompt::Start => f.write_str("its start"),
-            Prompt::Message(from) => write!(f, "a message of {from}"),
-            Prompt::Request => f.write_str("a client's request"),
-            Prompt::Timer(timer) => write!(f, "its timer {timer:?}"),
-            Prompt::Stored => f.write_str("the end of an fsync"),
+            InputKind::Start => f.write_str("its start"),
+            InputKind::Message(from) => write!(f, "a message of {from}"),
+            InputKind::Request => f.write_str("a client's request"),
+            InputKind::Timer(timer) => write!(f, "its timer {timer:?}"),
+            InputKind::Stored => f.write_str("the end of an fsync"),
         }
     }
 }
 
-/// How much of an effect is shown, in characters.
-const SHOWN: usize = 300;
+/// Maximum number of characters of an effect to include in a message.
+const MAX_EFFECT_CHARS: usize = 300;
 
-/// The breach of a core whose step has panicked, with the message of the panic.
-pub(super) fn breach<R: Replica>(
+/// Converts a panic in a core into an invariant violation. A panic caused by too many effects is
+/// reported as an endless loop.
+pub(super) fn panic_violation<R: Replica>(
     id: NodeId,
-    prompt: Prompt<R::Timer>,
+    input_kind: InputKind<R::Timer>,
     effects: &mut Effects<R>,
-    said: &str,
+    panic_message: &str,
 ) -> Breach {
     if !effects.is_endless() {
-        return Breach::new("no panic", format!("{id}: {said}"));
+        return Breach::new("no panic", format!("{id}: {panic_message}"));
     }
     let mut effects = effects.drain();
     let count = effects.len();
     let last = effects.next_back().map_or_else(String::new, |effect| format!("{effect:?}"));
-    let last: String = last.chars().take(SHOWN).collect();
+    let last: String = last.chars().take(MAX_EFFECT_CHARS).collect();
     let what = format!(
-        "{id} is in an endless loop, which began with {prompt}; the latest of {count} effects is {last}"
+        "{id} is in an endless loop, which began with {input_kind}; \
+         the latest of {count} effects is {last}"
     );
     Breach::new("no endless step", what)
 }
 
-/// The number of events and the time when the pace was last checked.
+/// Detects livelocks. Stores the event count and the virtual time of the last check.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pace {
+pub(super) struct LivelockDetector {
     events: u64,
     at: u64,
 }
 
-impl Pace {
-    /// How many events are looked at together.
-    const EVENTS: u64 = 1_000_000;
-    /// The least time that they must take, in nanoseconds. In a busy run they take a hundred times as
-    /// long.
-    const LEAST: u64 = 100_000_000;
+impl LivelockDetector {
+    /// Number of events between checks.
+    const CHECK_EVENTS: u64 = 1_000_000;
+    /// Minimum virtual time that must pass between checks, in nanoseconds. A busy run takes a
+    /// hundred times as long.
+    const MIN_ELAPSED: u64 = 100_000_000;
 
-    /// Whether it is time to check, after so many events.
+    /// Returns `true` if a check is due after a total of `events` events.
     #[inline]
     pub(super) fn is_due(&self, events: u64) -> bool {
-        events >= self.events + Pace::EVENTS
+        events >= self.events + LivelockDetector::CHECK_EVENTS
     }
 
-    /// Checks the pace before the next event, which is for this node.
+    /// Checks that virtual time is advancing. `node` is the target of the next event.
     ///
     /// # Errors
-    /// When there are so many events in so little time that the run would hardly end: a timer is set to
-    /// the present again and again, or each message leads to several others.
-    pub(super) fn keep(
+    /// If events are so dense that the run would practically never end, for example because a timer
+    /// keeps being set to the current time, or each message triggers several more.
+    pub(super) fn check(
         &mut self,
         events: u64,
         now: u64,
         node: Option<NodeId>,
     ) -> Result<(), Breach> {
-        let took = now - self.at;
+        let elapsed = now - self.at;
         (self.events, self.at) = (events, now);
-        if took >= Pace::LEAST {
+        if elapsed >= LivelockDetector::MIN_ELAPSED {
             return Ok(());
         }
         let node = node.map_or_else(String::new, |node| format!("; the next is for {node}"));
-        let (count, took) = (Pace::EVENTS, took / 1_000_000);
-        let what = format!("{count} events within {took} ms of the run's time{node}");
+        let (count, elapsed) = (LivelockDetector::CHECK_EVENTS, elapsed / 1_000_000);
+        let what = format!("{count} events within {elapsed} ms of the run's time{node}");
         Err(Breach::new("no livelock", what))
     }
 }
@@ -124,19 +126,19 @@ mod tests {
     use super::*;
     use crate::environment::Environment;
     use crate::verdict::run_scenario;
-    use crate::world::{Happening, World};
+    use crate::world::{World, WorldEvent};
     use crate::{RecordOptions, Subject, guard};
 
-    /// How a core loops when a client asks for something.
+    /// The way in which a test core loops after a client request.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     enum Loop {
-        /// It sends without end.
+        /// Sends messages forever within one step.
         Sends,
-        /// It computes without end.
+        /// Spins forever without any effect.
         Silent,
-        /// It sets a timer to the present, again and again.
+        /// Keeps setting a timer to the current time.
         Timer,
-        /// It sends two messages for each that it gets.
+        /// Sends two messages for each one that it receives.
         Storm,
     }
 
@@ -183,26 +185,26 @@ mod tests {
         }
     }
 
-    /// How a run ends in which a client asks the first of two such nodes.
-    fn ends(how: Loop) -> Breach {
-        let mut world = World::<Looping, ()>::new(2, how, Environment::FAIR, 17);
+    /// Sends a request to the first of two looping nodes, and returns the resulting violation.
+    fn run_until_violation(mode: Loop) -> Breach {
+        let mut world = World::<Looping, ()>::new(2, mode, Environment::FAIR, 17);
         for id in world.ids() {
-            world.start(id).expect("it starts");
+            world.start(id).expect("the node starts");
         }
         world.request(NodeId(1), RequestId(1), Request::Read(kv::Key::from("x")));
         loop {
             match world.advance(u64::MAX) {
-                Some(Happening::Broken(breach)) => return breach,
+                Some(WorldEvent::Broken(violation)) => return violation,
                 Some(_) => {}
-                None => panic!("nothing happens any more"),
+                None => panic!("the event queue is empty"),
             }
         }
     }
 
     #[test]
     #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-    fn a_core_that_keeps_a_run_from_ending_is_a_breach_that_says_how() {
-        for (how, invariant, words) in [
+    fn endless_steps_and_livelocks_are_reported_as_violations() {
+        for (mode, invariant, words) in [
             (
                 Loop::Sends,
                 "no endless step",
@@ -211,11 +213,14 @@ mod tests {
             (Loop::Timer, "no livelock", "the next is for n1"),
             (Loop::Storm, "no livelock", "the next is for n"),
         ] {
-            let breach = ends(how);
-            assert_eq!(breach.invariant, invariant, "{breach}");
-            assert!(breach.what.contains(words), "{breach}");
+            let violation = run_until_violation(mode);
+            assert_eq!(violation.invariant, invariant, "{violation}");
+            assert!(violation.what.contains(words), "{violation}");
         }
-        assert!(ends(Loop::Sends).what.contains("message: 7"), "the effect is shown");
+        assert!(
+            run_until_violation(Loop::Sends).what.contains("message: 7"),
+            "the effect is shown"
+        );
     }
 
     impl Subject for Loop {
@@ -231,33 +236,38 @@ mod tests {
         }
     }
 
-    /// On slow links a storm takes its time, and is no livelock.
+    /// On slow links, virtual time advances during a message storm, so it does not count as a
+    /// livelock.
     #[test]
     #[cfg_attr(debug_assertions, ignore = "slow tier: cargo test --release")]
-    fn a_run_that_takes_ever_more_memory_is_ended_as_unknown() {
+    fn run_with_unbounded_queue_growth_is_unknown() {
         let scenario = "store = 'storm'\nworkload = 'register'\nnodes = 2\nseed = 1\ntime_limit = '60s'\n\
                         operation_timeout = '1s'\noperations = 'at 0s client 0 read x'\nclimate.latency = '1s..2s'";
         let scenario = toml::from_str(scenario).expect("a scenario");
-        let run = run_scenario(&Loop::Storm, scenario, RecordOptions::NOTHING).expect("it runs");
+        let run = run_scenario(&Loop::Storm, scenario, RecordOptions::NOTHING)
+            .expect("the run completes");
         let results = run.judged.results;
         assert_eq!((results.verdict, results.untested), (VerdictWord::Unknown, false));
         assert!(results.why.contains("messages and timers were waiting"), "{}", results.why);
     }
 
-    /// The test calls itself in a process of its own, which hangs until the watchdog ends it.
+    /// The test reruns itself in a child process, which hangs until the watchdog exits it.
     #[test]
-    fn a_core_that_loops_in_silence_ends_the_process_which_names_the_seed() {
+    fn watchdog_exits_and_names_the_seed_when_a_core_hangs() {
         const HANGS: &str = "RASHOMON_TEST_HANGS";
         if env::var_os(HANGS).is_some() {
-            guard::hasten();
-            ends(Loop::Silent);
+            guard::speed_up_watchdog();
+            run_until_violation(Loop::Silent);
         }
-        let name = thread::current().name().expect("a test's thread has its name").to_owned();
-        let mut test = Command::new(env::current_exe().expect("a test is a program"));
+        let name = thread::current().name().expect("test threads are named").to_owned();
+        let mut test = Command::new(env::current_exe().expect("the test binary has a path"));
         let output = test.args([&name, "--exact", "--nocapture"]).env(HANGS, "1").output();
-        let output = output.expect("it runs");
+        let output = output.expect("the run completes");
         assert_eq!(output.status.code(), Some(70), "{output:?}");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(said.contains("seed 17 hangs: the core of n1 does not return"), "{said}");
+        let stderr_text = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            stderr_text.contains("seed 17 hangs: the core of n1 does not return"),
+            "{stderr_text}"
+        );
     }
 }

@@ -1,0 +1,65 @@
+//! The output of a simulated run, and the options that select it.
+
+use rashomon_checker::history::Event;
+use rashomon_harness::results::MessageLine;
+use rashomon_harness::run::Recovery;
+use rashomon_nemesis::Step;
+use rashomon_stores::replica::NodeId;
+use rashomon_stores::witness::Breach;
+
+use crate::{Hardship, Snapshots, Stretch, Traffic};
+
+/// Selects the output to record in addition to the history. None of it affects the run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RecordOptions {
+    /// Whether to record a human-readable log of all events.
+    pub story: bool,
+    /// Whether to record a trace of each node, with vector clocks.
+    pub node_traces: bool,
+    /// If set, consistent snapshots are taken and passed to the invariant checker.
+    pub snapshots: Option<Snapshots>,
+    /// If set, messages between nodes are recorded during this interval.
+    pub messages: Option<Stretch>,
+}
+
+impl RecordOptions {
+    /// Records only the history.
+    pub const NOTHING: RecordOptions =
+        RecordOptions { story: false, node_traces: false, snapshots: None, messages: None };
+    /// Also records the event log.
+    pub const STORY: RecordOptions = RecordOptions { story: true, ..RecordOptions::NOTHING };
+    /// Also records node traces.
+    pub const NODE_TRACES: RecordOptions =
+        RecordOptions { node_traces: true, ..RecordOptions::NOTHING };
+}
+
+/// The output of a simulated run.
+#[derive(Debug)]
+pub struct Recorded {
+    /// The history.
+    pub events: Vec<Event>,
+    /// Whether and how fast the store recovered after healing.
+    pub recovery: Recovery,
+    /// The first invariant violation, if any.
+    pub breach: Option<Breach>,
+    /// Network statistics.
+    pub traffic: Traffic,
+    /// Statistics on node faults.
+    pub hardship: Hardship,
+    /// Coverage counters of the invariant checker and the simulator, including those that are zero.
+    pub sightings: Vec<(&'static str, u64)>,
+    /// Duration of the run, in nanoseconds of virtual time.
+    pub virtual_ns: u64,
+    /// Number of simulated events.
+    pub simulated: u64,
+    /// The human-readable event log, if requested.
+    pub story: Option<String>,
+    /// The node traces (see [`rashomon_stores::observe::trace`]), if requested.
+    pub traces: Vec<(NodeId, Vec<u8>)>,
+    /// The steps that were injected, with their actual times and target nodes.
+    pub struck: Vec<Step>,
+    /// Indexes of the scenario's operations that were invoked.
+    pub begun: Vec<usize>,
+    /// The messages between nodes in time order, if requested.
+    pub messages: Vec<MessageLine>,
+}

@@ -1,0 +1,57 @@
+//! The events in the simulated world's queue.
+
+use rashomon_stores::observe::snapshot::Marker;
+use rashomon_stores::replica::{NodeId, Replica, Request, RequestId, Ticket};
+
+use super::Response;
+use crate::network::Packet;
+use crate::random_faults::RandomFault;
+
+// A word-sized tag makes matching and moving events faster.
+#[repr(u64)]
+#[derive(Clone, Debug)]
+pub(super) enum Event<R: Replica, W> {
+    Deliver { from: NodeId, to: NodeId, packet: Packet<R::Message> },
+    Timer { node: NodeId, incarnation: u64, timer: R::Timer },
+    Synced { node: NodeId, incarnation: u64, last: Ticket },
+    Request { node: NodeId, id: RequestId, request: Request },
+    Response { id: RequestId, response: Response },
+    // The node processes the next input in its backlog.
+    Resume { node: NodeId },
+    StartRandomFault { node: NodeId, fault: RandomFault },
+    EndRandomFault { node: NodeId, fault: RandomFault },
+    Strobe { node: NodeId },
+    // The next phase of a scheduled throttle or strobe. Ignored if `generation` is stale.
+    NextPhase { node: NodeId, generation: u64, slow: bool },
+    // A supervisor restarts the node.
+    Restart { node: NodeId },
+    PowerLoss { node: NodeId, incarnation: u64 },
+    DeliverMarker { from: NodeId, to: NodeId, marker: Marker },
+    // A deadline of the node's observer is due.
+    Tick { node: NodeId },
+    Wake(W),
+}
+
+impl<R: Replica, W> Event<R, W> {
+    /// Returns the node that receives this event as an input. The event waits while that node is
+    /// busy.
+    pub(super) fn node(&self) -> Option<NodeId> {
+        match self {
+            Event::Deliver { to: node, .. }
+            | Event::Timer { node, .. }
+            | Event::Synced { node, .. }
+            | Event::Request { node, .. } => Some(*node),
+            Event::Response { .. }
+            | Event::Resume { .. }
+            | Event::StartRandomFault { .. }
+            | Event::EndRandomFault { .. }
+            | Event::Strobe { .. }
+            | Event::NextPhase { .. }
+            | Event::Restart { .. }
+            | Event::PowerLoss { .. }
+            | Event::DeliverMarker { .. }
+            | Event::Tick { .. }
+            | Event::Wake(_) => None,
+        }
+    }
+}
