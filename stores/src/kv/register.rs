@@ -28,12 +28,16 @@ impl Register {
 
     /// Executes a command on this key at most once per session and sequence number.
     pub fn apply(&mut self, command: &Command) -> Output {
-        self.apply_crowded(command, None)
+        self.apply_with_full_session_table(command, None)
     }
 
     /// Like [`apply`](Self::apply), but with a pre-filled session table of `capacity` entries; see
     /// [`Store::crowded`](super::Store::crowded).
-    pub(crate) fn apply_crowded(&mut self, command: &Command, capacity: Option<usize>) -> Output {
+    pub(crate) fn apply_with_full_session_table(
+        &mut self,
+        command: &Command,
+        capacity: Option<usize>,
+    ) -> Output {
         let Some(session) = &command.session else { return self.execute(&command.op) };
         self.sessions.fill(capacity.unwrap_or(0));
         if let Some(cached) = self.sessions.look_up(session).answer() {

@@ -1,9 +1,8 @@
-//! The acceptor: the promises and accepted states of a node, in memory and on disk.
+//! The CASPaxos acceptor: a node's promises and accepted states, in memory and on disk.
 //!
-//! Rystsov, *CASPaxos* (2018), §2.2: an acceptor has for each key the highest ballot that it has
-//! promised, and the last state that it has accepted, with its ballot. Both are durable before it
-//! answers. Promise and state are separate records, so that a promise does not write the state
-//! again.
+//! Rystsov, *CASPaxos* (2018), §2.2: for each key, an acceptor stores the highest promised ballot
+//! and the last accepted state with its ballot. Both are durable before the acceptor responds. The
+//! promise and the state are separate records, so that a promise does not rewrite the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -12,46 +11,46 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::collect::Grave;
+use super::collect::ArchivedSession;
 use super::membership::Configuration;
 use super::message::{Age, Ballot, Body};
 use super::mutants::Bug;
 use crate::kv::{Key, Register};
 use crate::replica::{NodeId, RecoverError, Slot, Write};
 
-/// A record on disk.
+/// A record in durable storage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The node has not used any counter from this one on in a ballot of its own.
+    /// Exclusive upper bound on the ballot counters that this node has used.
     Reserved(u64),
-    /// The node's own age.
+    /// The node's [`Age`] as a proposer.
     Age(Age),
-    /// The least age of each proposer whose messages are taken.
+    /// Minimum age that each proposer's messages must carry.
     Ages(BTreeMap<NodeId, Age>),
     /// The ballot promised for a key.
     Promised(Ballot),
     /// The state accepted for a key, and its ballot.
     Accepted(Ballot, Arc<Register>),
-    /// The last command of a client on a collected key.
-    Grave(Grave),
-    /// The node's configuration, unless it is the first one.
+    /// An archived session: a client's last command on a garbage-collected key.
+    Grave(ArchivedSession),
+    /// The node's current configuration. The initial configuration is not stored.
     Configuration(Arc<Configuration>),
 }
 
-/// The slot of the reserved counters.
+/// Storage slot of the ballot counter reservation.
 pub const RESERVED: Slot = Slot::Numbered(0, 0);
-/// The slot of the node's age.
+/// Storage slot of the node's age.
 pub(super) const AGE: Slot = Slot::Numbered(1, 0);
 const AGES: Slot = Slot::Numbered(2, 0);
-/// The slot of the configuration.
+/// Storage slot of the configuration.
 pub const CONFIGURATION: Slot = Slot::Numbered(6, 0);
 
-/// The slot of the promise for a key.
+/// Returns the storage slot of the promise for `key`.
 pub fn promise_slot(key: &Key) -> Slot {
     Slot::Named(3, key.clone())
 }
 
-/// The slot of the state of a key.
+/// Returns the storage slot of the accepted state of `key`.
 pub fn state_slot(key: &Key) -> Slot {
     Slot::Named(4, key.clone())
 }
@@ -59,52 +58,52 @@ pub fn state_slot(key: &Key) -> Slot {
 /// The promise and the accepted state of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cell {
-    /// The highest ballot promised: no lower one is accepted any more.
+    /// The highest promised ballot; lower ballots are rejected.
     pub promised: Ballot,
-    /// The ballot that was accepted last.
+    /// The most recently accepted ballot.
     pub accepted: Ballot,
     /// The state that was accepted at that ballot.
     pub state: Arc<Register>,
 }
 
 impl Cell {
-    /// Whether it holds a state without a value.
+    /// Returns `true` if the accepted state is a tombstone, that is, has no value.
     pub(super) fn is_tombstone(&self) -> bool {
         self.accepted > Ballot::NONE && *self.state.value() == crate::kv::Value::Null
     }
 }
 
-/// The acceptor of a node.
+/// The acceptor role of a node.
 #[derive(Clone, Debug, Default)]
 pub struct Acceptor {
     cells: FxHashMap<Key, Cell>,
-    /// Their keys, in order.
+    /// The keys of `cells`, sorted.
     keys: BTreeSet<Key>,
-    /// The least age of each proposer whose messages are taken.
+    /// Minimum age that each proposer's messages must carry.
     ages: BTreeMap<NodeId, Age>,
     bug: Option<Bug>,
 }
 
-/// An answer, and the writes that must be durable before it leaves.
-pub(super) type Answer = (Body, Vec<Write<Record>>);
+/// A response, and the writes that must be durable before it is sent.
+pub(super) type Response = (Body, Vec<Write<Record>>);
 
 impl Acceptor {
-    /// An empty acceptor.
+    /// Creates an empty acceptor.
     pub(super) fn new(bug: Option<Bug>) -> Self {
         Acceptor { bug, ..Acceptor::default() }
     }
 
-    /// The promise and the state of a key, if there are any.
+    /// Returns the promise and accepted state of `key`, if any.
     pub fn cell(&self, key: &Key) -> Option<&Cell> {
         self.cells.get(key)
     }
 
-    /// All keys with a promise or a state, in order.
+    /// Iterates over all keys with a promise or an accepted state, in key order.
     pub fn cells(&self) -> impl DoubleEndedIterator<Item = (&Key, &Cell)> {
         self.keys.iter().map(|key| (key, &self.cells[key]))
     }
 
-    /// The cell of a key, which is made if there is none.
+    /// Returns the cell of `key`, creating it if necessary.
     fn cell_mut(&mut self, key: &Key) -> &mut Cell {
         self.cells.entry(key.clone()).or_insert_with(|| {
             self.keys.insert(key.clone());
@@ -112,21 +111,22 @@ impl Acceptor {
         })
     }
 
-    /// The highest ballot promised for a key.
+    /// Returns the highest ballot promised for `key`.
     pub(super) fn promised(&self, key: &Key) -> Ballot {
         self.cells.get(key).map_or(Ballot::NONE, |cell| cell.promised)
     }
 
-    /// A page of the keys after one, and whether there are more.
-    pub(super) fn keys_after(&self, after: Option<&Key>, most: usize) -> (Vec<Key>, bool) {
+    /// Returns up to `limit` keys that follow `after`, and whether more remain.
+    pub(super) fn keys_after(&self, after: Option<&Key>, limit: usize) -> (Vec<Key>, bool) {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = self.keys.range::<Key, _>((from, Bound::Unbounded));
-        let keys = rest.by_ref().take(most).cloned().collect();
+        let keys = rest.by_ref().take(limit).cloned().collect();
         (keys, rest.next().is_some())
     }
 
-    /// Removes everything, for a node that joins anew.
-    pub(super) fn forget(&mut self) -> Vec<Write<Record>> {
+    /// Removes all promises and states when the node joins or rejoins. Returns the writes to
+    /// persist.
+    pub(super) fn clear(&mut self) -> Vec<Write<Record>> {
         let slots = |key: &Key| [promise_slot(key), state_slot(key)];
         let erased = self.keys.iter().flat_map(slots);
         let writes = erased.map(|slot| Write::Erase(slot.clone(), slot)).collect();
@@ -135,18 +135,18 @@ impl Acceptor {
         writes
     }
 
-    /// Loads a record from the disk.
-    pub(super) fn recall(&mut self, slot: Slot, record: Record) -> Result<(), RecoverError> {
-        let forgets = self.bug == Some(Bug::PromiseForgotten);
+    /// Loads a stored record during recovery.
+    pub(super) fn load(&mut self, slot: Slot, record: Record) -> Result<(), RecoverError> {
+        let loses_promises = self.bug == Some(Bug::PromiseForgotten);
         match (slot, record) {
             (AGES, Record::Ages(ages)) => self.ages = ages,
-            (Slot::Named(3, _), Record::Promised(_)) if forgets => {}
+            (Slot::Named(3, _), Record::Promised(_)) if loses_promises => {}
             (Slot::Named(3, key), Record::Promised(ballot)) => {
                 self.cell_mut(&key).promised = ballot;
             }
             (Slot::Named(4, key), Record::Accepted(ballot, state)) => {
                 let (bug, cell) = (self.bug, self.cell_mut(&key));
-                if forgets {
+                if loses_promises {
                     cell.promised = ballot;
                 }
                 if ballot > cell.promised && bug != Some(Bug::AcceptUnpromised) {
@@ -162,16 +162,16 @@ impl Acceptor {
         Ok(())
     }
 
-    /// Whether messages of a proposer with this age are taken.
-    pub(super) fn listens_to(&self, proposer: NodeId, age: Age) -> bool {
-        self.ages.get(&proposer).is_none_or(|least| age >= *least)
+    /// Returns `true` if `age` is at least the minimum age required of `proposer`.
+    pub(super) fn allows_age(&self, proposer: NodeId, age: Age) -> bool {
+        self.ages.get(&proposer).is_none_or(|min_age| age >= *min_age)
             || self.bug == Some(Bug::AgeUnchecked)
     }
 
-    /// Answers a prepare.
-    pub(super) fn prepare(&mut self, key: &Key, ballot: Ballot) -> Answer {
+    /// Handles a `Prepare` request (phase 1).
+    pub(super) fn prepare(&mut self, key: &Key, ballot: Ballot) -> Response {
         let (bug, cell) = (self.bug, self.cell_mut(key));
-        // A prepare for a ballot that is accepted already is a late copy.
+        // A prepare for an already accepted ballot is a delayed duplicate.
         if ballot < cell.promised || ballot == cell.accepted {
             return (Body::Conflict { ballot, promised: cell.promised }, Vec::new());
         }
@@ -186,14 +186,14 @@ impl Acceptor {
         (Body::Promise { ballot, accepted, state }, vec![write])
     }
 
-    /// Answers an accept; a repeated one gets the same answer.
+    /// Handles an `Accept` request (phase 2). A duplicate gets the same response.
     pub(super) fn accept(
         &mut self,
         key: &Key,
         ballot: Ballot,
         state: Arc<Register>,
         next: Option<Ballot>,
-    ) -> Answer {
+    ) -> Response {
         let (bug, cell) = (self.bug, self.cell_mut(key));
         let unchecked = bug == Some(Bug::OldBallotAccepted);
         if ballot < cell.promised && ballot != cell.accepted && !unchecked {
@@ -202,8 +202,8 @@ impl Acceptor {
         if ballot == cell.accepted {
             return (Body::Accepted { ballot }, Vec::new());
         }
-        let least = if bug == Some(Bug::AcceptUnpromised) { cell.promised } else { ballot };
-        let promised = next.unwrap_or(least).max(cell.promised);
+        let min_promise = if bug == Some(Bug::AcceptUnpromised) { cell.promised } else { ballot };
+        let promised = next.unwrap_or(min_promise).max(cell.promised);
         let record = Record::Accepted(ballot, state.clone());
         *cell = Cell { promised, accepted: ballot, state };
         let writes = vec![
@@ -213,17 +213,17 @@ impl Acceptor {
         (Body::Accepted { ballot }, writes)
     }
 
-    /// Erases a tombstone, unless there was a promise or an acceptance since, which must be kept.
-    /// From now on messages of proposers below these ages are ignored.
+    /// Erases a tombstone, unless a later ballot has been promised or accepted for the key. In
+    /// either case, raises the minimum proposer ages to `ages`.
     pub(super) fn erase(
         &mut self,
         key: &Key,
         tombstone: Ballot,
         ages: &BTreeMap<NodeId, Age>,
-    ) -> Answer {
+    ) -> Response {
         for (proposer, age) in ages {
-            let least = self.ages.entry(*proposer).or_default();
-            *least = (*least).max(*age);
+            let min_age = self.ages.entry(*proposer).or_default();
+            *min_age = (*min_age).max(*age);
         }
         let mut writes = vec![Write::Put(AGES, Record::Ages(self.ages.clone()))];
         let cell = self.cells.get(key);

@@ -1,20 +1,27 @@
-//! A change of members, at the node that carries it out; see `membership`.
+//! The coordinator of a membership change; see `membership` for the protocol.
 //!
-//! The steps are: read the register of configurations; finish an unfinished change of another node,
-//! or revert it if this request is its reverse; register the joint configuration; propose every key
-//! again; send the sessions of collected keys to the node that joins; register the new
-//! configuration. After half of the time an unfinished change is reverted, so that a new node which
-//! does not answer does not block other changes.
+//! The stages are:
 //!
-//! A request continues from the configuration that it read first, and ends when another node
-//! registers one meanwhile. A request that finds nothing to do registers the same members under a
-//! new number. So an old request that is still under way cannot take effect after a later one.
+//! 1. Read the configuration register.
+//! 2. Finish another node's incomplete change, or revert it if this request is its inverse.
+//! 3. Register the joint configuration.
+//! 4. Re-propose every key (the *rescan*).
+//! 5. Send the archived sessions to the joining node.
+//! 6. Register the new configuration.
+//!
+//! A change that is incomplete after half of its time limit is reverted, so that an unresponsive
+//! new node does not block other changes.
+//!
+//! A request builds on the configuration that it first read, and fails if another node registers a
+//! configuration in the meantime. A request with nothing to do registers the same members under a
+//! new epoch. This fences off older requests that are still in flight, so they cannot take effect
+//! after a later one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::collect::Grave;
-use super::line::{Asker, Waiting};
+use super::collect::ArchivedSession;
+use super::key_state::{Origin, PendingRequest};
 use super::membership::{Configuration, Members, REGISTER};
 use super::message::{Body, Want};
 use super::mutants::Bug;
@@ -22,61 +29,65 @@ use super::{Note, Paxos};
 use crate::kv::{Command, Key, Op, Output};
 use crate::replica::{Admin, Effects, NodeId, Refusal, Reply, RequestId, Time};
 
-/// The greatest number of keys in one message.
-pub(super) const LISTED_MAX: usize = 1000;
+/// Default maximum number of keys in one `Listed` response.
+pub(super) const PAGE_KEYS_MAX: usize = 1000;
 
-/// How many keys are proposed again at a time.
-const SCANNED_MAX: usize = 32;
+/// Maximum number of keys that are re-proposed concurrently.
+const RESCANS_IN_FLIGHT_MAX: usize = 32;
 
-/// The entry of the change in the agenda, whose other entries are keys; keys of clients cannot be
-/// like it.
-pub(super) const ALARM: &str = "\0change";
+/// Pseudo-key of the membership change in the timer queue, whose other entries are client keys.
+pub(super) const TIMER_KEY: &str = "\0change";
 
-/// An operator's request at this node.
+/// A membership change that this node coordinates for an operator.
 #[derive(Clone, Debug)]
 pub(super) struct Change {
     request: RequestId,
     node: NodeId,
-    /// Whether the node is added; otherwise it is removed.
+    /// `true` to add `node`, `false` to remove it.
     adds: bool,
     address: Option<Arc<str>>,
-    /// When an unfinished change is reverted.
-    half: Time,
-    /// When it is given up.
-    until: Time,
-    /// Whether the register was read.
-    begun: bool,
+    /// Time at which an incomplete change is reverted.
+    revert_at: Time,
+    /// Time at which the change is aborted.
+    deadline: Time,
+    /// Whether the configuration register has been read.
+    has_read: bool,
     /// Whether this request has registered a configuration.
-    moved: bool,
-    /// Whether that was a joint configuration of its own.
-    planned: bool,
-    /// Whether it was reverted.
+    has_registered: bool,
+    /// Whether this request has proposed its own joint configuration.
+    owns_joint: bool,
+    /// Whether this request's joint configuration was reverted.
     reverted: bool,
-    /// The number of the step, which tells late answers to earlier steps apart.
+    /// Sequence number of the current stage, used to ignore late replies from earlier stages.
     step: u64,
     stage: Stage,
-    /// Its time in the agenda.
-    alarm: Time,
+    /// Time of the change's entry in the timer queue.
+    wake_at: Time,
 }
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// Reads the register.
+    /// Reading the configuration register.
     Reading,
-    /// Registers a configuration.
+    /// Writing a configuration to the register with compare-and-set.
     Registering(Box<Configuration>),
-    /// Asks acceptors for their keys.
+    /// Fetching the acceptors' key lists.
     Listing { cursors: BTreeMap<NodeId, Option<Key>>, done: BTreeSet<NodeId>, keys: BTreeSet<Key> },
-    /// Proposes them again.
-    Scanning { left: BTreeSet<Key>, under_way: BTreeSet<Key> },
-    /// Sends the sessions of collected keys to the nodes that join.
-    Bequeathing { left: BTreeSet<NodeId> },
+    /// Re-proposing the listed keys.
+    Scanning { remaining: BTreeSet<Key>, in_flight: BTreeSet<Key> },
+    /// Sending the archived sessions to the joining nodes.
+    SendingSessions { remaining: BTreeSet<NodeId> },
 }
 
 impl Paxos {
-    /// Accepts an operator's request.
-    pub(super) fn administer(&mut self, request: RequestId, order: Admin, out: &mut Effects<Self>) {
-        let (node, adds, address) = match order {
+    /// Starts the membership change that an operator requested, or rejects the request.
+    pub(super) fn on_admin_request(
+        &mut self,
+        request: RequestId,
+        admin: Admin,
+        out: &mut Effects<Self>,
+    ) {
+        let (node, adds, address) = match admin {
             Admin::AddServer { node, address } => (node, true, address),
             Admin::RemoveServer { node } => (node, false, None),
             Admin::Transfer { .. } => {
@@ -96,22 +107,22 @@ impl Paxos {
             node,
             adds,
             address,
-            half: self.now + limit / 2,
-            until: self.now + limit,
-            begun: false,
-            moved: false,
-            planned: false,
+            revert_at: self.now + limit / 2,
+            deadline: self.now + limit,
+            has_read: false,
+            has_registered: false,
+            owns_joint: false,
             reverted: false,
             step: self.steps,
             stage: Stage::Reading,
-            alarm: self.now,
+            wake_at: self.now,
         });
-        self.set_change_alarm();
-        self.enter(Stage::Reading, out);
+        self.schedule_change_timer();
+        self.enter_stage(Stage::Reading, out);
     }
 
-    /// Begins a step.
-    fn enter(&mut self, stage: Stage, out: &mut Effects<Self>) {
+    /// Moves the change to `stage` and sends that stage's first requests.
+    fn enter_stage(&mut self, stage: Stage, out: &mut Effects<Self>) {
         self.steps += 1;
         let Some(change) = &mut self.change else { return };
         change.step = self.steps;
@@ -126,31 +137,32 @@ impl Paxos {
         };
         change.stage = stage;
         if let Some(want) = want {
-            self.ask_myself(&REGISTER.into(), want, out);
+            self.submit_internal(&REGISTER.into(), want, out);
         }
-        self.pursue_change(out);
+        self.advance_change(out);
     }
 
-    /// Makes a request for the current step at this node itself.
-    fn ask_myself(&mut self, key: &Key, want: Want, out: &mut Effects<Self>) {
+    /// Queues an internal request for the current stage at this node's proposer.
+    fn submit_internal(&mut self, key: &Key, want: Want, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
-        let (asker, until) = (Asker::Change(change.step), change.until);
-        self.line_up(key, Waiting { asker, want, until, proposed: false }, out);
+        let (origin, deadline) = (Origin::Change(change.step), change.deadline);
+        self.enqueue(key, PendingRequest { origin, want, deadline, proposed: false }, out);
     }
 
-    /// Continues after a configuration was adopted; `own` says whether this change registered it.
-    pub(super) fn go_on_with_change(&mut self, own: bool, out: &mut Effects<Self>) {
+    /// Resumes the change after a configuration was adopted. `own` is `true` if this change
+    /// registered that configuration.
+    pub(super) fn resume_change(&mut self, own: bool, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
-        if change.moved && self.is_reached(change) {
+        if change.has_registered && self.is_target_reached(change) {
             self.end_change(Ok(Output::Done), out);
-        } else if !own && change.begun || !self.is_member() || change.reverted {
+        } else if !own && change.has_read || !self.is_member() || change.reverted {
             let why =
                 "another change of members came first, or this one was reverted; try again".into();
             self.end_change(Err(Refusal::Unfinished { why }), out);
-        } else if change.begun {
-            self.decide(out);
+        } else if change.has_read {
+            self.start_next_stage(out);
         } else {
-            self.enter(Stage::Reading, out);
+            self.enter_stage(Stage::Reading, out);
         }
     }
 
@@ -160,14 +172,14 @@ impl Paxos {
         }
     }
 
-    /// Whether the members are as requested.
-    fn is_reached(&self, change: &Change) -> bool {
+    /// Returns `true` if the configuration is stable and has the requested membership.
+    fn is_target_reached(&self, change: &Change) -> bool {
         let Configuration { next, .. } = &*self.configuration;
         next.is_none() && self.configuration.is_member(change.node) == change.adds
     }
 
-    /// Handles the answer to a request of [`Paxos::ask_myself`].
-    pub(super) fn on_own_reply(
+    /// Handles the reply to a request from [`Paxos::submit_internal`].
+    pub(super) fn on_internal_reply(
         &mut self,
         step: u64,
         key: &Key,
@@ -181,13 +193,13 @@ impl Paxos {
         match (&mut change.stage, reply) {
             (Stage::Reading, Ok(Output::Value(value))) => {
                 match Configuration::read(&value) {
-                    // After it is adopted, this change reads the register once more.
+                    // After adopting it, the change reads the register again.
                     Some(later) if later.epoch > self.configuration.epoch => {
                         self.announce(later, true, out);
                     }
                     _ => {
-                        change.begun = true;
-                        self.decide(out);
+                        change.has_read = true;
+                        self.start_next_stage(out);
                     }
                 }
             }
@@ -196,52 +208,52 @@ impl Paxos {
                     true => Some((**configuration).clone()),
                     false => Configuration::read(&current),
                 };
-                // An earlier proposal of the same may have been chosen without an answer.
+                // An earlier attempt may have been chosen without this node learning of it.
                 let own = registered.as_ref() == Some(&**configuration);
-                change.moved |= own;
+                change.has_registered |= own;
                 match registered {
                     Some(later) => self.announce(later, own, out),
-                    None => self.give_change_up(out),
+                    None => self.abort_change(out),
                 }
             }
-            (Stage::Scanning { under_way, .. }, Ok(_)) => {
-                under_way.remove(key);
-                self.pursue_change(out);
+            (Stage::Scanning { in_flight, .. }, Ok(_)) => {
+                in_flight.remove(key);
+                self.advance_change(out);
             }
-            (_, _) => self.give_change_up(out),
+            (_, _) => self.abort_change(out),
         }
     }
 
-    /// Begins the next step; this node's configuration is the registered one.
-    fn decide(&mut self, out: &mut Effects<Self>) {
+    /// Chooses and starts the next stage. This node's configuration must be the registered one.
+    fn start_next_stage(&mut self, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
         let current = self.configuration.clone();
         let (node, adds) = (change.node, change.adds);
         let Some(next) = &current.next else {
-            return match self.planned(&current) {
+            return match self.next_configuration(&current) {
                 Ok(planned) => {
                     if let Some(change) = &mut self.change {
-                        change.planned = planned.next.is_some();
+                        change.owns_joint = planned.next.is_some();
                     }
-                    self.enter(Stage::Registering(Box::new(planned)), out);
+                    self.enter_stage(Stage::Registering(Box::new(planned)), out);
                 }
                 Err(why) => self.end_change(Err(Refusal::Inapplicable { why }), out),
             };
         };
         let reverses = current.is_member(node) == adds && next.nodes.contains_key(&node) != adds;
         if reverses {
-            self.go_back(out);
+            self.revert_change(out);
         } else if self.bug(Bug::NoRescan) {
-            self.bequeath(out);
+            self.send_sessions(out);
         } else {
             let cursors = current.members.nodes.keys().map(|node| (*node, None)).collect();
             let (done, keys) = (BTreeSet::new(), BTreeSet::new());
-            self.enter(Stage::Listing { cursors, done, keys }, out);
+            self.enter_stage(Stage::Listing { cursors, done, keys }, out);
         }
     }
 
-    /// The configuration that follows a stable one for this request.
-    fn planned(&self, current: &Configuration) -> Result<Configuration, String> {
+    /// Returns the successor of the stable configuration `current` that this request calls for.
+    fn next_configuration(&self, current: &Configuration) -> Result<Configuration, String> {
         let Some(change) = &self.change else { return Err("there is no request".into()) };
         let epoch = current.epoch + 1;
         let mut planned = Configuration { epoch, ..current.clone() };
@@ -267,77 +279,77 @@ impl Paxos {
         Ok(planned)
     }
 
-    /// Begins to send the sessions of collected keys, after every key was proposed again.
-    fn bequeath(&mut self, out: &mut Effects<Self>) {
-        let left = self.configuration.joining().collect();
-        self.enter(Stage::Bequeathing { left }, out);
+    /// Starts sending the archived sessions, once every key has been re-proposed.
+    fn send_sessions(&mut self, out: &mut Effects<Self>) {
+        let remaining = self.configuration.joining().collect();
+        self.enter_stage(Stage::SendingSessions { remaining }, out);
     }
 
-    /// Continues the current step.
-    fn pursue_change(&mut self, out: &mut Effects<Self>) {
+    /// Sends the current stage's outstanding requests, or moves on if the stage is complete.
+    fn advance_change(&mut self, out: &mut Effects<Self>) {
         let Some(change) = &mut self.change else { return };
         match &mut change.stage {
             Stage::Reading | Stage::Registering(_) => {}
             Stage::Listing { cursors, done, keys } => {
                 if self.configuration.promised(done.iter()) {
-                    let (left, under_way) = (std::mem::take(keys), BTreeSet::new());
-                    out.note(Note::Rescans { keys: left.len() });
-                    self.enter(Stage::Scanning { left, under_way }, out);
+                    let (remaining, in_flight) = (std::mem::take(keys), BTreeSet::new());
+                    out.note(Note::Rescans { keys: remaining.len() });
+                    self.enter_stage(Stage::Scanning { remaining, in_flight }, out);
                 } else {
-                    let asked =
+                    let pages =
                         cursors.iter().map(|(node, after)| (*node, after.clone())).collect();
-                    self.ask_for_keys(asked, out);
+                    self.request_keys(pages, out);
                 }
             }
-            Stage::Scanning { left, under_way } => {
-                let mut begun = Vec::new();
-                while under_way.len() < SCANNED_MAX
-                    && let Some(key) = left.pop_first()
+            Stage::Scanning { remaining, in_flight } => {
+                let mut started = Vec::new();
+                while in_flight.len() < RESCANS_IN_FLIGHT_MAX
+                    && let Some(key) = remaining.pop_first()
                 {
-                    under_way.insert(key.clone());
-                    begun.push(key);
+                    in_flight.insert(key.clone());
+                    started.push(key);
                 }
-                let done = under_way.is_empty();
-                for key in begun {
-                    self.ask_myself(&key, Want::Read, out);
+                let done = in_flight.is_empty();
+                for key in started {
+                    self.submit_internal(&key, Want::Read, out);
                 }
                 if done {
-                    self.bequeath(out);
+                    self.send_sessions(out);
                 }
             }
-            Stage::Bequeathing { left } if left.is_empty() => {
+            Stage::SendingSessions { remaining } if remaining.is_empty() => {
                 let current = self.configuration.clone();
                 let next = current.next.as_ref().unwrap_or(&current.members);
-                let configuration = settled(&current, next);
-                self.enter(Stage::Registering(Box::new(configuration)), out);
+                let configuration = stable_successor(&current, next);
+                self.enter_stage(Stage::Registering(Box::new(configuration)), out);
             }
-            Stage::Bequeathing { left } => {
-                let (nodes, epoch) = (left.clone(), self.configuration.epoch);
+            Stage::SendingSessions { remaining } => {
+                let (nodes, epoch) = (remaining.clone(), self.configuration.epoch);
                 for node in nodes {
-                    let body = Body::Inherit { epoch, graves: self.graves.all() };
-                    self.post(node, &REGISTER.into(), body, out);
+                    let body = Body::Inherit { epoch, graves: self.archive.all() };
+                    self.send(node, &REGISTER.into(), body, out);
                 }
             }
         }
     }
 
-    /// Asks acceptors for the keys after these.
-    fn ask_for_keys(&mut self, asked: Vec<(NodeId, Option<Key>)>, out: &mut Effects<Self>) {
+    /// Requests the next page of keys from each acceptor, starting after the given cursor.
+    fn request_keys(&mut self, cursors: Vec<(NodeId, Option<Key>)>, out: &mut Effects<Self>) {
         let epoch = self.configuration.epoch;
-        for (node, after) in asked {
-            self.post(node, &REGISTER.into(), Body::List { epoch, after }, out);
+        for (node, after) in cursors {
+            self.send(node, &REGISTER.into(), Body::List { epoch, after }, out);
         }
     }
 
-    /// As an acceptor: lists keys.
+    /// Handles a `List` request as an acceptor by returning a page of keys.
     pub(super) fn on_list(&mut self, from: NodeId, after: Option<Key>, out: &mut Effects<Self>) {
         let epoch = self.configuration.epoch;
         let (keys, more) = self.acceptor.keys_after(after.as_ref(), self.options.listed_max);
         let more = more && !self.bug(Bug::FirstPageListed);
-        self.answer(from, &REGISTER.into(), Body::Listed { epoch, after, keys, more }, out);
+        self.respond(from, &REGISTER.into(), Body::Listed { epoch, after, keys, more }, out);
     }
 
-    /// An acceptor has listed keys.
+    /// Handles a page of keys from an acceptor.
     pub(super) fn on_listed(
         &mut self,
         from: NodeId,
@@ -354,82 +366,82 @@ impl Paxos {
         keys.extend(listed);
         if more {
             cursors.insert(from, last.clone());
-            self.ask_for_keys(vec![(from, last)], out);
+            self.request_keys(vec![(from, last)], out);
         } else {
             cursors.remove(&from);
             done.insert(from);
             if self.configuration.promised(done.iter()) {
-                self.pursue_change(out);
+                self.advance_change(out);
             }
         }
     }
 
-    /// As a node that joins: stores the sessions of collected keys.
+    /// Handles an `Inherit` request on a joining node by persisting the archived sessions.
     pub(super) fn on_inherit(
         &mut self,
         from: NodeId,
-        graves: Vec<(Arc<str>, Grave)>,
+        graves: Vec<(Arc<str>, ArchivedSession)>,
         out: &mut Effects<Self>,
     ) {
         let mut writes = Vec::new();
-        for (client, Grave { sequence, output, .. }) in graves {
-            writes.extend(self.graves.dig(client, sequence, output));
+        for (client, ArchivedSession { sequence, output, .. }) in graves {
+            writes.extend(self.archive.insert(client, sequence, output));
         }
         self.persist(writes, out);
         let epoch = self.configuration.epoch;
-        self.answer(from, &REGISTER.into(), Body::Inherited { epoch }, out);
+        self.respond(from, &REGISTER.into(), Body::Inherited { epoch }, out);
     }
 
-    /// A node that joins has stored the sessions of collected keys.
+    /// Handles a joining node's acknowledgement of the archived sessions.
     pub(super) fn on_inherited(&mut self, from: NodeId, out: &mut Effects<Self>) {
         let Some(change) = &mut self.change else { return };
-        let Stage::Bequeathing { left } = &mut change.stage else { return };
-        if left.remove(&from) && left.is_empty() {
-            self.pursue_change(out);
+        let Stage::SendingSessions { remaining } = &mut change.stage else { return };
+        if remaining.remove(&from) && remaining.is_empty() {
+            self.advance_change(out);
         }
     }
 
-    /// Repeats requests, or gives the change up, when it is due.
-    pub(super) fn look_at_change(&mut self, out: &mut Effects<Self>) {
+    /// Handles the change's timer: resends requests, or reverts or aborts an overdue change.
+    pub(super) fn on_change_timer(&mut self, out: &mut Effects<Self>) {
         let Some(change) = &self.change else { return };
-        if change.until <= self.now {
-            return self.give_change_up(out);
+        if change.deadline <= self.now {
+            return self.abort_change(out);
         }
         match change.stage {
             Stage::Reading | Stage::Registering(_) => {}
-            _ if change.half <= self.now => self.go_back(out),
-            // The lines of the keys repeat these requests.
+            _ if change.revert_at <= self.now => self.revert_change(out),
+            // The proposer resends these requests on its per-key timers.
             Stage::Scanning { .. } => {}
-            Stage::Listing { .. } | Stage::Bequeathing { .. } => self.pursue_change(out),
+            Stage::Listing { .. } | Stage::SendingSessions { .. } => self.advance_change(out),
         }
-        self.set_change_alarm();
+        self.schedule_change_timer();
     }
 
-    /// Reverts the change: registers the old members once more, which have accepted everything
-    /// meanwhile.
-    fn go_back(&mut self, out: &mut Effects<Self>) {
-        let back = settled(&self.configuration, &self.configuration.members);
+    /// Reverts the change by registering the old members again. This is safe because every proposal
+    /// in the joint configuration needed an accept quorum of the old members.
+    fn revert_change(&mut self, out: &mut Effects<Self>) {
+        let reverted = stable_successor(&self.configuration, &self.configuration.members);
         if let Some(change) = &mut self.change {
-            change.reverted = change.planned;
+            change.reverted = change.owns_joint;
         }
-        self.enter(Stage::Registering(Box::new(back)), out);
+        self.enter_stage(Stage::Registering(Box::new(reverted)), out);
     }
 
-    fn give_change_up(&mut self, out: &mut Effects<Self>) {
+    fn abort_change(&mut self, out: &mut Effects<Self>) {
         let why = "too few nodes have answered in time".into();
         self.end_change(Err(Refusal::Unfinished { why }), out);
     }
 
-    fn set_change_alarm(&mut self) {
+    fn schedule_change_timer(&mut self) {
         let Some(change) = &mut self.change else { return };
-        self.agenda.remove(&(change.alarm, ALARM.into()));
-        change.alarm = (self.now + self.options.resend).min(change.until);
-        self.agenda.insert((change.alarm, ALARM.into()));
+        self.timers.remove(&(change.wake_at, TIMER_KEY.into()));
+        change.wake_at = (self.now + self.options.resend).min(change.deadline);
+        self.timers.insert((change.wake_at, TIMER_KEY.into()));
     }
 }
 
-/// The stable configuration with these members that follows a joint one.
-fn settled(current: &Configuration, members: &Members) -> Configuration {
+/// Returns the stable configuration with `members` that follows the joint configuration `current`.
+fn stable_successor(current: &Configuration, members: &Members) -> Configuration {
     let mut addresses = current.addresses.clone();
     addresses.retain(|node, _| members.nodes.contains_key(node));
     Configuration { epoch: current.epoch + 1, members: members.clone(), next: None, addresses }

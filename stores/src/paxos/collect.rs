@@ -1,23 +1,24 @@
-//! Collecting tombstones: how a deleted key is removed without coming back.
+//! Garbage collection of tombstones, without resurrecting deleted keys.
 //!
-//! Rystsov, *CASPaxos* (2018), §3.1. A key without a value is a state like any other, a
-//! *tombstone*. It cannot simply be erased: an acceptor that has missed it would bring the old
-//! value back, and so would a proposal that is under way, or the cache of a proposer. So the node
-//! that wrote a tombstone last collects it, after a time without requests for the key:
+//! Rystsov, *CASPaxos* (2018), §3.1. A deleted key is stored as a state without a value, a
+//! *tombstone*. Simply erasing it is unsafe: an acceptor that missed the tombstone, an in-flight
+//! proposal or a proposer's cache could resurrect the old value. The node that last wrote a
+//! tombstone collects it, once the key has been idle for a while:
 //!
-//! 1. It proposes the tombstone once more, and waits until **all** acceptors have accepted it. Then
-//!    no acceptor has an older state.
-//! 2. It asks **all** proposers to *retire* from the key: to drop their caches and proposals of it,
-//!    to use higher ballots from now on, and to increase their *age*. Messages that are still under
-//!    way carry the earlier age.
-//! 3. It asks all acceptors to ignore messages of those earlier ages, and to erase the tombstone.
-//!    An acceptor that has promised or accepted anything since refuses, because the key is in use.
-//!    The collector's own acceptor is the last, so that the collector starts again after a crash.
+//! 1. The collector re-proposes the tombstone and waits until **all** acceptors have accepted it,
+//!    so that none has an older state.
+//! 2. The collector asks **all** proposers to *retire* the key: to drop its cached state and
+//!    proposals, to use higher ballots from then on, and to increment their *age*. Messages still
+//!    in flight carry the earlier age.
+//! 3. The collector asks all acceptors to ignore messages with those earlier ages and to erase the
+//!    tombstone. An acceptor that has since promised or accepted another ballot rejects the
+//!    request, because the key is in use. The collector's own acceptor goes last, so that the
+//!    collection restarts if the collector crashes.
 //!
-//! The paper does not cover the sessions in a tombstone. If they were erased with it, a repeated
-//! command would be executed again and bring a value back. So in the second step every node copies
-//! them to its *graves*, which hold for each client the last command on a collected key. Every
-//! proposer looks there first.
+//! The paper does not cover the client sessions stored in a tombstone. If they were erased with it,
+//! a retried command would execute again and resurrect a value. In step 2, every node therefore
+//! copies them to its *session archive*, which holds each client's last command on a collected key.
+//! Proposers consult the archive before executing a command.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,179 +29,183 @@ use super::acceptor::{AGE, Record};
 use super::membership::REGISTER;
 use super::message::{Age, Ballot, Body};
 use super::mutants::Bug;
-use super::proposer::drawn_up_to;
+use super::proposer::random_duration;
 use super::{Note, Paxos};
 use crate::kv::{Key, Lookup, Output, Register, SESSIONS_MAX, Session};
 use crate::replica::{Effects, NodeId, RecoverError, Slot, Time, Write};
 
-/// The last command of a client on a collected key.
+/// A client's last command on a garbage-collected key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grave {
-    /// The number of the command.
+pub struct ArchivedSession {
+    /// The command's sequence number.
     pub sequence: u64,
-    /// Its output.
+    /// The command's output.
     pub output: Output,
-    /// A running number, so that the oldest is dropped first.
+    /// Insertion serial number, used to evict the oldest session first.
     pub dug: u64,
 }
 
-/// The sessions of collected keys, at most [`SESSIONS_MAX`].
+/// The client sessions of garbage-collected keys, at most [`SESSIONS_MAX`].
 #[derive(Clone, Debug, Default)]
-pub(super) struct Graves {
-    clients: BTreeMap<Arc<str>, Grave>,
-    by_age: BTreeMap<u64, Arc<str>>,
-    dug: u64,
+pub(super) struct SessionArchive {
+    clients: BTreeMap<Arc<str>, ArchivedSession>,
+    by_serial: BTreeMap<u64, Arc<str>>,
+    last_serial: u64,
 }
 
-impl Graves {
-    /// Loads a record from the disk.
-    pub(super) fn recall(&mut self, client: Arc<str>, grave: Grave) {
-        self.dug = self.dug.max(grave.dug);
-        self.by_age.insert(grave.dug, client.clone());
-        self.clients.insert(client, grave);
+impl SessionArchive {
+    /// Adds an entry to the in-memory indexes, without persisting it.
+    pub(super) fn load(&mut self, client: Arc<str>, archived: ArchivedSession) {
+        self.last_serial = self.last_serial.max(archived.dug);
+        self.by_serial.insert(archived.dug, client.clone());
+        self.clients.insert(client, archived);
     }
 
-    /// Looks a command up.
+    /// Looks up whether the command identified by `session` was already executed.
     pub(super) fn look_up(&self, session: &Session) -> Lookup {
-        let last = self.clients.get(&session.client).map(|grave| (grave.sequence, &grave.output));
+        let last =
+            self.clients.get(&session.client).map(|archived| (archived.sequence, &archived.output));
         Lookup::after(last, session.sequence)
     }
 
-    /// Copies the sessions of a tombstone; returns the writes for the disk.
-    fn take_over(&mut self, register: &Register) -> Vec<Write<Record>> {
+    /// Archives the sessions of a tombstone. Returns the writes to persist.
+    fn archive_sessions(&mut self, register: &Register) -> Vec<Write<Record>> {
         let mut writes = Vec::new();
         for (Session { client, sequence }, output) in register.sessions().iter() {
-            writes.extend(self.dig(client, sequence, output.clone()));
+            writes.extend(self.insert(client, sequence, output.clone()));
         }
         writes
     }
 
-    /// Adds a client's command, unless there is a later one; returns the writes for the disk.
-    pub(super) fn dig(
+    /// Archives a client's command, unless the same or a later one is archived. Returns the writes
+    /// to persist.
+    pub(super) fn insert(
         &mut self,
         client: Arc<str>,
         sequence: u64,
         output: Output,
     ) -> Vec<Write<Record>> {
         let known = self.clients.get(&client);
-        if known.is_some_and(|grave| grave.sequence >= sequence) {
+        if known.is_some_and(|archived| archived.sequence >= sequence) {
             return Vec::new();
         }
         if let Some(before) = known {
-            self.by_age.remove(&before.dug);
+            self.by_serial.remove(&before.dug);
         }
-        let grave = Grave { sequence, output, dug: self.dug + 1 };
-        let mut writes = vec![Write::Put(grave_slot(&client), Record::Grave(grave.clone()))];
-        self.recall(client, grave);
+        let archived = ArchivedSession { sequence, output, dug: self.last_serial + 1 };
+        let mut writes = vec![Write::Put(archive_slot(&client), Record::Grave(archived.clone()))];
+        self.load(client, archived);
         if self.clients.len() > SESSIONS_MAX
-            && let Some((_, oldest)) = self.by_age.pop_first()
+            && let Some((_, oldest)) = self.by_serial.pop_first()
         {
             self.clients.remove(&oldest);
-            writes.push(Write::Erase(grave_slot(&oldest), grave_slot(&oldest)));
+            writes.push(Write::Erase(archive_slot(&oldest), archive_slot(&oldest)));
         }
         writes
     }
 
-    /// All of them, the oldest first.
-    pub(super) fn all(&self) -> Vec<(Arc<str>, Grave)> {
-        let grave = |client: &Arc<str>| Some((client.clone(), self.clients.get(client)?.clone()));
-        self.by_age.values().filter_map(grave).collect()
+    /// Returns all archived sessions, oldest first.
+    pub(super) fn all(&self) -> Vec<(Arc<str>, ArchivedSession)> {
+        let archived =
+            |client: &Arc<str>| Some((client.clone(), self.clients.get(client)?.clone()));
+        self.by_serial.values().filter_map(archived).collect()
     }
 }
 
-fn grave_slot(client: &Arc<str>) -> Slot {
+fn archive_slot(client: &Arc<str>) -> Slot {
     Slot::Named(5, client.clone())
 }
 
-/// The step of a collection.
+/// The stage of a tombstone's garbage collection.
 #[derive(Clone, Debug)]
 pub(super) enum Collection {
-    /// It begins at this time.
+    /// Scheduled to start at the given time.
     Due(Time),
-    /// The tombstone is proposed to all acceptors.
-    Spreading,
-    /// All proposers are asked to retire; these have done so.
+    /// Proposing the tombstone to all acceptors.
+    Replicating,
+    /// Asking all proposers to retire the key; `ages` holds the responses so far.
     Retiring { tombstone: Ballot, ages: BTreeMap<NodeId, Age> },
-    /// All acceptors are asked to erase the tombstone; these have done so.
+    /// Asking all acceptors to erase the tombstone; `erased` holds those that have acknowledged.
     Erasing { tombstone: Ballot, ages: BTreeMap<NodeId, Age>, erased: BTreeSet<NodeId> },
 }
 
 impl Collection {
-    /// Whether it has begun.
-    pub(super) fn is_under_way(&self) -> bool {
+    /// Returns `true` if the collection has started.
+    pub(super) fn is_running(&self) -> bool {
         !matches!(self, Collection::Due(_))
     }
 }
 
-/// How often the wait before a collection doubles at most, when collections fail.
-const DOUBLINGS_MAX: u32 = 5;
+/// Maximum number of times that the collection delay doubles after consecutive failures.
+const BACKOFF_DOUBLINGS_MAX: u32 = 5;
 
 impl Paxos {
-    /// Loads a record of the graves, the age or the acceptor from the disk.
-    pub(super) fn recall(&mut self, slot: Slot, record: Record) -> Result<(), RecoverError> {
+    /// Loads a stored record of the session archive, the node's age or the acceptor.
+    pub(super) fn load(&mut self, slot: Slot, record: Record) -> Result<(), RecoverError> {
         match (slot, record) {
-            (Slot::Named(5, client), Record::Grave(grave)) => {
-                self.graves.recall(client, grave);
+            (Slot::Named(5, client), Record::Grave(archived)) => {
+                self.archive.load(client, archived);
                 Ok(())
             }
             (AGE, Record::Age(age)) => {
                 self.age = age;
                 Ok(())
             }
-            (slot, record) => self.acceptor.recall(slot, record),
+            (slot, record) => self.acceptor.load(slot, record),
         }
     }
 
-    /// Plans to collect the tombstone of a key, if this node wrote it last.
-    pub(super) fn plan_collection(&mut self, key: &Key) {
+    /// Schedules the collection of `key` if it holds a tombstone that this node wrote last.
+    pub(super) fn schedule_collection(&mut self, key: &Key) {
         let Some(cell) = self.acceptor.cell(key) else { return };
         if !cell.is_tombstone() || cell.accepted.node != self.id || **key == *REGISTER {
             return;
         }
-        let line = self.lines.entry(key.clone()).or_default();
-        if line.collection.is_none() {
-            let delay = self.options.collect_after * (1 << line.failures.min(DOUBLINGS_MAX));
-            let due = self.now + delay + drawn_up_to(delay / 4, &mut self.rng);
-            line.collection = Some(Collection::Due(due));
+        let key_state = self.key_states.entry(key.clone()).or_default();
+        if key_state.collection.is_none() {
+            let delay = self.options.collect_after
+                * (1 << key_state.collection_failures.min(BACKOFF_DOUBLINGS_MAX));
+            let due = self.now + delay + random_duration(delay / 4, &mut self.rng);
+            key_state.collection = Some(Collection::Due(due));
         }
     }
 
-    /// Begins to collect the tombstone of a key, if this node wrote it last, there are no requests
-    /// for the key, and the members do not change.
-    pub(super) fn begin_collection(&mut self, key: &Key, out: &mut Effects<Self>) {
+    /// Starts collecting the tombstone of `key` if this node wrote it last, the key is idle, and no
+    /// membership change is in progress.
+    pub(super) fn start_collection(&mut self, key: &Key, out: &mut Effects<Self>) {
         let stable = self.configuration.next.is_none() && self.is_member();
-        let suits = self
+        let owns_tombstone = self
             .acceptor
             .cell(key)
             .is_some_and(|cell| cell.is_tombstone() && cell.accepted.node == self.id);
-        let Some(line) = self.lines.get_mut(key) else { return };
-        line.collection = None;
-        if suits && stable && line.is_free() {
-            line.collection = Some(Collection::Spreading);
-            line.collects_until = self.now + self.options.patience;
-            line.cache = None;
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        key_state.collection = None;
+        if owns_tombstone && stable && key_state.is_idle() {
+            key_state.collection = Some(Collection::Replicating);
+            key_state.collection_deadline = self.now + self.options.patience;
+            key_state.cache = None;
             self.prepare(key, out);
         }
     }
 
-    /// The tombstone has been accepted by all: proposers are to retire.
-    pub(super) fn spread(&mut self, key: &Key, tombstone: Ballot, out: &mut Effects<Self>) {
-        let Some(line) = self.lines.get_mut(key) else { return };
-        line.collection = Some(Collection::Retiring { tombstone, ages: BTreeMap::new() });
-        self.ask_collected(key, out);
+    /// Asks the proposers to retire `key`, once all acceptors have accepted its tombstone.
+    pub(super) fn start_retiring(&mut self, key: &Key, tombstone: Ballot, out: &mut Effects<Self>) {
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        key_state.collection = Some(Collection::Retiring { tombstone, ages: BTreeMap::new() });
+        self.send_collection_requests(key, out);
     }
 
-    /// The number of nodes that have to take part in every step: all members.
-    pub(super) fn everybody(&self) -> usize {
+    /// Returns the number of nodes that must acknowledge each stage of a collection: all members.
+    pub(super) fn collection_quorum(&self) -> usize {
         let members = &self.configuration.members;
         if self.bug(Bug::CollectedEarly) { members.accept } else { members.nodes.len() }
     }
 
-    /// Asks the nodes that have not answered in the current step of a collection.
-    pub(super) fn ask_collected(&mut self, key: &Key, out: &mut Effects<Self>) {
-        let everybody = self.everybody();
-        let Some(line) = self.lines.get_mut(key) else { return };
-        let (body, done): (Body, BTreeSet<NodeId>) = match &line.collection {
+    /// Sends the current collection stage's request to the nodes that have not responded.
+    pub(super) fn send_collection_requests(&mut self, key: &Key, out: &mut Effects<Self>) {
+        let collection_quorum = self.collection_quorum();
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let (body, done): (Body, BTreeSet<NodeId>) = match &key_state.collection {
             Some(Collection::Retiring { tombstone, ages }) => {
                 (Body::Retire { tombstone: *tombstone }, ages.keys().copied().collect())
             }
@@ -210,20 +215,21 @@ impl Paxos {
             }
             _ => return,
         };
-        line.resend = Some(self.now + self.options.resend);
+        key_state.resend = Some(self.now + self.options.resend);
         let members = self.configuration.members.nodes.keys();
         let others: Vec<NodeId> = members.copied().filter(|node| *node != self.id).collect();
-        let is_last = done.len() + 1 >= everybody;
+        let is_last = done.len() + 1 >= collection_quorum;
         for node in others.iter().filter(|node| !done.contains(node)) {
-            self.post(*node, key, body.clone(), out);
+            self.send(*node, key, body.clone(), out);
         }
-        // This node's own tombstone is erased last; see the module.
+        // This node erases its own tombstone last; see the module documentation.
         if !done.contains(&self.id) && (is_last || matches!(body, Body::Retire { .. })) {
-            self.post(self.id, key, body, out);
+            self.send(self.id, key, body, out);
         }
     }
 
-    /// As a proposer: retires from a key whose tombstone is to be collected.
+    /// Handles a `Retire` request as a proposer: drops the key's cache and proposal, increments the
+    /// age, and archives the tombstone's sessions.
     pub(super) fn on_retire(
         &mut self,
         from: NodeId,
@@ -234,13 +240,13 @@ impl Paxos {
         let early = self.bug(Bug::CollectedEarly);
         let cell = self.acceptor.cell(key).filter(|cell| early || cell.accepted == tombstone);
         let Some(cell) = cell.cloned() else {
-            return self.answer(from, key, Body::InUse { tombstone }, out);
+            return self.respond(from, key, Body::InUse { tombstone }, out);
         };
         if !self.bug(Bug::CacheOutlivesTombstone)
-            && let Some(line) = self.lines.get_mut(key)
+            && let Some(key_state) = self.key_states.get_mut(key)
         {
-            line.cache = None;
-            if line.round.is_some() {
+            key_state.cache = None;
+            if key_state.round.is_some() {
                 self.abandon(key, out);
             }
         }
@@ -251,82 +257,84 @@ impl Paxos {
         let reserves = reservation.is_some();
         writes.extend(reservation);
         if !self.bug(Bug::SessionsBuried) {
-            writes.extend(self.graves.take_over(&cell.state));
+            writes.extend(self.archive.archive_sessions(&cell.state));
         }
         let ticket = out.persist(writes);
         if reserves {
             self.reservation = ticket;
         }
-        self.answer(from, key, Body::Retired { tombstone, age: self.age }, out);
+        self.respond(from, key, Body::Retired { tombstone, age: self.age }, out);
     }
 
-    /// A proposer has retired.
+    /// Handles a `Retired` response, and starts erasing once all proposers have retired the key.
     pub(super) fn on_retired(
         &mut self,
         from: NodeId,
         key: &Key,
-        answer: (Ballot, Age),
+        response: (Ballot, Age),
         out: &mut Effects<Self>,
     ) {
-        let everybody = self.everybody();
-        let Some(line) = self.lines.get_mut(key) else { return };
-        let Some(Collection::Retiring { tombstone, ages }) = &mut line.collection else { return };
-        if answer.0 != *tombstone {
+        let collection_quorum = self.collection_quorum();
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let Some(Collection::Retiring { tombstone, ages }) = &mut key_state.collection else {
+            return;
+        };
+        if response.0 != *tombstone {
             return;
         }
-        ages.insert(from, answer.1);
-        if ages.len() == everybody {
+        ages.insert(from, response.1);
+        if ages.len() == collection_quorum {
             let (tombstone, ages) = (*tombstone, std::mem::take(ages));
             let (retired, erased) = (ages.keys().copied().collect(), BTreeSet::new());
-            line.collection = Some(Collection::Erasing { tombstone, ages, erased });
+            key_state.collection = Some(Collection::Erasing { tombstone, ages, erased });
             out.note(Note::Collecting { key: key.clone(), tombstone, retired });
-            self.ask_collected(key, out);
+            self.send_collection_requests(key, out);
         }
     }
 
-    /// An acceptor has erased the tombstone.
+    /// Handles an acceptor's `Erased` response.
     pub(super) fn on_erased(
         &mut self,
         from: NodeId,
         key: &Key,
-        what: Ballot,
+        ballot: Ballot,
         out: &mut Effects<Self>,
     ) {
-        let everybody = self.everybody();
-        let Some(line) = self.lines.get_mut(key) else { return };
-        let Some(Collection::Erasing { tombstone, erased, .. }) = &mut line.collection else {
+        let collection_quorum = self.collection_quorum();
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let Some(Collection::Erasing { tombstone, erased, .. }) = &mut key_state.collection else {
             return;
         };
-        if what != *tombstone || !erased.insert(from) {
+        if ballot != *tombstone || !erased.insert(from) {
             return;
         }
-        if erased.len() == everybody {
-            line.collection = None;
-            line.failures = 0;
-            out.note(Note::Collected { key: key.clone(), tombstone: what });
-        } else if erased.len() == everybody - 1 {
-            self.ask_collected(key, out);
+        if erased.len() == collection_quorum {
+            key_state.collection = None;
+            key_state.collection_failures = 0;
+            out.note(Note::Collected { key: key.clone(), tombstone: ballot });
+        } else if erased.len() == collection_quorum - 1 {
+            self.send_collection_requests(key, out);
         }
     }
 
-    /// The key was used after all acceptors had its tombstone.
-    pub(super) fn on_in_use(&mut self, key: &Key, what: Ballot, out: &mut Effects<Self>) {
-        let Some(line) = self.lines.get(key) else { return };
-        match &line.collection {
+    /// Handles an `InUse` response: aborts the collection because the key was used again.
+    pub(super) fn on_in_use(&mut self, key: &Key, ballot: Ballot, out: &mut Effects<Self>) {
+        let Some(key_state) = self.key_states.get(key) else { return };
+        match &key_state.collection {
             Some(
                 Collection::Retiring { tombstone, .. } | Collection::Erasing { tombstone, .. },
-            ) if *tombstone == what => self.give_up_collection(key, out),
+            ) if *tombstone == ballot => self.abort_collection(key, out),
             _ => {}
         }
     }
 
-    /// Gives up a collection, and plans the next one if there is still a tombstone.
-    pub(super) fn give_up_collection(&mut self, key: &Key, out: &mut Effects<Self>) {
-        let Some(line) = self.lines.get_mut(key) else { return };
-        if line.collection.take().is_some_and(|collection| collection.is_under_way()) {
-            line.failures += 1;
+    /// Aborts a collection, and schedules another if the key still holds a tombstone.
+    pub(super) fn abort_collection(&mut self, key: &Key, out: &mut Effects<Self>) {
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        if key_state.collection.take().is_some_and(|collection| collection.is_running()) {
+            key_state.collection_failures += 1;
             out.note(Note::NotCollected { key: key.clone() });
         }
-        self.plan_collection(key);
+        self.schedule_collection(key);
     }
 }

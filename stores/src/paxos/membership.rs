@@ -1,34 +1,34 @@
-//! Configurations of the cluster, and how they change without a leader.
+//! Cluster configurations and leaderless reconfiguration.
 //!
-//! Rystsov, *CASPaxos* (2018), §2.3: to make a cluster larger or smaller by one, proposals first
-//! need quorums of acceptances among both the old and the new members; then every key is proposed
-//! once more, unchanged; and then quorums among the new members are enough. Otherwise the new
-//! members might miss a state that only old members have accepted.
+//! Rystsov, *CASPaxos* (2018), §2.3: to add or remove one node, proposals first require accept
+//! quorums of both the old and the new members. Every key is then re-proposed unchanged, after
+//! which quorums of the new members suffice. Without this rescan, the new members might miss a
+//! state that only old members have accepted.
 //!
-//! In the paper an operator "connects to each proposer" in every step. It does not cover proposers
-//! that cannot be reached, or two operators at a time. Here each step is a *configuration* with a
-//! number, its epoch, and nodes agree on their order like this:
+//! In the paper, an operator "connects to each proposer" at every step, which does not cover
+//! unreachable proposers or concurrent operators. Here each step is a *configuration* numbered by
+//! an epoch, and nodes agree on their order as follows:
 //!
-//! - The configuration is a register like any other ([`REGISTER`]). It is changed by
-//!   compare-and-set from one to the next, so each has one successor, also when several nodes
-//!   change it or one crashes. A configuration is used once it is chosen in the one before.
-//! - Ballots begin with the epoch, so proposals of a later configuration are higher than all of an
-//!   earlier one. A node ignores messages of another epoch than its own: it sends its configuration
-//!   to nodes with an earlier one, and asks nodes with a later one for theirs. A configuration is
-//!   durable before it is used.
-//! - Between two stable configurations there is a joint one, with the old and the new members. In
-//!   it a quorum of promises is one of the old members, and a quorum of acceptances is one of both.
-//!   Every key that a quorum of promises knows is proposed again. No key is missed: a state that
-//!   was chosen before was accepted by one of these nodes, before it adopted this configuration and
-//!   listed its keys; a state chosen since was accepted by a quorum of the new members, too.
+//! - The configuration is stored in an ordinary register ([`REGISTER`]) and updated by
+//!   compare-and-set. Each configuration thus has one successor, even with concurrent changes or
+//!   crashes. A configuration takes effect once it has been chosen under its predecessor.
+//! - Ballots are ordered by epoch first, so proposals in a later configuration outrank all earlier
+//!   ones. A node ignores messages from other epochs: it sends its configuration to nodes that are
+//!   behind, and requests the configuration of nodes that are ahead. A configuration is durable
+//!   before it is used.
+//! - Between two stable configurations lies a joint one with the old and the new members. Its
+//!   prepare quorum is a quorum of the old members, and its accept quorum is a quorum of both.
+//!   Every key known to a prepare quorum is re-proposed. No key is missed: a state chosen earlier
+//!   was accepted by one of these nodes before it adopted the joint configuration and listed its
+//!   keys, and a state chosen later was also accepted by a quorum of the new members.
 //!
-//! So quorums of promises of a configuration meet all quorums of acceptances of the one before, and
-//! states chosen earlier have been chosen again. The sizes of quorums are part of a configuration.
+//! As a result, a configuration's prepare quorums intersect all accept quorums of its predecessor,
+//! and states chosen before that have been chosen again. Quorum sizes are part of a configuration.
 //!
-//! A node that joins begins empty, also if it was a member before: its old copies would bring keys
-//! back that were deleted and collected meanwhile. Therefore a configuration says for each member
-//! when it joined. Before the new member proposes anything, it gets the sessions of collected keys,
-//! see `collect`; no key is collected while members change.
+//! A joining node starts empty, even if it was a member before: its stale state could resurrect
+//! keys that have since been deleted and collected. A configuration therefore records the epoch in
+//! which each member joined. Before a new member proposes anything, it receives the session archive
+//! (see `collect`). No key is collected during a membership change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,32 +36,32 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::acceptor::{CONFIGURATION, Record};
-use super::line::Phase;
+use super::key_state::Phase;
 use super::message::{Body, Epoch, Message};
 use super::mutants::Bug;
 use super::{Note, Options, Paxos, QuorumError, Quorums, mutants};
 use crate::kv::Value;
 use crate::replica::{Effects, NodeId, NodeSet, Refusal, Write};
 
-/// The key of the register of configurations; keys of clients cannot begin like this.
+/// Key of the configuration register. Client requests for this key are rejected.
 pub const REGISTER: &str = "\0members";
 
-/// A set of nodes with its sizes of quorums.
+/// A set of nodes and its quorum sizes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// The nodes, each with the epoch in which it was to join.
+    /// The nodes, each with the epoch in which it started to join.
     pub nodes: BTreeMap<NodeId, Epoch>,
-    /// The size of a quorum of promises.
+    /// Size of a prepare (phase 1) quorum.
     pub prepare: usize,
-    /// The size of a quorum of acceptances.
+    /// Size of an accept (phase 2) quorum.
     pub accept: usize,
 }
 
 impl Members {
-    /// These nodes, with the sizes of quorums from the settings.
+    /// Creates a member set from `nodes`, with the quorum sizes from `options`.
     ///
     /// # Errors
-    /// When the settings do not suit the number of nodes.
+    /// Fails if the configured quorum sizes are invalid for this number of nodes.
     pub(super) fn of(
         nodes: BTreeMap<NodeId, Epoch>,
         options: &Options,
@@ -78,64 +78,65 @@ impl Members {
 /// A configuration of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
-    /// Its number.
+    /// The configuration's sequence number.
     pub epoch: Epoch,
-    /// The members, which propose and promise.
+    /// The current members, which act as proposers and form the prepare quorums.
     pub members: Members,
-    /// The next members, while they change.
+    /// The new members, if this is a joint configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<Members>,
-    /// The addresses of nodes that were added, as far as they were given.
+    /// Addresses of added nodes, where the operator supplied one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub addresses: BTreeMap<NodeId, Arc<str>>,
 }
 
 impl Configuration {
-    /// The first configuration of a cluster.
+    /// Creates a cluster's initial configuration, with epoch 0.
     pub(super) fn first(members: Members) -> Self {
         Configuration { epoch: 0, members, next: None, addresses: BTreeMap::new() }
     }
 
-    /// Whether these nodes contain a quorum of promises.
+    /// Returns `true` if the nodes in `by` include a prepare quorum.
     pub fn promised<'a>(&self, by: impl Iterator<Item = &'a NodeId>) -> bool {
         self.members.count(by) >= self.members.prepare
     }
 
-    /// Whether these nodes contain a quorum of acceptances.
+    /// Returns `true` if the nodes in `by` include an accept quorum; in a joint configuration, one
+    /// of both the old and the new members.
     pub fn accepted(&self, by: &NodeSet) -> bool {
         let mut all = std::iter::once(&self.members).chain(&self.next);
         all.all(|members| members.count(by.iter()) >= members.accept)
     }
 
-    /// All acceptors: the members, and the next members.
+    /// Returns all acceptors: the current members and, in a joint configuration, the new ones.
     pub fn acceptors(&self) -> NodeSet {
         let all = std::iter::once(&self.members).chain(&self.next);
         all.flat_map(|members| members.nodes.keys().copied()).collect()
     }
 
-    /// Whether a node is a member, so that it may propose.
+    /// Returns `true` if `node` is a current member, and so may propose.
     pub fn is_member(&self, node: NodeId) -> bool {
         self.members.nodes.contains_key(&node)
     }
 
-    /// The epoch in which a node joined, if it is an acceptor.
+    /// Returns the epoch in which `node` joined, or `None` if it is not an acceptor.
     fn joined(&self, node: NodeId) -> Option<Epoch> {
         let mut all = self.next.iter().chain([&self.members]);
         all.find_map(|members| members.nodes.get(&node).copied())
     }
 
-    /// Whether a node is an acceptor: a member, or one of the next members.
+    /// Returns `true` if `node` is a current or new member.
     fn is_acceptor(&self, node: NodeId) -> bool {
         self.joined(node).is_some()
     }
 
-    /// The nodes that join.
+    /// Iterates over the nodes that are being added.
     pub(super) fn joining(&self) -> impl Iterator<Item = NodeId> {
         let next = self.next.iter().flat_map(|next| next.nodes.keys().copied());
         next.filter(|node| !self.is_member(*node))
     }
 
-    /// The value of the register for this configuration; null for the first one.
+    /// Encodes the configuration as a register value; the initial configuration is null.
     pub(super) fn value(&self) -> Value {
         if self.epoch == 0 {
             return Value::Null;
@@ -144,7 +145,7 @@ impl Configuration {
         json.map_or(Value::Null, |json| Value::text(&json))
     }
 
-    /// Reads a configuration from the value of the register; none if it is the first one.
+    /// Decodes a register value. Returns `None` for the initial configuration.
     pub(super) fn read(value: &Value) -> Option<Self> {
         match value {
             Value::Text(json) => serde_json::from_str(json).ok(),
@@ -154,24 +155,24 @@ impl Configuration {
 }
 
 impl Paxos {
-    /// The current configuration of this node.
+    /// Returns this node's current configuration.
     pub fn configuration(&self) -> &Arc<Configuration> {
         &self.configuration
     }
 
-    /// Whether this node is a member.
+    /// Returns `true` if this node is a current member.
     pub(super) fn is_member(&self) -> bool {
         self.configuration.is_member(self.id)
     }
 
-    /// The refusal of a node that is not a member; it names one that is.
+    /// Returns the error with which a non-member rejects requests; it points to a member.
     pub(super) fn not_member(&self) -> Refusal {
         Refusal::NotMember { member: self.configuration.members.nodes.keys().next().copied() }
     }
 
-    /// Whether a message is of this node's configuration. If not, the node with the earlier
-    /// configuration gets the later one.
-    pub(super) fn is_of_this_epoch(
+    /// Returns `true` if `message` belongs to this node's epoch. For a request from another epoch,
+    /// also starts bringing the outdated node up to date.
+    pub(super) fn check_epoch(
         &mut self,
         from: NodeId,
         message: &Message,
@@ -179,41 +180,42 @@ impl Paxos {
     ) -> bool {
         let own = self.configuration.epoch;
         let Some(epoch) = message.body.epoch().filter(|epoch| *epoch != own) else { return true };
-        if from == self.id || !message.body.asks() {
+        if from == self.id || !message.body.is_request() {
             return false;
         }
-        let answer = match epoch < own {
+        let response = match epoch < own {
             true => Body::Adopt { configuration: self.configuration.clone() },
             false => Body::Behind { epoch: own },
         };
-        self.post(from, &message.key, answer, out);
+        self.send(from, &message.key, response, out);
         false
     }
 
-    /// Whether a message of this epoch counts: only members ask, and only acceptors answer. A node
-    /// that was removed may still hold the value of a key that was deleted since.
-    pub(super) fn may_say(&self, from: NodeId, body: &Body) -> bool {
+    /// Returns `true` if `from` may send `body`: requests must come from members, and responses
+    /// from acceptors. A removed node may still hold the value of a key that has since been
+    /// deleted.
+    pub(super) fn may_send(&self, from: NodeId, body: &Body) -> bool {
         match body {
-            // These are about configurations, and may come from any node.
+            // Any node may send or request a configuration.
             Body::Adopt { .. } | Body::Behind { .. } => true,
-            body if body.asks() => self.configuration.is_member(from),
+            body if body.is_request() => self.configuration.is_member(from),
             _ => self.configuration.is_acceptor(from) || self.bug(Bug::NonMemberCounted),
         }
     }
 
-    /// A node has asked for a later configuration than its own. It gets this node's, and the
-    /// current proposal once more.
+    /// Handles `Behind` from a node with an outdated configuration: sends it this node's
+    /// configuration, then resends the current proposal.
     pub(super) fn on_behind(&mut self, from: NodeId, message: &Message, out: &mut Effects<Self>) {
         let Body::Behind { epoch } = message.body else { return };
         if epoch < self.configuration.epoch {
             let adopt = Body::Adopt { configuration: self.configuration.clone() };
-            self.post(from, &message.key, adopt, out);
-            self.ask_these(&[from], &message.key, out);
+            self.send(from, &message.key, adopt, out);
+            self.send_round_to(&[from], &message.key, out);
         }
     }
 
-    /// Adopts a later configuration. `own` says whether this node's own change of members
-    /// registered it.
+    /// Adopts `configuration` if it is newer than the current one. `own` is `true` if this node's
+    /// membership change registered it.
     pub(super) fn adopt(
         &mut self,
         configuration: Arc<Configuration>,
@@ -228,45 +230,45 @@ impl Paxos {
         let record = Record::Configuration(configuration.clone());
         let mut writes = vec![Write::Put(CONFIGURATION, record)];
         if anew && !self.bug(Bug::OldStateKept) {
-            writes.extend(self.acceptor.forget());
+            writes.extend(self.acceptor.clear());
         }
         out.persist(writes);
         out.note(Note::Configured { configuration: configuration.clone(), anew });
         self.configuration = configuration;
         self.listed.take();
-        self.begin_lines_anew(out);
-        self.go_on_with_change(own, out);
+        self.restart_all_proposals(out);
+        self.resume_change(own, out);
     }
 
-    /// Gives up all proposals of the earlier configuration; their requests return to the queues.
-    fn begin_lines_anew(&mut self, out: &mut Effects<Self>) {
-        // Sorted: the order of a hash map must decide nothing.
-        let keys: BTreeSet<_> = self.lines.keys().cloned().collect();
+    /// Abandons all proposals of the previous configuration and requeues the clients' requests.
+    fn restart_all_proposals(&mut self, out: &mut Effects<Self>) {
+        // Sort the keys, so that behaviour does not depend on hash map order.
+        let keys: BTreeSet<_> = self.key_states.keys().cloned().collect();
         for key in keys {
-            self.give_up_collection(&key, out);
-            let Some(line) = self.lines.get_mut(&key) else { continue };
-            line.cache = None;
-            line.yields_until = None;
-            line.queue.extend(line.entrusted.drain(..).map(|it| it.waiting));
-            // A change of members repeats its own requests.
-            line.queue.retain(|waiting| waiting.asker.is_client());
-            if let Some(round) = line.round.take()
+            self.abort_collection(&key, out);
+            let Some(key_state) = self.key_states.get_mut(&key) else { continue };
+            key_state.cache = None;
+            key_state.yields_until = None;
+            key_state.queue.extend(key_state.forwarded.drain(..).map(|it| it.pending));
+            // A membership change resubmits its own requests.
+            key_state.queue.retain(|pending| pending.origin.is_client());
+            if let Some(round) = key_state.round.take()
                 && let Phase::Accept(proposal) = round.phase
             {
-                for (waiting, _) in proposal.batch.into_iter().rev() {
-                    if waiting.asker.is_client() {
-                        self.put_back(&key, waiting, out);
+                for (pending, _) in proposal.batch.into_iter().rev() {
+                    if pending.origin.is_client() {
+                        self.requeue(&key, pending, out);
                     }
                 }
             }
             if !self.is_member() {
-                self.refuse_all(&key, out);
+                self.reject_queued(&key, out);
             }
-            self.touch(key);
+            self.mark_dirty(key);
         }
     }
 
-    /// Adopts a configuration that was chosen, and sends it to the old and the new members.
+    /// Adopts a chosen configuration and sends it to the old and the new members.
     pub(super) fn announce(
         &mut self,
         configuration: Configuration,
@@ -280,7 +282,7 @@ impl Paxos {
         self.adopt(configuration.clone(), own, out);
         for node in others {
             let body = Body::Adopt { configuration: configuration.clone() };
-            self.post(node, &REGISTER.into(), body, out);
+            self.send(node, &REGISTER.into(), body, out);
         }
     }
 }

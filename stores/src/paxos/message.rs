@@ -6,35 +6,35 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::collect::Grave;
+use super::collect::ArchivedSession;
 use super::membership::Configuration;
 use crate::kv::{Command, Key, Register};
 use crate::replica::{NodeId, Reply};
 
-/// The number of a configuration; see `membership`.
+/// The sequence number of a configuration; see `membership`.
 pub type Epoch = u64;
 
-/// The number of a proposal (§2.2). Ballots are ordered by configuration first, so that proposals
-/// of a later one are higher than all of an earlier one; then by counter, then by node, so that no
-/// two nodes ever use the same.
+/// A proposal number (§2.2). Ballots are ordered by epoch, so that proposals in a later
+/// configuration outrank all earlier ones, then by counter, and finally by node, which makes them
+/// unique across nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Ballot {
-    /// The configuration of the proposer.
+    /// Epoch of the proposer's configuration.
     pub epoch: Epoch,
-    /// Grows with every proposal of a node.
+    /// A counter that increases with each of the node's proposals.
     pub counter: u64,
     /// The proposer.
     pub node: NodeId,
 }
 
 impl Ballot {
-    /// A ballot before the first.
+    /// A ballot lower than any that a proposer uses.
     pub const NONE: Ballot = Ballot { epoch: 0, counter: 0, node: NodeId(0) };
 
-    /// No counter and no epoch may be greater, so that there is always room for the next.
+    /// Upper limit on counters and epochs, so that incrementing them cannot overflow.
     pub const COUNTER_MAX: u64 = u64::MAX / 2;
 
-    /// A ballot before the first of a configuration.
+    /// Returns a ballot lower than any that a proposer uses in `epoch`.
     pub fn first(epoch: Epoch) -> Self {
         Ballot { epoch, ..Ballot::NONE }
     }
@@ -55,166 +55,166 @@ impl fmt::Display for Ballot {
     }
 }
 
-/// The number of tombstones that a proposer has helped to collect; see `collect`.
+/// A proposer's generation number, incremented whenever it takes part in collecting a tombstone.
+/// Acceptors use it to ignore messages sent before a collection; see `collect`.
 pub type Age = u64;
 
-/// A request for a key.
+/// The operation requested on a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Want {
-    /// Its value.
+    /// Reads the key's value.
     Read,
-    /// A change.
+    /// Applies a command to the key.
     Write(Command),
 }
 
-/// A message about a key.
+/// A peer message concerning one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
     /// The key.
     pub key: Key,
-    /// Its content.
+    /// The message's type and payload.
     pub body: Body,
 }
 
-/// The content of a message.
+/// The type and payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
-    /// A proposer asks for the accepted state, and for a promise to accept no lower ballot (phase
-    /// 1).
+    /// Phase 1 request: asks for the accepted state and for a promise to reject lower ballots.
     Prepare {
-        /// Its ballot.
+        /// The proposal's ballot.
         ballot: Ballot,
-        /// Its age.
+        /// The proposer's age; see [`Age`].
         age: Age,
     },
-    /// An acceptor promises.
+    /// Phase 1 response: the acceptor promises to reject lower ballots.
     Promise {
         /// The ballot of the prepare.
         ballot: Ballot,
-        /// The highest ballot that it has accepted.
+        /// The acceptor's highest accepted ballot.
         accepted: Ballot,
-        /// The state that it accepted at that ballot.
+        /// The state accepted at that ballot.
         state: Arc<Register>,
     },
-    /// A proposer asks to accept a state (phase 2).
+    /// Phase 2 request: asks the acceptor to accept a state.
     Accept {
-        /// Its ballot.
+        /// The proposal's ballot.
         ballot: Ballot,
-        /// Its age.
+        /// The proposer's age; see [`Age`].
         age: Age,
-        /// The state.
+        /// The proposed state.
         state: Arc<Register>,
-        /// The next ballot of the proposer, which is prepared with this one (§2.2.1, one-round-trip
-        /// optimisation).
+        /// The proposer's next ballot, whose prepare is piggybacked on this request (§2.2.1, the
+        /// one-round-trip optimisation).
         next: Option<Ballot>,
     },
-    /// An acceptor has accepted.
+    /// Phase 2 response: the acceptor has accepted the state.
     Accepted {
-        /// The ballot.
+        /// The accepted ballot.
         ballot: Ballot,
     },
-    /// An acceptor has promised a higher ballot than that of a prepare or an accept.
+    /// Rejection of a prepare or accept because the acceptor has promised a higher ballot.
     Conflict {
-        /// The ballot of the prepare or accept.
+        /// The rejected ballot.
         ballot: Ballot,
-        /// The ballot that it has promised.
+        /// The acceptor's promised ballot.
         promised: Ballot,
     },
-    /// An acceptor ignores a prepare or an accept because it is older than the collection of a
-    /// tombstone.
+    /// Rejection of a prepare or accept whose [`Age`] predates a tombstone collection.
     TooYoung {
-        /// The ballot of the prepare or accept.
+        /// The rejected ballot.
         ballot: Ballot,
     },
-    /// A node asks another one to propose a request.
+    /// Forwards a client request for the recipient to propose.
     Entrust {
-        /// The request's number: a ballot of the node that is used for nothing else.
+        /// Request ID: one of the sender's ballots, used for nothing else.
         ticket: Ballot,
-        /// The node's age.
+        /// The sender's [`Age`].
         age: Age,
-        /// The request.
+        /// The forwarded operation.
         want: Box<Want>,
     },
-    /// What became of it.
+    /// Response to a forwarded request.
     Entrusted {
-        /// The request's number.
+        /// ID of the forwarded request.
         ticket: Ballot,
-        /// The reply.
+        /// The request's result.
         reply: Box<Reply>,
     },
-    /// The collector of a tombstone asks a proposer to drop its cache and its proposals of the key.
+    /// Asks a proposer to drop its cache and proposals for a key whose tombstone is being
+    /// collected.
     Retire {
         /// The ballot at which all acceptors hold the tombstone.
         tombstone: Ballot,
     },
-    /// A proposer has done that.
+    /// Acknowledges a `Retire` request.
     Retired {
         /// The ballot of the tombstone.
         tombstone: Ballot,
-        /// Its age from now on.
+        /// The proposer's new age.
         age: Age,
     },
-    /// The collector of a tombstone asks an acceptor to erase it.
+    /// Asks an acceptor to erase a tombstone.
     Erase {
         /// The ballot of the tombstone.
         tombstone: Ballot,
-        /// The least age of each proposer whose messages the acceptor may take from now on.
+        /// Minimum age that each proposer's messages must carry from now on.
         ages: BTreeMap<NodeId, Age>,
     },
-    /// An acceptor has erased it, now or before.
+    /// Acknowledges that the tombstone is erased, by this request or an earlier one.
     Erased {
         /// The ballot of the tombstone.
         tombstone: Ballot,
     },
-    /// The key has been used since, and must not be collected.
+    /// Rejects a `Retire` or `Erase` request because the key has been used since.
     InUse {
         /// The ballot of the tombstone.
         tombstone: Ballot,
     },
-    /// This configuration was chosen.
+    /// Announces a chosen configuration for the recipient to adopt.
     Adopt {
         /// The configuration.
         configuration: Arc<Configuration>,
     },
-    /// The sender asks for the configuration that follows its own.
+    /// Requests a newer configuration than the sender's.
     Behind {
-        /// The number of its own.
+        /// The sender's current epoch.
         epoch: Epoch,
     },
-    /// The node that changes the members asks an acceptor for its keys.
+    /// Requests a page of an acceptor's keys during a membership change.
     List {
-        /// The configuration in which they are proposed again.
+        /// Epoch of the joint configuration in which the keys are re-proposed.
         epoch: Epoch,
-        /// The last key of the page before, if there was one.
+        /// Last key of the previous page, if any.
         after: Option<Key>,
     },
-    /// An acceptor sends a page of its keys.
+    /// A page of an acceptor's keys.
     Listed {
-        /// The configuration.
+        /// Epoch of the joint configuration.
         epoch: Epoch,
-        /// The last key of the page before.
+        /// Last key of the previous page, if any.
         after: Option<Key>,
         /// The keys, in order.
         keys: Vec<Key>,
-        /// Whether there are more.
+        /// Whether more pages follow.
         more: bool,
     },
-    /// The node that changes the members sends the sessions of collected keys to one that joins.
+    /// Sends the client sessions of garbage-collected keys to a joining node.
     Inherit {
-        /// The configuration.
+        /// Epoch of the joint configuration.
         epoch: Epoch,
-        /// The sessions, by client.
-        graves: Vec<(Arc<str>, Grave)>,
+        /// The archived sessions, by client.
+        graves: Vec<(Arc<str>, ArchivedSession)>,
     },
-    /// The node that joins has them on its disk.
+    /// Acknowledges that the joining node has persisted the archived sessions.
     Inherited {
-        /// The configuration.
+        /// Epoch of the joint configuration.
         epoch: Epoch,
     },
 }
 
 impl Body {
-    /// The ballots in it.
+    /// Returns the ballots in the message, padded with [`Ballot::NONE`].
     fn ballots(&self) -> [Ballot; 2] {
         match self {
             Body::Prepare { ballot, .. }
@@ -240,7 +240,7 @@ impl Body {
         }
     }
 
-    /// The configuration that it belongs to; none if it is about configurations themselves.
+    /// Returns the message's epoch, or `None` for messages that exchange configurations.
     pub(super) fn epoch(&self) -> Option<Epoch> {
         match self {
             Body::Adopt { .. } | Body::Behind { .. } => None,
@@ -248,8 +248,8 @@ impl Body {
         }
     }
 
-    /// Whether it is a request, and not an answer.
-    pub(super) fn asks(&self) -> bool {
+    /// Returns `true` for requests and `false` for responses and configuration messages.
+    pub(super) fn is_request(&self) -> bool {
         matches!(
             self,
             Body::Prepare { .. }
@@ -262,15 +262,16 @@ impl Body {
         )
     }
 
-    /// Why no correct node can have sent it, if that is so.
-    pub(super) fn nonsense(&self) -> Option<&'static str> {
-        let beyond = |ballot: &Ballot| ballot.epoch.max(ballot.counter) > Ballot::COUNTER_MAX;
-        if self.ballots().iter().any(beyond) {
+    /// Returns the reason why no correct node could have sent this message, if there is one.
+    pub(super) fn invalid_reason(&self) -> Option<&'static str> {
+        let out_of_bounds =
+            |ballot: &Ballot| ballot.epoch.max(ballot.counter) > Ballot::COUNTER_MAX;
+        if self.ballots().iter().any(out_of_bounds) {
             return Some("its ballot is out of bounds");
         }
         match self {
             Body::Accept { ballot, next: Some(next), .. } if next <= ballot => {
-                Some("its next ballot is not higher")
+                Some("its next ballot is not higher than the proposed ballot")
             }
             Body::Promise { ballot, accepted, .. } if accepted > ballot => {
                 Some("it promises a lower ballot than it has accepted")

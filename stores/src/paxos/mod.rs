@@ -1,39 +1,39 @@
-//! CASPaxos: a replicated register for every key, without a leader and without a log.
+//! CASPaxos: one replicated register per key, with no leader and no log.
 //!
-//! The source is Denis Rystsov, *CASPaxos: Replicated State Machines without logs* (2018, arXiv
-//! 1802.07000), cited as § throughout; it extends the single decree of Lamport's Paxos (*The
-//! Part-Time Parliament*, 1998) to a register that changes. Any node accepts any request and
-//! proposes the change itself.
+//! Section numbers (§) refer to Denis Rystsov, *CASPaxos: Replicated State Machines without logs*
+//! (2018, arXiv 1802.07000), which extends Lamport's single-decree Paxos (*The Part-Time
+//! Parliament*, 1998) to a rewritable register. Any node can serve any request by proposing the
+//! change itself.
 //!
 //! | module | role |
 //! |---|---|
-//! | [`mod@self`] | a node, its steps, its ballots |
-//! | `proposer` | getting requests for a key carried out: rounds, cache, conflicts (§2.2) |
-//! | `entrust` | requests that another node proposes |
-//! | `line` | a proposer's state for one key |
-//! | [`acceptor`] | the promises and accepted states of a node, in memory and on disk (§2.2) |
-//! | `collect` | collecting the tombstones of deleted keys (§3.1) |
-//! | [`membership`] | configurations of the cluster, and their order (§2.3) |
-//! | `change` | a change of members, step by step |
-//! | [`message`] | ballots, and the messages between nodes |
+//! | [`mod@self`] | node state, message dispatch, ballot allocation |
+//! | `proposer` | executing requests for a key: rounds, cache, conflicts (§2.2) |
+//! | `forward` | forwarding requests to another proposer |
+//! | `key_state` | the proposer's per-key state |
+//! | [`acceptor`] | a node's promises and accepted states, in memory and on disk (§2.2) |
+//! | `collect` | garbage collection of tombstones (§3.1) |
+//! | [`membership`] | cluster configurations and their ordering (§2.3) |
+//! | `change` | the stages of a membership change |
+//! | [`message`] | ballots and peer messages |
 //! | [`mutants`] | planted bugs |
 //!
-//! Every node is proposer and acceptor of every key. Messages to itself do not go through the
-//! network, but the answers of its own acceptor count only when they are durable, as those of other
-//! nodes do.
+//! Every node is both proposer and acceptor for every key. A node's messages to itself bypass the
+//! network, but its own acceptor's responses count only once they are durable, like those of other
+//! nodes.
 //!
-//! **Quorums** need not be majorities: it is enough that each quorum of promises meets each quorum
-//! of acceptances (Howard, Malkhi and Spiegelman, "Flexible Paxos", 2016).
+//! **Quorums** need not be majorities: it suffices that every prepare quorum intersects every
+//! accept quorum (Howard, Malkhi and Spiegelman, "Flexible Paxos", 2016).
 //!
-//! **Ballots** of a node must never be used twice, also after a crash: two states at one ballot
-//! could both be chosen. Counters are reserved on the disk in blocks, and a restarted node begins
-//! after the last block that it reserved.
+//! **Ballots** must never be reused, even after a crash, because two states with the same ballot
+//! could both be chosen. Counters are reserved on disk in blocks, and a restarted node resumes
+//! after its last reserved block.
 
 pub mod acceptor;
 mod change;
 mod collect;
-mod entrust;
-mod line;
+mod forward;
+mod key_state;
 pub mod membership;
 pub mod message;
 pub mod mutants;
@@ -59,58 +59,57 @@ use crate::replica::{
 pub use acceptor::Record;
 use acceptor::{Acceptor, CONFIGURATION, RESERVED};
 use change::Change;
-use collect::Graves;
-use line::Line;
+use collect::SessionArchive;
+use key_state::KeyState;
 use membership::{Configuration, Members};
 use message::{Age, Ballot, Body, Message, Want};
 use mutants::Bug;
 pub use note::Note;
 pub use settings::Settings;
 
-/// The settings of a node.
+/// Configuration options of a CASPaxos node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The size of a quorum of promises. The default is the smallest that meets every quorum of
-    /// acceptances, or a majority.
+    /// Size of a prepare quorum. Defaults to the smallest size that intersects every accept quorum,
+    /// or to a majority if neither size is set.
     pub prepare_quorum: Option<usize>,
-    /// The size of a quorum of acceptances. The default is the smallest that meets every quorum of
-    /// promises, or a majority.
+    /// Size of an accept quorum. Defaults to the smallest size that intersects every prepare
+    /// quorum, or to a majority if neither size is set.
     pub accept_quorum: Option<usize>,
     /// Whether an accept also prepares the next ballot (§2.2.1).
     pub one_round: bool,
-    /// After which time acceptors that have not answered are asked again.
+    /// Interval at which requests are resent to acceptors that have not responded.
     pub resend: Duration,
-    /// The greatest back-off after the first conflict.
+    /// Upper bound on the random back-off after the first conflict.
     pub backoff_min: Duration,
-    /// The greatest back-off after any number of conflicts.
+    /// Upper bound on the random back-off after repeated conflicts.
     pub backoff_max: Duration,
-    /// How long a node makes no proposal of its own after another has asked it for a promise,
-    /// unless that one asks for acceptance before.
+    /// Time for which a node defers its own proposals after another node's prepare. The deferral
+    /// ends early when that node's accept arrives.
     pub courtesy: Duration,
-    /// How long a node waits for another one that is to propose its requests. Zero if it always
-    /// proposes them itself.
+    /// Timeout for requests forwarded to another proposer. Zero disables forwarding.
     pub trust: Duration,
-    /// How long a request waits for a quorum.
+    /// Timeout for a request to reach a quorum.
     pub patience: Duration,
-    /// How long a change of members may take.
+    /// Time limit for a membership change.
     pub change_limit: Duration,
-    /// The greatest number of requests for a key in one proposal.
+    /// Maximum number of requests in one proposal.
     pub batch_max: usize,
-    /// How many requests may be pending at once.
+    /// Maximum number of pending client requests.
     pub requests_max: usize,
-    /// The size of a small table of sessions for each key, which is full from the start.
+    /// If set, each key's session table has this small capacity and starts out full.
     pub sessions_max: Option<usize>,
-    /// How many keys are listed at a time when members change.
+    /// Maximum number of keys per page when acceptors list their keys in a membership change.
     pub listed_max: usize,
-    /// The age at which a tombstone is collected; up to a quarter is added at random.
+    /// Delay before a tombstone is collected; up to 25 % of random jitter is added.
     pub collect_after: Duration,
-    /// A planted bug, if the core is to be wrong.
+    /// The planted bug to enable, if any.
     pub bug: Option<Bug>,
 }
 
 impl Default for Options {
-    /// The shortest back-off, 10 ms, is about what a proposal takes on a busy machine with real
-    /// disks.
+    /// Returns the default options. The initial back-off bound, 10 ms, is roughly the duration of a
+    /// proposal on a busy machine with real disks.
     fn default() -> Self {
         Options {
             prepare_quorum: None,
@@ -126,28 +125,27 @@ impl Default for Options {
             batch_max: 256,
             requests_max: 4096,
             sessions_max: None,
-            listed_max: change::LISTED_MAX,
+            listed_max: change::PAGE_KEYS_MAX,
             collect_after: Duration::from_secs(2),
             bug: None,
         }
     }
 }
 
-/// The sizes of quorums.
+/// The sizes of the prepare and accept quorums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quorums {
-    /// The size of a quorum of promises.
+    /// Size of a prepare (phase 1) quorum.
     pub prepare: usize,
-    /// The size of a quorum of acceptances.
+    /// Size of an accept (phase 2) quorum.
     pub accept: usize,
 }
 
-/// The sizes of quorums do not suit the number of nodes: the quorums need not meet, or are too
-/// large.
+/// Error for quorum sizes that might not intersect, or that exceed the cluster size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "quorums of {prepare} to prepare and {accept} to accept do not suit {nodes} nodes: each must be from 1 to \
-     {nodes}, and their sum more than {nodes}"
+    "quorums of {prepare} to prepare and {accept} to accept do not suit {nodes} nodes: each must \
+     be from 1 to {nodes}, and their sum more than {nodes}"
 )]
 pub struct QuorumError {
     prepare: usize,
@@ -156,75 +154,77 @@ pub struct QuorumError {
 }
 
 impl Quorums {
-    /// The quorums for a number of nodes; one or both sizes may be given.
+    /// Computes the quorum sizes for `nodes` nodes, deriving any size that is not given.
     ///
     /// # Errors
-    /// When the quorums need not meet, or are larger than the cluster.
+    /// Fails if the quorums might not intersect, or are larger than the cluster.
     pub fn of(
         nodes: usize,
         prepare: Option<usize>,
         accept: Option<usize>,
     ) -> Result<Self, QuorumError> {
         let majority = nodes / 2 + 1;
-        let rest = |other: Option<usize>| {
+        let complement = |other: Option<usize>| {
             other.map_or(majority, |other| (nodes + 1).saturating_sub(other))
         };
-        let (prepare, accept) = (prepare.unwrap_or(rest(accept)), accept.unwrap_or(rest(prepare)));
-        let possible = 1..=nodes;
-        if possible.contains(&prepare) && possible.contains(&accept) && prepare + accept > nodes {
+        let (prepare, accept) =
+            (prepare.unwrap_or(complement(accept)), accept.unwrap_or(complement(prepare)));
+        let valid = 1..=nodes;
+        if valid.contains(&prepare) && valid.contains(&accept) && prepare + accept > nodes {
             return Ok(Quorums { prepare, accept });
         }
         Err(QuorumError { prepare, accept, nodes })
     }
 }
 
-/// The only timer of a node: the next line in the agenda is due.
+/// A node's only timer, which fires when the earliest entry of its timer queue is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wake;
 
-/// How many counters are reserved at a time.
-const BLOCK: u64 = 1000;
+/// Number of ballot counters reserved with each disk write.
+const COUNTER_BLOCK_SIZE: u64 = 1000;
 
 /// A node of a CASPaxos cluster.
 #[derive(Clone, Debug)]
 pub struct Paxos {
     id: NodeId,
     configuration: Arc<Configuration>,
-    /// Its voters and learners as lists: while members change, the status is asked for all the time.
+    /// Cached lists of voters and learners, because the status is polled constantly during a
+    /// membership change.
     listed: OnceLock<(Vec<NodeId>, Vec<NodeId>)>,
-    /// The change of members that this node carries out.
+    /// The membership change that this node is coordinating.
     change: Option<Change>,
-    /// The number of steps that it has begun in such changes.
+    /// Number of membership change stages started so far; identifies the current stage.
     steps: u64,
     options: Options,
     rng: ChaCha8Rng,
     acceptor: Acceptor,
-    graves: Graves,
-    /// The greatest counter that this node has used or seen.
+    archive: SessionArchive,
+    /// The highest ballot counter that this node has used or seen.
     counter: u64,
-    /// No ballot of this node has had this counter, or a greater one.
+    /// Exclusive upper bound on the ballot counters that this node has used.
     reserved: u64,
-    /// The batch that wrote `reserved`.
+    /// Ticket of the write batch that persists `reserved`.
     reservation: Ticket,
     age: Age,
-    lines: FxHashMap<Key, Line>,
-    /// When each other node was heard last.
-    heard: NodeMap<Time>,
-    /// The lines with something to do later, by time.
-    agenda: BTreeSet<(Time, Key)>,
-    /// The time to which the timer is set.
-    armed: Option<Time>,
-    /// Messages to itself.
-    own: VecDeque<Message>,
-    /// Messages to itself that wait until a batch is durable.
-    own_later: VecDeque<(Ticket, Message)>,
+    key_states: FxHashMap<Key, KeyState>,
+    /// Time of the last message from each peer.
+    last_heard: NodeMap<Time>,
+    /// Timer queue: the keys with pending work, ordered by due time.
+    timers: BTreeSet<(Time, Key)>,
+    /// Time for which the host's timer is set.
+    timer_set_for: Option<Time>,
+    /// Messages from this node to itself.
+    loopback: VecDeque<Message>,
+    /// Responses from this node to itself, each held until its write batch is durable.
+    loopback_after_sync: VecDeque<(Ticket, Message)>,
     durable: Ticket,
-    /// Answers to requests that a change of members has made at this node.
-    own_replies: VecDeque<(u64, Key, Reply)>,
-    /// Keys whose state may have changed in this step, the least one last.
-    touched: Vec<Key>,
-    /// The number of pending requests of clients.
-    waiting: usize,
+    /// Replies to the internal requests of a membership change, by stage number.
+    internal_replies: VecDeque<(u64, Key, Reply)>,
+    /// Keys whose state may have changed in this step, in descending order.
+    dirty_keys: Vec<Key>,
+    /// Number of pending client requests.
+    pending_count: usize,
     now: Time,
     reads: u64,
     writes: u64,
@@ -256,21 +256,21 @@ impl Replica for Paxos {
             rng: ChaCha8Rng::seed_from_u64(setup.seed),
             acceptor: Acceptor::new(options.bug),
             options,
-            graves: Graves::default(),
+            archive: SessionArchive::default(),
             counter: 0,
             reserved: 0,
             reservation: Ticket::NONE,
             age: 0,
-            lines: FxHashMap::default(),
-            heard: NodeMap::default(),
-            agenda: BTreeSet::new(),
-            armed: None,
-            own: VecDeque::new(),
-            own_later: VecDeque::new(),
+            key_states: FxHashMap::default(),
+            last_heard: NodeMap::default(),
+            timers: BTreeSet::new(),
+            timer_set_for: None,
+            loopback: VecDeque::new(),
+            loopback_after_sync: VecDeque::new(),
             durable: Ticket::NONE,
-            own_replies: VecDeque::new(),
-            touched: Vec::new(),
-            waiting: 0,
+            internal_replies: VecDeque::new(),
+            dirty_keys: Vec::new(),
+            pending_count: 0,
             now,
             reads: 0,
             writes: 0,
@@ -281,31 +281,31 @@ impl Replica for Paxos {
                     (paxos.counter, paxos.reserved) = (counter, counter);
                 }
                 (CONFIGURATION, Record::Configuration(found)) => paxos.configuration = found,
-                (slot, record) => paxos.recall(slot, record)?,
+                (slot, record) => paxos.load(slot, record)?,
             }
         }
-        // Tombstones that were not collected before the crash.
-        paxos.touched = paxos.acceptor.cells().rev().map(|(key, _)| key.clone()).collect();
-        paxos.settle(out);
+        // Mark all keys as changed, to reschedule the collection of leftover tombstones.
+        paxos.dirty_keys = paxos.acceptor.cells().rev().map(|(key, _)| key.clone()).collect();
+        paxos.process_pending_work(out);
         Ok(paxos)
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         self.now = now;
         match input {
-            Input::Message { from, message } => match message.body.nonsense() {
+            Input::Message { from, message } => match message.body.invalid_reason() {
                 Some(why) => out.note(Note::Nonsense { from, why }),
-                None => self.hear(from, message, out),
+                None => self.on_message(from, message, out),
             },
             Input::Request { id, request: Request::Read(key) } => {
-                self.take(id, &key, Want::Read, out);
+                self.on_client_request(id, &key, Want::Read, out);
             }
             Input::Request { id, request: Request::Write(command) } => {
                 let key = command.op.key().clone();
-                self.take(id, &key, Want::Write(command), out);
+                self.on_client_request(id, &key, Want::Write(command), out);
             }
-            Input::Request { id, request: Request::Admin(order) } => {
-                self.administer(id, order, out);
+            Input::Request { id, request: Request::Admin(admin) } => {
+                self.on_admin_request(id, admin, out);
             }
             Input::Request { id, request: Request::Causal { .. } } => {
                 out.reply_at_once(id, Err(Refusal::no_contexts()));
@@ -316,7 +316,7 @@ impl Replica for Paxos {
             Input::Timer(Wake) => self.wake(out),
             Input::Stored(ticket) => self.durable = ticket,
         }
-        self.settle(out);
+        self.process_pending_work(out);
     }
 
     fn changes_members() -> bool {
@@ -357,16 +357,17 @@ impl Replica for Paxos {
     }
 }
 
-/// State for invariants, which are checked from outside.
+/// Accessors for the invariant checker.
 impl Paxos {
-    /// The node's promises and accepted states.
+    /// Returns the node's acceptor, with its promises and accepted states.
     pub fn acceptor(&self) -> &Acceptor {
         &self.acceptor
     }
 }
 
 impl Paxos {
-    /// A ballot above another, and above all that this node has used or seen.
+    /// Allocates a ballot whose counter exceeds that of `above` and all that this node has used or
+    /// seen.
     fn next_ballot(&mut self, above: Ballot, out: &mut Effects<Self>) -> Ballot {
         let step = if self.bug(Bug::BallotsInTens) { 10 } else { 1 };
         self.counter = self.counter.max(above.counter) + step;
@@ -377,53 +378,54 @@ impl Paxos {
         Ballot { epoch: self.configuration.epoch, counter: self.counter, node }
     }
 
-    /// Reserves another block of counters, if the last one is used up.
+    /// Reserves another block of counters if the current one is exhausted. Returns the write to
+    /// persist.
     fn reserve(&mut self) -> Option<Write<Record>> {
         if self.counter < self.reserved {
             return None;
         }
-        self.reserved = self.counter + BLOCK;
+        self.reserved = self.counter + COUNTER_BLOCK_SIZE;
         Some(Write::Put(RESERVED, Record::Reserved(self.reserved)))
     }
 
-    fn hear(&mut self, from: NodeId, message: Message, out: &mut Effects<Self>) {
-        if !self.is_of_this_epoch(from, &message, out) {
+    fn on_message(&mut self, from: NodeId, message: Message, out: &mut Effects<Self>) {
+        if !self.check_epoch(from, &message, out) {
             return;
         }
-        if !self.may_say(from, &message.body) {
+        if !self.may_send(from, &message.body) {
             return;
         }
         if let Body::Behind { .. } = message.body {
             return self.on_behind(from, &message, out);
         }
         if from != self.id {
-            *self.heard.entry(from) = Some(self.now);
+            *self.last_heard.entry(from) = Some(self.now);
         }
         let Message { key, body } = message;
         match body {
             Body::Prepare { ballot, age } | Body::Accept { ballot, age, .. }
-                if !self.acceptor.listens_to(from, age) =>
+                if !self.acceptor.allows_age(from, age) =>
             {
                 out.note(Note::TooYoung { key: key.clone(), from });
-                self.answer(from, &key, Body::TooYoung { ballot }, out);
+                self.respond(from, &key, Body::TooYoung { ballot }, out);
             }
             Body::Prepare { ballot, .. } => {
                 let before = self.acceptor.promised(&key);
-                let (answer, writes) = self.acceptor.prepare(&key, ballot);
-                // A repeated prepare is no new proposal.
+                let (response, writes) = self.acceptor.prepare(&key, ballot);
+                // A duplicate prepare does not signal a new competing proposal.
                 if from != self.id && ballot > before {
-                    self.yield_to_rival(&key);
+                    self.on_competing_prepare(&key);
                 }
                 self.persist(writes, out);
-                self.answer(from, &key, answer, out);
+                self.respond(from, &key, response, out);
             }
             Body::Accept { ballot, state, next, .. } => {
-                let (answer, writes) = self.acceptor.accept(&key, ballot, state, next);
-                if from != self.id && matches!(answer, Body::Accepted { .. }) {
-                    self.follow_rival(&key);
+                let (response, writes) = self.acceptor.accept(&key, ballot, state, next);
+                if from != self.id && matches!(response, Body::Accepted { .. }) {
+                    self.on_competing_accept(&key);
                 }
                 self.persist(writes, out);
-                self.answer(from, &key, answer, out);
+                self.respond(from, &key, response, out);
             }
             Body::Promise { ballot, accepted, state } => {
                 self.on_promise(from, &key, ballot, (accepted, state), out);
@@ -433,18 +435,18 @@ impl Paxos {
                 self.on_conflict(from, &key, ballot, promised, out);
             }
             Body::Entrust { ticket, age, want } => {
-                self.on_entrust(from, &key, (ticket, age, *want), out);
+                self.on_forwarded_request(from, &key, (ticket, age, *want), out);
             }
             Body::Entrusted { ticket, reply } => {
-                self.on_entrusted(from, &key, (ticket, *reply), out);
+                self.on_forwarded_response(from, &key, (ticket, *reply), out);
             }
-            Body::TooYoung { ballot } => self.on_too_young(from, &key, ballot, out),
+            Body::TooYoung { ballot } => self.on_stale_age(from, &key, ballot, out),
             Body::Retire { tombstone } => self.on_retire(from, &key, tombstone, out),
             Body::Retired { tombstone, age } => self.on_retired(from, &key, (tombstone, age), out),
             Body::Erase { tombstone, ages } => {
-                let (answer, writes) = self.acceptor.erase(&key, tombstone, &ages);
+                let (response, writes) = self.acceptor.erase(&key, tombstone, &ages);
                 self.persist(writes, out);
-                self.answer(from, &key, answer, out);
+                self.respond(from, &key, response, out);
             }
             Body::Erased { tombstone } => self.on_erased(from, &key, tombstone, out),
             Body::InUse { tombstone } => self.on_in_use(&key, tombstone, out),
@@ -457,7 +459,7 @@ impl Paxos {
             Body::Inherit { graves, .. } => self.on_inherit(from, graves, out),
             Body::Inherited { .. } => self.on_inherited(from, out),
         }
-        self.touch(key);
+        self.mark_dirty(key);
     }
 
     fn persist(&self, writes: Vec<Write<Record>>, out: &mut Effects<Self>) {
@@ -466,12 +468,12 @@ impl Paxos {
         }
     }
 
-    /// Sends a request to a node. It waits only until the counter of its ballot is reserved on the
-    /// disk, which it usually is already.
-    fn post(&mut self, to: NodeId, key: &Key, body: Body, out: &mut Effects<Self>) {
+    /// Sends a message that waits only for the ballot counter reservation to be durable, which it
+    /// usually already is.
+    fn send(&mut self, to: NodeId, key: &Key, body: Body, out: &mut Effects<Self>) {
         let message = Message { key: key.clone(), body };
         if to == self.id {
-            self.own.push_back(message);
+            self.loopback.push_back(message);
         } else if self.reservation <= self.durable || self.bug(Bug::BallotUnreserved) {
             out.send_at_once(to, message);
         } else {
@@ -479,14 +481,15 @@ impl Paxos {
         }
     }
 
-    /// Answers a node, once the writes that the answer depends on are durable.
-    fn answer(&mut self, to: NodeId, key: &Key, body: Body, out: &mut Effects<Self>) {
-        let promises =
+    /// Sends a response once the writes that it depends on are durable. Rejections to peers are
+    /// sent immediately.
+    fn respond(&mut self, to: NodeId, key: &Key, body: Body, out: &mut Effects<Self>) {
+        let needs_fsync =
             !matches!(body, Body::Conflict { .. } | Body::TooYoung { .. } | Body::InUse { .. });
         let message = Message { key: key.clone(), body };
         if to == self.id {
-            self.own_later.push_back((out.last_ticket(), message));
-        } else if promises && !self.bug(Bug::AnswerBeforeFsync) {
+            self.loopback_after_sync.push_back((out.last_ticket(), message));
+        } else if needs_fsync && !self.bug(Bug::AnswerBeforeFsync) {
             if self.bug(Bug::EverythingTwice) {
                 out.send(to, message.clone());
             }
@@ -496,80 +499,81 @@ impl Paxos {
         }
     }
 
-    /// Handles the lines that are due.
+    /// Handles all entries of the timer queue that are due.
     fn wake(&mut self, out: &mut Effects<Self>) {
-        self.armed = None;
-        while let Some((at, _)) = self.agenda.first()
+        self.timer_set_for = None;
+        while let Some((at, _)) = self.timers.first()
             && *at <= self.now
-            && let Some((_, key)) = self.agenda.pop_first()
+            && let Some((_, key)) = self.timers.pop_first()
         {
-            if &*key == change::ALARM {
-                self.look_at_change(out);
+            if &*key == change::TIMER_KEY {
+                self.on_change_timer(out);
                 continue;
             }
-            if let Some(line) = self.lines.get_mut(&key) {
-                line.alarm = None;
+            if let Some(key_state) = self.key_states.get_mut(&key) {
+                key_state.wake_at = None;
             }
-            self.on_alarm(&key, out);
-            self.touch(key);
+            self.on_key_timer(&key, out);
+            self.mark_dirty(key);
         }
     }
 
-    /// Notes that the state of a key may have changed.
-    fn touch(&mut self, key: Key) {
-        if let Err(place) = self.touched.binary_search_by(|other| key.cmp(other)) {
-            self.touched.insert(place, key);
+    /// Marks `key` as possibly changed, so that it is revisited at the end of the step.
+    fn mark_dirty(&mut self, key: Key) {
+        if let Err(index) = self.dirty_keys.binary_search_by(|other| key.cmp(other)) {
+            self.dirty_keys.insert(index, key);
         }
     }
 
-    /// Handles messages to itself and changed keys until there are none.
-    fn settle(&mut self, out: &mut Effects<Self>) {
+    /// Processes loopback messages, internal replies and changed keys until none remain, then sets
+    /// the host's timer.
+    fn process_pending_work(&mut self, out: &mut Effects<Self>) {
         loop {
-            if let Some(message) = self.own_message() {
-                self.hear(self.id, message, out);
-            } else if let Some((step, key, reply)) = self.own_replies.pop_front() {
-                self.on_own_reply(step, &key, reply, out);
-            } else if let Some(key) = self.touched.pop() {
-                self.plan_collection(&key);
-                let Some(line) = self.lines.get(&key) else { continue };
-                if !line.queue.is_empty() && line.is_done() {
+            if let Some(message) = self.next_loopback_message() {
+                self.on_message(self.id, message, out);
+            } else if let Some((step, key, reply)) = self.internal_replies.pop_front() {
+                self.on_internal_reply(step, &key, reply, out);
+            } else if let Some(key) = self.dirty_keys.pop() {
+                self.schedule_collection(&key);
+                let Some(key_state) = self.key_states.get(&key) else { continue };
+                if !key_state.queue.is_empty() && key_state.is_round_settled() {
                     self.serve(&key, out);
-                } else if line.alarm == line.next_alarm() && !line.is_empty() {
+                } else if key_state.wake_at == key_state.next_wake_time() && !key_state.is_empty() {
                     continue;
                 }
-                self.set_alarm(&key);
+                self.reschedule(&key);
             } else {
                 break;
             }
         }
-        let next = self.agenda.first().map(|(at, _)| *at);
-        if let Some(at) = next.filter(|_| next != self.armed) {
+        let next = self.timers.first().map(|(at, _)| *at);
+        if let Some(at) = next.filter(|_| next != self.timer_set_for) {
             out.set_timer(Wake, at);
-            self.armed = next;
+            self.timer_set_for = next;
         }
     }
 
-    /// The next message to itself that need not wait for the disk.
-    fn own_message(&mut self) -> Option<Message> {
-        if self.own_later.front().is_some_and(|(after, _)| *after <= self.durable) {
-            return self.own_later.pop_front().map(|(_, message)| message);
+    /// Returns the next loopback message that is not waiting for a disk write.
+    fn next_loopback_message(&mut self) -> Option<Message> {
+        if self.loopback_after_sync.front().is_some_and(|(after, _)| *after <= self.durable) {
+            return self.loopback_after_sync.pop_front().map(|(_, message)| message);
         }
-        self.own.pop_front()
+        self.loopback.pop_front()
     }
 
-    /// Updates a line's time in the agenda, and removes the line if it is empty.
-    fn set_alarm(&mut self, key: &Key) {
-        let Some(line) = self.lines.get_mut(key) else { return };
-        let next = line.next_alarm();
-        if let Some(before) = line.alarm.filter(|_| line.alarm != next) {
-            self.agenda.remove(&(before, key.clone()));
+    /// Updates the entry of `key` in the timer queue, and drops the key's state if it is empty.
+    fn reschedule(&mut self, key: &Key) {
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let next = key_state.next_wake_time();
+        if let Some(before) = key_state.wake_at.filter(|_| key_state.wake_at != next) {
+            self.timers.remove(&(before, key.clone()));
         }
-        if let Some(at) = next.filter(|_| line.alarm != next) {
-            self.agenda.insert((at, key.clone()));
+        if let Some(at) = next.filter(|_| key_state.wake_at != next) {
+            self.timers.insert((at, key.clone()));
         }
-        line.alarm = next;
-        if line.is_empty() {
-            self.lines.remove(key);
+        key_state.wake_at = next;
+        if key_state.is_empty() {
+            self.key_states.remove(key);
         }
     }
 }

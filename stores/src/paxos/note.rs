@@ -8,120 +8,121 @@ use super::message::Ballot;
 use crate::kv::Key;
 use crate::replica::NodeId;
 
-/// An event at a node.
+/// An event at a CASPaxos node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// It asks for promises.
+    /// The node started phase 1.
     Prepared {
         /// The key.
         key: Key,
-        /// Its ballot.
+        /// The proposal's ballot.
         ballot: Ballot,
     },
-    /// It proposes a state.
+    /// The node proposed a state (phase 2).
     Proposed {
         /// The key.
         key: Key,
-        /// Its ballot.
+        /// The proposal's ballot.
         ballot: Ballot,
-        /// The ballot of the state that it began with.
+        /// Ballot of the state on which the proposal is based.
         parent: Ballot,
-        /// The acceptors whose promises were counted; none if it did not ask for any.
+        /// The acceptors whose promises were counted; empty if phase 1 was skipped.
         promised: Vec<NodeId>,
-        /// The number of requests that it carries out.
+        /// Number of requests in the proposal.
         requests: usize,
-        /// Whether phase 1 was left out.
+        /// Whether phase 1 was skipped.
         at_once: bool,
     },
-    /// Its proposal was chosen.
+    /// The node's proposal was chosen.
     Chosen {
         /// The key.
         key: Key,
-        /// The ballot.
+        /// The chosen ballot.
         ballot: Ballot,
         /// The acceptors whose acceptances were counted.
         accepted: Vec<NodeId>,
     },
-    /// It asks another node to propose requests.
+    /// The node forwarded requests to another proposer.
     Entrusted {
         /// The key.
         key: Key,
-        /// The other node.
+        /// The node that received the requests.
         to: NodeId,
         /// The number of requests.
         requests: usize,
     },
-    /// Another node has answered such a request.
+    /// A forwarded request succeeded.
     Answered {
         /// The key.
         key: Key,
-        /// The other node.
+        /// The node that proposed the request.
         by: NodeId,
     },
-    /// It gives up a proposal because of higher ballots.
+    /// The node abandoned a proposal that higher ballots preempted.
     Overtaken {
         /// The key.
         key: Key,
-        /// Its ballot.
+        /// The proposal's ballot.
         ballot: Ballot,
-        /// The highest of them.
+        /// The highest conflicting ballot.
         by: Ballot,
-        /// The number of conflicts in a row.
+        /// Number of consecutive conflicts.
         times: u32,
     },
-    /// It gives up requests because there was no quorum in time.
+    /// Requests timed out without reaching a quorum.
     GaveUp {
         /// The key.
         key: Key,
         /// The number of requests.
         requests: usize,
     },
-    /// All acceptors hold the tombstone of a key, and no proposer has an older state: it is about
-    /// to be erased.
+    /// A tombstone is about to be erased: all acceptors hold it, and no proposer has an older
+    /// state.
     Collecting {
         /// The key.
         key: Key,
         /// The ballot of the tombstone.
         tombstone: Ballot,
-        /// The proposers that have retired from the key.
+        /// The proposers that have dropped their state for the key.
         retired: Vec<NodeId>,
     },
-    /// No acceptor holds the tombstone any more.
+    /// All acceptors have erased the tombstone.
     Collected {
         /// The key.
         key: Key,
         /// The ballot of the tombstone.
         tombstone: Ballot,
     },
-    /// A tombstone was not collected, because a node did not answer or the key is in use.
+    /// A tombstone collection was aborted, because a node did not respond or the key is in use.
     NotCollected {
         /// The key.
         key: Key,
     },
-    /// It ignored a proposal that is older than the collection of a tombstone.
+    /// The node ignored a proposal that predates a tombstone collection.
     TooYoung {
         /// The key.
         key: Key,
         /// The proposer.
         from: NodeId,
     },
-    /// It adopts a configuration.
+    /// The node adopted a configuration.
     Configured {
         /// The configuration.
         configuration: Arc<Configuration>,
-        /// Whether the node joins with it, and has dropped its old state.
+        /// Whether the node joins the cluster in this configuration, and has discarded its old
+        /// state.
         anew: bool,
     },
-    /// It proposes every key once more, because the members change.
+    /// The node started re-proposing every key for a membership change.
     Rescans {
         /// The number of keys.
         keys: usize,
     },
-    /// It refused a message that no correct node sends: the protocol is broken somewhere.
+    /// The node rejected a message that no correct node sends, which indicates a protocol bug.
     Nonsense {
         /// The sender.
         from: NodeId,
-        /// What is wrong with it.
+        /// Reason that the message is invalid.
         why: &'static str,
     },
 }
@@ -130,69 +131,74 @@ impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Note::Prepared { key, ballot } => {
-                write!(f, "prepares {key} at {ballot}", key = key.escape_debug())
+                write!(f, "prepares {key} at ballot {ballot}", key = key.escape_debug())
             }
             Note::Proposed { key, ballot, parent, requests, at_once, .. } => {
-                let how = if *at_once { ", at once" } else { "" };
+                let suffix = if *at_once { ", skipping phase 1" } else { "" };
                 write!(
                     f,
-                    "proposes {key} at {ballot} after {parent} for {requests} requests{how}",
+                    "proposes {key} at ballot {ballot}, based on {parent}, for {requests} \
+                     requests{suffix}",
                     key = key.escape_debug()
                 )
             }
             Note::Chosen { key, ballot, .. } => {
-                write!(f, "has {key} chosen at {ballot}", key = key.escape_debug())
+                write!(
+                    f,
+                    "learns that {key} is chosen at ballot {ballot}",
+                    key = key.escape_debug()
+                )
             }
             Note::Entrusted { key, to, requests } => {
                 write!(
                     f,
-                    "has {to} propose {requests} requests for {key}",
+                    "forwards {requests} requests for {key} to {to}",
                     key = key.escape_debug()
                 )
             }
             Note::Answered { key, by } => {
                 write!(
                     f,
-                    "hears from {by} what became of a request for {key}",
+                    "receives the result of a forwarded request for {key} from {by}",
                     key = key.escape_debug()
                 )
             }
             Note::Overtaken { key, ballot, by, times } => {
                 write!(
                     f,
-                    "is overtaken with {key} at {ballot} by {by}, {times} times now",
+                    "abandons ballot {ballot} for {key}, preempted by {by} ({times} in a row)",
                     key = key.escape_debug()
                 )
             }
             Note::GaveUp { key, requests } => {
-                write!(f, "gives up {requests} requests for {key}", key = key.escape_debug())
+                write!(f, "times out {requests} requests for {key}", key = key.escape_debug())
             }
             Note::Collecting { key, tombstone, .. } => {
                 write!(
                     f,
-                    "begins to erase the tombstone of {key} at {tombstone}",
+                    "starts erasing the tombstone of {key} at ballot {tombstone}",
                     key = key.escape_debug()
                 )
             }
             Note::Collected { key, tombstone } => {
                 write!(
                     f,
-                    "has erased the tombstone of {key} at {tombstone}",
+                    "has erased the tombstone of {key} at ballot {tombstone}",
                     key = key.escape_debug()
                 )
             }
             Note::NotCollected { key } => {
-                write!(f, "leaves the tombstone of {key} for now", key = key.escape_debug())
+                write!(f, "aborts collecting the tombstone of {key}", key = key.escape_debug())
             }
             Note::TooYoung { key, from } => {
                 write!(
                     f,
-                    "does not listen to what {from} proposed for {key} long ago",
+                    "ignores a proposal for {key} from {from} that predates a tombstone collection",
                     key = key.escape_debug()
                 )
             }
             Note::Configured { configuration, anew } => {
-                let how = if *anew { ", and begins anew" } else { "" };
+                let suffix = if *anew { ", and joins with empty state" } else { "" };
                 let nodes = |members: &Members| {
                     let names: Vec<String> =
                         members.nodes.keys().map(ToString::to_string).collect();
@@ -205,12 +211,12 @@ impl fmt::Display for Note {
                     nodes(&configuration.members)
                 )?;
                 if let Some(next) = &configuration.next {
-                    write!(f, ", to be {}", nodes(next))?;
+                    write!(f, ", changing to {}", nodes(next))?;
                 }
-                f.write_str(how)
+                f.write_str(suffix)
             }
-            Note::Rescans { keys } => write!(f, "proposes {keys} keys again, as they are"),
-            Note::Nonsense { from, why } => write!(f, "refuses a message of {from}: {why}"),
+            Note::Rescans { keys } => write!(f, "re-proposes {keys} keys unchanged"),
+            Note::Nonsense { from, why } => write!(f, "rejects a message from {from}: {why}"),
         }
     }
 }

@@ -1,31 +1,30 @@
-//! The proposer: how a node carries out requests for a key.
+//! The CASPaxos proposer, which executes requests for a key.
 //!
-//! Rystsov, *CASPaxos* (2018), §2.2: ask a quorum of acceptors for promises and for their accepted
-//! states (phase 1), take the state with the highest ballot, change it, and ask a quorum to accept
-//! the new state (phase 2). A read proposes the state unchanged. This is necessary because only a
-//! minority may have that state, and the next proposer may not find it. Keys are independent: every
-//! node has a *line* of its own for each.
+//! Rystsov, *CASPaxos* (2018), §2.2: collect promises and accepted states from a quorum of
+//! acceptors (phase 1), apply the change to the state with the highest ballot, and ask a quorum to
+//! accept the result (phase 2). A read proposes the state unchanged. This is necessary because only
+//! a minority may hold that state, in which case the next proposer might miss it. Keys are
+//! independent: each has its own `KeyState`.
 //!
-//! **Batches.** A node has one proposal for a key at a time. Requests that arrive meanwhile wait in
-//! the line's queue, and the next proposal carries them all out, one after the other.
+//! **Batching.** A node has at most one proposal in flight per key. Requests that arrive in the
+//! meantime are queued, and the next proposal applies them in order.
 //!
-//! **One round trip** (§2.2.1). An accept can also prepare the node's next ballot. If a quorum for
-//! phase 1 has accepted, it has promised the next ballot and holds exactly this state, so the node
-//! can leave out phase 1 next time. It caches that state, and drops the cache when it learns that
-//! an acceptor has promised a higher ballot to another node.
+//! **One round trip** (§2.2.1). An accept can piggyback the prepare for the node's next ballot.
+//! Once a prepare quorum has accepted, it has promised the next ballot and holds exactly this
+//! state, so the next proposal can skip phase 1. The node caches that state, and invalidates the
+//! cache when it learns that an acceptor has promised a higher ballot to another node.
 //!
-//! **Conflicts.** A proposal is given up when the acceptors that have promised no higher ballot are
-//! not a quorum, or when one has promised a higher ballot and the others do not answer in time. The
-//! requests return to the queue, and the node backs off for a random time whose bound doubles with
-//! each conflict in a row, so that one of several competing proposers finishes first (Lamport, "The
-//! Part-Time Parliament", §2.4, leaves this to a president). Every node is an acceptor, too, and
-//! sees the proposals of others: after a prepare of another node it makes no proposal of its own
-//! for a moment, or until that node asks for acceptance.
+//! **Conflicts.** A proposal is abandoned when the acceptors that have not rejected it cannot form
+//! a quorum, or when one has rejected it and the others do not respond in time. Its requests are
+//! requeued, and the node applies a randomised exponential back-off, so that one of the competing
+//! proposers finishes first (Lamport, "The Part-Time Parliament", §2.4, uses a distinguished
+//! proposer instead). Because every node is also an acceptor, it sees competing proposals: after
+//! another node's prepare, it defers its own proposals briefly, or until that node's accept
+//! arrives.
 //!
-//! A state that was proposed and given up may still be chosen, if the next proposer finds it.
-//! Therefore each command carries its session, and the state says whether it was executed. A
-//! command without a session is not proposed a second time, and its client is told that the outcome
-//! is unknown.
+//! An abandoned proposal may still be chosen if the next proposer finds it. Each command therefore
+//! carries its session, and the state records whether it was executed. A command without a session
+//! is never proposed twice; its client gets an indeterminate result.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -35,7 +34,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
 use super::collect::Collection;
-use super::line::{Asker, Cache, Phase, Proposal, Round, Waiting};
+use super::key_state::{Cache, Origin, PendingRequest, Phase, Proposal, Round};
 use super::membership::REGISTER;
 use super::message::{Ballot, Body, Want};
 use super::mutants::Bug;
@@ -43,111 +42,122 @@ use super::{Note, Paxos};
 use crate::kv::{Key, Output, Register, Value};
 use crate::replica::{Effects, NodeId, NodeSet, Refusal, Reply, RequestId, Time};
 
-/// A random time up to this.
-pub(super) fn drawn_up_to(most: Duration, rng: &mut ChaCha8Rng) -> Duration {
-    let nanoseconds = u64::try_from(most.as_nanos()).unwrap_or(u64::MAX);
+/// Returns a random duration between zero and `max`, inclusive.
+pub(super) fn random_duration(max: Duration, rng: &mut ChaCha8Rng) -> Duration {
+    let nanoseconds = u64::try_from(max.as_nanos()).unwrap_or(u64::MAX);
     Duration::from_nanos(rng.next_u64() % nanoseconds.saturating_add(1))
 }
 
 impl Paxos {
-    /// Accepts a client's request.
-    pub(super) fn take(&mut self, id: RequestId, key: &Key, want: Want, out: &mut Effects<Self>) {
+    /// Queues a client's request, or rejects it immediately.
+    pub(super) fn on_client_request(
+        &mut self,
+        id: RequestId,
+        key: &Key,
+        want: Want,
+        out: &mut Effects<Self>,
+    ) {
         let refusal = if !self.is_member() {
             Some(self.not_member())
         } else if **key == *REGISTER {
             Some(Refusal::Inapplicable { why: "this key is reserved for the cluster".into() })
         } else {
-            (self.waiting >= self.options.requests_max).then_some(Refusal::Busy)
+            (self.pending_count >= self.options.requests_max).then_some(Refusal::Busy)
         };
         if let Some(refusal) = refusal {
             return out.reply_at_once(id, Err(refusal));
         }
-        self.waiting += 1;
-        let until = self.now + self.options.patience;
-        let asker = Asker::Client(id);
-        self.line_up(key, Waiting { asker, want, until, proposed: false }, out);
+        self.pending_count += 1;
+        let deadline = self.now + self.options.patience;
+        let origin = Origin::Client(id);
+        self.enqueue(key, PendingRequest { origin, want, deadline, proposed: false }, out);
     }
 
-    /// Adds a request to the queue of its key.
-    pub(super) fn line_up(&mut self, key: &Key, waiting: Waiting, out: &mut Effects<Self>) {
-        let line = self.lines.entry(key.clone()).or_default();
-        line.queue.push_back(waiting);
-        // Also a read means that the key is in use.
-        if line.collection.as_ref().is_some_and(Collection::is_under_way) {
-            line.collection = None;
+    /// Adds a request to the queue for `key`.
+    pub(super) fn enqueue(&mut self, key: &Key, pending: PendingRequest, out: &mut Effects<Self>) {
+        let key_state = self.key_states.entry(key.clone()).or_default();
+        key_state.queue.push_back(pending);
+        // Even a read counts as use of the key, and aborts its collection.
+        if key_state.collection.as_ref().is_some_and(Collection::is_running) {
+            key_state.collection = None;
             out.note(Note::NotCollected { key: key.clone() });
         }
-        self.touch(key.clone());
+        self.mark_dirty(key.clone());
     }
 
-    /// Proposes the queued requests, if there is no proposal for the key yet, or has another node do it.
+    /// Forwards the queued requests for `key`, or proposes them unless a round, back-off or
+    /// deferral is in progress.
     pub(super) fn serve(&mut self, key: &Key, out: &mut Effects<Self>) {
-        self.entrust(key, out);
-        let Some(line) = self.lines.get_mut(key) else { return };
-        let waits = line.rests_until.is_some() || line.yields_until.is_some();
-        if line.queue.is_empty() || waits || !line.is_done() {
+        self.forward(key, out);
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let is_waiting = key_state.backoff_until.is_some() || key_state.yields_until.is_some();
+        if key_state.queue.is_empty() || is_waiting || !key_state.is_round_settled() {
             return;
         }
-        line.round = None;
+        key_state.round = None;
         let promised = self.acceptor.promised(key);
-        // If this node has promised a higher ballot to another, the cache is useless.
-        match line.cache.take().filter(|cache| cache.ballot >= promised) {
+        // The cache is stale if this node has promised a higher ballot to another proposer.
+        match key_state.cache.take().filter(|cache| cache.ballot >= promised) {
             Some(cache) => {
-                let found = (cache.parent, cache.state);
-                self.propose(key, cache.ballot, found, Vec::new(), out);
+                let base = (cache.parent, cache.state);
+                self.propose(key, cache.ballot, base, Vec::new(), out);
             }
             None => self.prepare(key, out),
         }
     }
 
-    /// Makes no proposal for a moment, because another node has prepared one.
-    pub(super) fn yield_to_rival(&mut self, key: &Key) {
-        let until = self.now + self.options.courtesy;
-        let line = self.lines.entry(key.clone()).or_default();
-        // Only once in a row: several other nodes could make this one wait for ever.
-        if !line.yielded && line.yields_until.is_none() {
-            line.yields_until = Some(until);
+    /// Briefly defers this node's proposals for `key` because another node has sent a prepare.
+    pub(super) fn on_competing_prepare(&mut self, key: &Key) {
+        let deadline = self.now + self.options.courtesy;
+        let key_state = self.key_states.entry(key.clone()).or_default();
+        // Never defer twice in a row, or other proposers could starve this one.
+        if !key_state.yielded && key_state.yields_until.is_none() {
+            key_state.yields_until = Some(deadline);
         }
     }
 
-    /// Another node's proposal was accepted here: this node may soon make its own.
-    pub(super) fn follow_rival(&mut self, key: &Key) {
-        let Some(line) = self.lines.get_mut(key) else { return };
-        line.yielded = false;
-        line.is_alone = false;
-        let waited = line.yields_until.take().is_some() && !line.queue.is_empty();
-        if waited || line.rests_until.is_some() {
-            let soon = self.now + drawn_up_to(self.options.backoff_min, &mut self.rng);
-            line.rests_until = Some(line.rests_until.map_or(soon, |at| at.min(soon)));
+    /// Shortens any deferral or back-off and resumes forwarding, after this node has accepted
+    /// another node's proposal.
+    pub(super) fn on_competing_accept(&mut self, key: &Key) {
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        key_state.yielded = false;
+        key_state.forwarding_suspended = false;
+        let waited = key_state.yields_until.take().is_some() && !key_state.queue.is_empty();
+        if waited || key_state.backoff_until.is_some() {
+            let soon = self.now + random_duration(self.options.backoff_min, &mut self.rng);
+            key_state.backoff_until = Some(key_state.backoff_until.map_or(soon, |at| at.min(soon)));
         }
     }
 
-    /// Begins phase 1.
+    /// Starts phase 1.
     pub(super) fn prepare(&mut self, key: &Key, out: &mut Effects<Self>) {
         let ballot = self.next_ballot(self.acceptor.promised(key), out);
         let resend = self.now + self.options.resend;
-        let Some(line) = self.lines.get_mut(key) else { return };
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
         let phase = Phase::Prepare(Vec::new());
-        line.round = Some(Round { ballot, conflicts: BTreeMap::new(), phase });
-        line.resend = Some(resend);
+        key_state.round = Some(Round { ballot, conflicts: BTreeMap::new(), phase });
+        key_state.resend = Some(resend);
         out.note(Note::Prepared { key: key.clone(), ballot });
-        self.ask(key, out);
+        self.send_round(key, out);
     }
 
-    /// Asks the acceptors that have not answered yet.
-    fn ask(&mut self, key: &Key, out: &mut Effects<Self>) {
+    /// Sends the current phase's request to all acceptors that have not responded.
+    fn send_round(&mut self, key: &Key, out: &mut Effects<Self>) {
         let mut acceptors = self.configuration.acceptors().to_vec();
-        // Itself last, so that the messages to others do not wait for its own writes.
+        // The local acceptor goes last, so that messages to peers do not wait for its writes.
         acceptors.sort_by_key(|node| *node == self.id);
-        self.ask_these(&acceptors, key, out);
+        self.send_round_to(&acceptors, key, out);
     }
 
-    /// Asks these acceptors, if they have not answered yet.
-    pub(super) fn ask_these(&mut self, nodes: &[NodeId], key: &Key, out: &mut Effects<Self>) {
+    /// Sends the current phase's request to those of `nodes` that have not responded.
+    pub(super) fn send_round_to(&mut self, nodes: &[NodeId], key: &Key, out: &mut Effects<Self>) {
         let age = self.age;
-        let Some(round) = self.lines.get(key).and_then(|line| line.round.as_ref()) else { return };
+        let Some(round) = self.key_states.get(key).and_then(|key_state| key_state.round.as_ref())
+        else {
+            return;
+        };
         let ballot = round.ballot;
-        let (body, heard): (Body, NodeSet) = match &round.phase {
+        let (body, responded): (Body, NodeSet) = match &round.phase {
             Phase::Prepare(promises) => {
                 (Body::Prepare { ballot, age }, promises.iter().map(|(node, ..)| *node).collect())
             }
@@ -155,15 +165,14 @@ impl Paxos {
                 (Body::Accept { ballot, age, state: state.clone(), next: *next }, acks.clone())
             }
         };
-        for node in nodes.iter().filter(|node| !heard.contains(node)) {
-            self.post(*node, key, body.clone(), out);
+        for node in nodes.iter().filter(|node| !responded.contains(node)) {
+            self.send(*node, key, body.clone(), out);
         }
     }
 
-    /// An acceptor has ignored a message because its age is too low. Usually that is because the
-    /// tombstone of another key was collected. The message is sent again, with this node's current
-    /// age.
-    pub(super) fn on_too_young(
+    /// Resends a request with this node's current age after an acceptor rejected its age as too
+    /// low. The usual cause is the collection of another key's tombstone.
+    pub(super) fn on_stale_age(
         &mut self,
         from: NodeId,
         key: &Key,
@@ -171,11 +180,11 @@ impl Paxos {
         out: &mut Effects<Self>,
     ) {
         if self.round(key, ballot).is_some() {
-            self.ask_these(&[from], key, out);
+            self.send_round_to(&[from], key, out);
         }
     }
 
-    /// An acceptor has promised: with enough of them, phase 2 begins.
+    /// Records a promise, and starts phase 2 once a prepare quorum has promised.
     pub(super) fn on_promise(
         &mut self,
         from: NodeId,
@@ -202,14 +211,13 @@ impl Paxos {
             .reduce(|best, next| if next.1 > best.1 && !takes_first { next } else { best });
         let Some((_, parent, state)) = highest else { return };
         if self.bug(Bug::ReadNotProposed) {
-            self.answer_reads(key, &state, out);
+            self.serve_reads_unproposed(key, &state, out);
         }
         self.propose(key, ballot, (parent, state), promised, out);
     }
 
-    /// Begins phase 2: carries out the queued requests, and proposes the resulting state.
-    /// `promised` are the acceptors whose promises were counted; there are none if phase 1 was left
-    /// out.
+    /// Starts phase 2: applies the queued requests and proposes the resulting state. `promised`
+    /// lists the acceptors whose promises were counted; it is empty if phase 1 was skipped.
     fn propose(
         &mut self,
         key: &Key,
@@ -218,25 +226,25 @@ impl Paxos {
         promised: Vec<NodeId>,
         out: &mut Effects<Self>,
     ) {
-        let Some(line) = self.lines.get_mut(key) else { return };
-        let count = line.queue.len().min(self.options.batch_max);
-        let requests: Vec<Waiting> = line.queue.drain(..count).collect();
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let count = key_state.queue.len().min(self.options.batch_max);
+        let requests: Vec<PendingRequest> = key_state.queue.drain(..count).collect();
         let mut state = before.clone();
-        let batch: Vec<(Waiting, Output)> = requests
+        let batch: Vec<(PendingRequest, Output)> = requests
             .into_iter()
-            .map(|mut waiting| {
-                waiting.proposed = matches!(waiting.want, Want::Write(_));
-                let output = self.carry_out(&waiting.want, &mut state);
-                (waiting, output)
+            .map(|mut pending| {
+                pending.proposed = matches!(pending.want, Want::Write(_));
+                let output = self.execute(&pending.want, &mut state);
+                (pending, output)
             })
             .collect();
-        // If the key has a value after all, it is proposed all the same, so that this acceptor has
-        // it.
-        if self.is_spreading(key) && *state.value() != Value::Null {
-            self.give_up_collection(key, out);
+        // If the key turns out to have a value, abort the collection but still propose the value,
+        // so that the local acceptor learns it.
+        if self.is_replicating_tombstone(key) && *state.value() != Value::Null {
+            self.abort_collection(key, out);
         }
-        let spreads = self.is_spreading(key);
-        let next = (self.options.one_round && !spreads).then(|| self.next_ballot(ballot, out));
+        let is_gc_round = self.is_replicating_tombstone(key);
+        let next = (self.options.one_round && !is_gc_round).then(|| self.next_ballot(ballot, out));
         out.note(Note::Proposed {
             key: key.clone(),
             ballot,
@@ -248,32 +256,34 @@ impl Paxos {
         let acks = NodeSet::default();
         let proposal = Proposal { parent, before, state, next, acks, batch, chosen: false };
         let resend = self.now + self.options.resend;
-        if let Some(line) = self.lines.get_mut(key) {
+        if let Some(key_state) = self.key_states.get_mut(key) {
             let phase = Phase::Accept(proposal);
-            line.round = Some(Round { ballot, conflicts: BTreeMap::new(), phase });
-            line.resend = Some(resend);
+            key_state.round = Some(Round { ballot, conflicts: BTreeMap::new(), phase });
+            key_state.resend = Some(resend);
         }
-        self.ask(key, out);
+        self.send_round(key, out);
     }
 
-    /// Carries a request out on a key.
-    pub(super) fn carry_out(&self, want: &Want, state: &mut Arc<Register>) -> Output {
+    /// Executes a request against `state`. A command found in the session archive is not executed
+    /// again.
+    pub(super) fn execute(&self, want: &Want, state: &mut Arc<Register>) -> Output {
         let command = match want {
             Want::Read => return Output::Value(state.value().clone()),
             Want::Write(command) => command,
         };
         let session = command.session.as_ref();
-        let buried = session.and_then(|session| self.graves.look_up(session).answer());
-        buried.unwrap_or_else(|| self.apply(command, Arc::make_mut(state)))
+        let archived_output = session.and_then(|session| self.archive.look_up(session).answer());
+        archived_output.unwrap_or_else(|| self.apply(command, Arc::make_mut(state)))
     }
 
-    /// Whether the proposal for a key is a tombstone to collect.
-    fn is_spreading(&self, key: &Key) -> bool {
-        let line = self.lines.get(key);
-        line.is_some_and(|line| matches!(line.collection, Some(Collection::Spreading)))
+    /// Returns `true` if the proposal for `key` is the first stage of a tombstone collection.
+    fn is_replicating_tombstone(&self, key: &Key) -> bool {
+        let key_state = self.key_states.get(key);
+        key_state
+            .is_some_and(|key_state| matches!(key_state.collection, Some(Collection::Replicating)))
     }
 
-    /// An acceptor has accepted: with enough of them, the proposal is chosen.
+    /// Records an acceptance. The proposal is chosen once an accept quorum has accepted it.
     pub(super) fn on_accepted(
         &mut self,
         from: NodeId,
@@ -281,80 +291,88 @@ impl Paxos {
         ballot: Ballot,
         out: &mut Effects<Self>,
     ) {
-        let current = self.lines.get(key).and_then(|line| line.round.as_ref());
+        let current = self.key_states.get(key).and_then(|key_state| key_state.round.as_ref());
         let ballot = match current {
             Some(round) if self.bug(Bug::OldAckCounted) => round.ballot,
             _ => ballot,
         };
-        let (one, configuration) = (self.bug(Bug::OneAckIsEnough), self.configuration.clone());
+        let (one_ack_suffices, configuration) =
+            (self.bug(Bug::OneAckIsEnough), self.configuration.clone());
         let Some(round) = self.round(key, ballot) else { return };
         let Phase::Accept(proposal) = &mut round.phase else { return };
         round.conflicts.remove(&from);
         proposal.acks.insert(from);
-        if (one || configuration.accepted(&proposal.acks)) && !proposal.chosen {
+        if (one_ack_suffices || configuration.accepted(&proposal.acks)) && !proposal.chosen {
             proposal.chosen = true;
             let batch = std::mem::take(&mut proposal.batch);
             let accepted = proposal.acks.to_vec();
             out.note(Note::Chosen { key: key.clone(), ballot, accepted });
             self.on_chosen(key, batch, out);
         }
-        self.conclude(key, ballot, out);
+        self.finish_round(key, ballot, out);
     }
 
-    /// A proposal is chosen: its requests are answered.
-    fn on_chosen(&mut self, key: &Key, batch: Vec<(Waiting, Output)>, out: &mut Effects<Self>) {
-        if let Some(line) = self.lines.get_mut(key) {
-            line.times = 0;
-            line.yielded = false;
+    /// Replies to the requests of a chosen proposal.
+    fn on_chosen(
+        &mut self,
+        key: &Key,
+        batch: Vec<(PendingRequest, Output)>,
+        out: &mut Effects<Self>,
+    ) {
+        if let Some(key_state) = self.key_states.get_mut(key) {
+            key_state.conflict_streak = 0;
+            key_state.yielded = false;
         }
-        for (waiting, output) in batch {
-            self.count(&waiting);
-            // A quorum has it on its disks, so the reply waits for no write.
-            self.reply(waiting.asker, key, Ok(output), out);
+        for (pending, output) in batch {
+            self.count_completed(&pending);
+            // The state is durable on a quorum, so the reply need not wait for a local write.
+            self.reply(pending.origin, key, Ok(output), out);
         }
     }
 
-    /// Counts what a client of this node has got done.
-    pub(super) fn count(&mut self, waiting: &Waiting) {
-        match waiting.want {
-            _ if !waiting.asker.is_client() => {}
+    /// Updates the read and write statistics for a completed client request.
+    pub(super) fn count_completed(&mut self, pending: &PendingRequest) {
+        match pending.want {
+            _ if !pending.origin.is_client() => {}
             Want::Read => self.reads += 1,
             Want::Write(_) => self.writes += 1,
         }
     }
 
-    /// Ends a proposal that was chosen, when it has all the answers that it needs.
-    fn conclude(&mut self, key: &Key, ballot: Ballot, out: &mut Effects<Self>) {
-        let (everybody, configuration) = (self.everybody(), self.configuration.clone());
-        let spreads = self.is_spreading(key);
-        let Some(line) = self.lines.get_mut(key) else { return };
-        let Some(Round { phase: Phase::Accept(proposal), conflicts, .. }) = &line.round else {
+    /// Ends the round of a chosen proposal, once it has enough responses to fill the cache or to
+    /// continue a collection.
+    fn finish_round(&mut self, key: &Key, ballot: Ballot, out: &mut Effects<Self>) {
+        let (collection_quorum, configuration) =
+            (self.collection_quorum(), self.configuration.clone());
+        let is_gc_round = self.is_replicating_tombstone(key);
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let Some(Round { phase: Phase::Accept(proposal), conflicts, .. }) = &key_state.round else {
             return;
         };
         if !proposal.chosen {
             return;
         }
         let Proposal { next, acks, state, .. } = proposal;
-        if spreads {
-            if acks.len() >= everybody {
-                line.round = None;
-                self.spread(key, ballot, out);
+        if is_gc_round {
+            if acks.len() >= collection_quorum {
+                key_state.round = None;
+                self.start_retiring(key, ballot, out);
             }
             return;
         }
         match next.filter(|_| conflicts.is_empty()) {
-            // The cache needs a quorum of promises, which may be larger than that of acceptances.
+            // Caching requires a prepare quorum, which may be larger than an accept quorum.
             Some(_) if !configuration.promised(acks.iter()) => {}
             Some(next) => {
                 let cache = Cache { ballot: next, parent: ballot, state: state.clone() };
-                line.cache = Some(cache);
-                line.round = None;
+                key_state.cache = Some(cache);
+                key_state.round = None;
             }
-            None => line.round = None,
+            None => key_state.round = None,
         }
     }
 
-    /// An acceptor has promised a higher ballot to another node.
+    /// Handles a rejection by an acceptor that has promised a higher ballot.
     pub(super) fn on_conflict(
         &mut self,
         from: NodeId,
@@ -363,193 +381,202 @@ impl Paxos {
         promised: Ballot,
         out: &mut Effects<Self>,
     ) {
-        // The answer to a late copy: a later promise to this node itself is no conflict.
+        // A later promise to this node is not a conflict: the acceptor rejected a delayed
+        // duplicate.
         if promised.node == self.id {
             return;
         }
         self.counter = self.counter.max(promised.counter);
-        if let Some(line) = self.lines.get_mut(key)
-            && line.cache.as_ref().is_some_and(|cache| cache.ballot < promised)
+        if let Some(key_state) = self.key_states.get_mut(key)
+            && key_state.cache.as_ref().is_some_and(|cache| cache.ballot < promised)
         {
-            line.cache = None;
+            key_state.cache = None;
         }
-        let spreads = self.is_spreading(key);
-        let (configuration, everybody) = (self.configuration.clone(), self.everybody());
+        let is_gc_round = self.is_replicating_tombstone(key);
+        let (configuration, collection_quorum) =
+            (self.configuration.clone(), self.collection_quorum());
         let Some(round) = self.round(key, ballot) else { return };
-        let heard = match &round.phase {
+        let has_responded = match &round.phase {
             Phase::Prepare(promises) => promises.iter().any(|(node, ..)| *node == from),
-            Phase::Accept(proposal) if proposal.chosen && !spreads => {
-                // The requests are answered, and the proposal would leave a useless cache.
-                if let Some(line) = self.lines.get_mut(key) {
-                    line.round = None;
+            Phase::Accept(proposal) if proposal.chosen && !is_gc_round => {
+                // The requests already have their replies, and the cache would be stale, so end the
+                // round.
+                if let Some(key_state) = self.key_states.get_mut(key) {
+                    key_state.round = None;
                 }
                 return;
             }
             Phase::Accept(proposal) => proposal.acks.contains(&from),
         };
-        if heard {
+        if has_responded {
             return;
         }
         round.conflicts.insert(from, promised);
-        let mut left = configuration.acceptors();
-        round.conflicts.keys().for_each(|node| left.remove(*node));
+        let mut remaining = configuration.acceptors();
+        round.conflicts.keys().for_each(|node| remaining.remove(*node));
         let is_possible = match &round.phase {
-            Phase::Prepare(_) => configuration.promised(left.iter()),
-            Phase::Accept(_) if spreads => left.len() >= everybody,
-            Phase::Accept(_) => configuration.accepted(&left),
+            Phase::Prepare(_) => configuration.promised(remaining.iter()),
+            Phase::Accept(_) if is_gc_round => remaining.len() >= collection_quorum,
+            Phase::Accept(_) => configuration.accepted(&remaining),
         };
         if !is_possible {
             self.abandon(key, out);
         }
     }
 
-    /// Gives up a proposal; its requests return to the queue, and the node backs off.
+    /// Abandons the current proposal, requeues its requests and backs off.
     pub(super) fn abandon(&mut self, key: &Key, out: &mut Effects<Self>) {
-        if self.is_spreading(key) {
-            self.give_up_collection(key, out);
+        if self.is_replicating_tombstone(key) {
+            self.abort_collection(key, out);
         }
-        let Some(line) = self.lines.get_mut(key) else { return };
-        let Some(round) = line.round.take() else { return };
-        line.cache = None;
-        line.times += 1;
-        let doubled = self.options.backoff_min * (1 << (line.times - 1).min(16));
-        let most = doubled.min(self.options.backoff_max);
-        line.rests_until = Some(self.now + drawn_up_to(most, &mut self.rng));
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let Some(round) = key_state.round.take() else { return };
+        key_state.cache = None;
+        key_state.conflict_streak += 1;
+        let doubled = self.options.backoff_min * (1 << (key_state.conflict_streak - 1).min(16));
+        let max_backoff = doubled.min(self.options.backoff_max);
+        key_state.backoff_until = Some(self.now + random_duration(max_backoff, &mut self.rng));
         let by = round.conflicts.values().max().copied().unwrap_or_default();
-        let (ballot, times) = (round.ballot, line.times);
+        let (ballot, times) = (round.ballot, key_state.conflict_streak);
         out.note(Note::Overtaken { key: key.clone(), ballot, by, times });
         if let Phase::Accept(Proposal { parent, before, batch, .. }) = round.phase {
             if self.bug(Bug::CacheKept) {
                 let ballot = self.next_ballot(by, out);
-                if let Some(line) = self.lines.get_mut(key) {
-                    line.cache = Some(Cache { ballot, parent, state: before });
+                if let Some(key_state) = self.key_states.get_mut(key) {
+                    key_state.cache = Some(Cache { ballot, parent, state: before });
                 }
             }
-            for (waiting, _) in batch.into_iter().rev() {
-                self.put_back(key, waiting, out);
+            for (pending, _) in batch.into_iter().rev() {
+                self.requeue(key, pending, out);
             }
         }
     }
 
-    /// Returns a request to the queue, if it can be proposed a second time.
-    pub(super) fn put_back(&mut self, key: &Key, waiting: Waiting, out: &mut Effects<Self>) {
-        let is_repeatable = match &waiting.want {
+    /// Requeues a request if it is safe to propose again, and otherwise replies with an error.
+    pub(super) fn requeue(&mut self, key: &Key, pending: PendingRequest, out: &mut Effects<Self>) {
+        let is_repeatable = match &pending.want {
             Want::Read => true,
-            // Changes of members are idempotent.
-            Want::Write(_) if matches!(waiting.asker, Asker::Change(_)) => true,
+            // Membership changes are idempotent.
+            Want::Write(_) if matches!(pending.origin, Origin::Change(_)) => true,
             Want::Write(command) => command.session.is_some() && !self.bug(Bug::CertainRefusal),
         };
-        match self.lines.get_mut(key) {
-            Some(line) if is_repeatable => line.queue.push_front(waiting),
-            _ => self.refuse(key, &waiting, out),
+        match self.key_states.get_mut(key) {
+            Some(key_state) if is_repeatable => key_state.queue.push_front(pending),
+            _ => self.reply_not_chosen(key, &pending, out),
         }
     }
 
-    /// Tells a client that its request was not chosen in time.
-    fn refuse(&mut self, key: &Key, waiting: &Waiting, out: &mut Effects<Self>) {
-        let proposed = waiting.proposed && !self.bug(Bug::CertainRefusal);
-        self.reply(waiting.asker, key, Err(Refusal::NotChosen { proposed }), out);
+    /// Replies that the request was not chosen, and whether it may still take effect.
+    fn reply_not_chosen(&mut self, key: &Key, pending: &PendingRequest, out: &mut Effects<Self>) {
+        let proposed = pending.proposed && !self.bug(Bug::CertainRefusal);
+        self.reply(pending.origin, key, Err(Refusal::NotChosen { proposed }), out);
     }
 
-    /// Refuses the queued requests at a node that is no longer a member.
-    pub(super) fn refuse_all(&mut self, key: &Key, out: &mut Effects<Self>) {
-        let Some(line) = self.lines.get_mut(key) else { return };
-        for waiting in std::mem::take(&mut line.queue) {
-            match waiting.proposed {
-                true => self.refuse(key, &waiting, out),
-                false => self.reply(waiting.asker, key, Err(self.not_member()), out),
+    /// Rejects the queued requests for `key` after this node was removed from the cluster.
+    pub(super) fn reject_queued(&mut self, key: &Key, out: &mut Effects<Self>) {
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        for pending in std::mem::take(&mut key_state.queue) {
+            match pending.proposed {
+                true => self.reply_not_chosen(key, &pending, out),
+                false => self.reply(pending.origin, key, Err(self.not_member()), out),
             }
         }
     }
 
-    /// A line is due.
-    pub(super) fn on_alarm(&mut self, key: &Key, out: &mut Effects<Self>) {
+    /// Handles the expired timers of `key`.
+    pub(super) fn on_key_timer(&mut self, key: &Key, out: &mut Effects<Self>) {
         let now = self.now;
         let is_due = |time: Time| time <= now;
-        self.take_back(key);
-        self.give_up_requests(key, out);
-        let Some(line) = self.lines.get_mut(key) else { return };
-        line.rests_until = line.rests_until.filter(|at| !is_due(*at));
-        if line.yields_until.is_some_and(is_due) {
-            line.yields_until = None;
-            line.yielded = !line.queue.is_empty();
+        self.requeue_expired_forwards(key);
+        self.expire_requests(key, out);
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        key_state.backoff_until = key_state.backoff_until.filter(|at| !is_due(*at));
+        if key_state.yields_until.is_some_and(is_due) {
+            key_state.yields_until = None;
+            key_state.yielded = !key_state.queue.is_empty();
         }
-        let collects = line.collection.as_ref().is_some_and(Collection::is_under_way);
-        if matches!(line.collection, Some(Collection::Due(at)) if at <= now) {
-            self.begin_collection(key, out);
-        } else if line.resend.is_some_and(is_due) {
-            line.resend = Some(now + self.options.resend);
-            if collects && is_due(line.collects_until) {
-                line.round = None;
-                self.give_up_collection(key, out);
-            } else if line.round.is_some() && line.is_done() && !collects {
-                // The remaining answers would only fill the cache.
-                line.round = None;
-            } else if line.round.as_ref().is_some_and(|round| !round.conflicts.is_empty()) {
-                // The missing acceptors may never answer, and the refusals are final.
+        let is_collecting = key_state.collection.as_ref().is_some_and(Collection::is_running);
+        if matches!(key_state.collection, Some(Collection::Due(at)) if at <= now) {
+            self.start_collection(key, out);
+        } else if key_state.resend.is_some_and(is_due) {
+            key_state.resend = Some(now + self.options.resend);
+            if is_collecting && is_due(key_state.collection_deadline) {
+                key_state.round = None;
+                self.abort_collection(key, out);
+            } else if key_state.round.is_some() && key_state.is_round_settled() && !is_collecting {
+                // The outstanding responses would only fill the cache.
+                key_state.round = None;
+            } else if key_state.round.as_ref().is_some_and(|round| !round.conflicts.is_empty()) {
+                // The remaining acceptors may never respond, and the rejections are final.
                 self.abandon(key, out);
-            } else if line.round.is_some() {
+            } else if key_state.round.is_some() {
                 if self.bug(Bug::ChangedWhenResent) {
-                    self.change_again(key);
+                    self.reapply_reversed(key);
                 }
-                self.ask(key, out);
+                self.send_round(key, out);
             } else {
-                self.ask_collected(key, out);
+                self.send_collection_requests(key, out);
             }
         }
     }
 
-    /// Gives up requests that have waited for too long.
-    fn give_up_requests(&mut self, key: &Key, out: &mut Effects<Self>) {
+    /// Replies with an error to the requests whose deadline has passed.
+    fn expire_requests(&mut self, key: &Key, out: &mut Effects<Self>) {
         let now = self.now;
-        let spreads = self.is_spreading(key);
-        let Some(line) = self.lines.get_mut(key) else { return };
-        let mut late: Vec<Waiting> = Vec::new();
+        let is_gc_round = self.is_replicating_tombstone(key);
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
+        let mut expired: Vec<PendingRequest> = Vec::new();
         let mut kept = VecDeque::new();
-        for waiting in line.queue.drain(..) {
-            if waiting.until <= now { late.push(waiting) } else { kept.push_back(waiting) }
+        for pending in key_state.queue.drain(..) {
+            if pending.deadline <= now { expired.push(pending) } else { kept.push_back(pending) }
         }
-        line.queue = kept;
-        if let Some(Round { phase: Phase::Accept(proposal), .. }) = &mut line.round {
+        key_state.queue = kept;
+        if let Some(Round { phase: Phase::Accept(proposal), .. }) = &mut key_state.round {
             let batch = std::mem::take(&mut proposal.batch);
-            let (over, rest): (Vec<_>, Vec<_>) =
-                batch.into_iter().partition(|(waiting, _)| waiting.until <= now);
+            let (overdue, rest): (Vec<_>, Vec<_>) =
+                batch.into_iter().partition(|(pending, _)| pending.deadline <= now);
             proposal.batch = rest;
-            late.extend(over.into_iter().map(|(waiting, _)| waiting));
+            expired.extend(overdue.into_iter().map(|(pending, _)| pending));
         }
-        let nobody_waits = line.queue.is_empty()
-            && match line.round.as_ref().map(|round| &round.phase) {
+        let has_no_requests = key_state.queue.is_empty()
+            && match key_state.round.as_ref().map(|round| &round.phase) {
                 Some(Phase::Accept(proposal)) => proposal.batch.is_empty(),
                 _ => true,
             };
-        if nobody_waits && !spreads && !late.is_empty() {
-            line.round = None;
-            line.rests_until = None;
+        if has_no_requests && !is_gc_round && !expired.is_empty() {
+            key_state.round = None;
+            key_state.backoff_until = None;
         }
-        if !late.is_empty() {
-            out.note(Note::GaveUp { key: key.clone(), requests: late.len() });
+        if !expired.is_empty() {
+            out.note(Note::GaveUp { key: key.clone(), requests: expired.len() });
         }
-        for waiting in late {
-            self.refuse(key, &waiting, out);
+        for pending in expired {
+            self.reply_not_chosen(key, &pending, out);
         }
     }
 
-    pub(super) fn reply(&mut self, asker: Asker, key: &Key, reply: Reply, out: &mut Effects<Self>) {
-        match asker {
-            Asker::Client(id) => {
-                self.waiting -= 1;
+    pub(super) fn reply(
+        &mut self,
+        origin: Origin,
+        key: &Key,
+        reply: Reply,
+        out: &mut Effects<Self>,
+    ) {
+        match origin {
+            Origin::Client(id) => {
+                self.pending_count -= 1;
                 out.reply_at_once(id, reply);
             }
-            Asker::Node(node, ticket) => {
-                self.post(node, key, Body::Entrusted { ticket, reply: Box::new(reply) }, out);
+            Origin::Node(node, ticket) => {
+                self.send(node, key, Body::Entrusted { ticket, reply: Box::new(reply) }, out);
             }
-            Asker::Change(step) => self.own_replies.push_back((step, key.clone(), reply)),
+            Origin::Change(step) => self.internal_replies.push_back((step, key.clone(), reply)),
         }
     }
 
-    /// The round of a key, if it has this ballot.
+    /// Returns the current round for `key` if its ballot is `ballot`.
     fn round(&mut self, key: &Key, ballot: Ballot) -> Option<&mut Round> {
-        let round = self.lines.get_mut(key)?.round.as_mut()?;
+        let round = self.key_states.get_mut(key)?.round.as_mut()?;
         (round.ballot == ballot).then_some(round)
     }
 }

@@ -1,4 +1,4 @@
-//! What is given with the store's name, as in `paxos:prepare=4,accept=2` or `paxos:compete`.
+//! Settings that follow the store's name, as in `paxos:prepare=4,accept=2` or `paxos:compete`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,30 +6,31 @@ use std::str::FromStr;
 use super::{QuorumError, Quorums};
 use crate::catalogue::UnknownName;
 
-/// The sizes of quorums, as far as they are given (see [`Quorums::of`]), and who proposes.
+/// Optional quorum sizes (see [`Quorums::of`]), and whether requests are forwarded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Settings {
-    /// The size of a quorum of promises.
+    /// Size of a prepare (phase 1) quorum.
     pub prepare: Option<u16>,
-    /// The size of a quorum of acceptances.
+    /// Size of an accept (phase 2) quorum.
     pub accept: Option<u16>,
-    /// Whether every node proposes all requests of its clients itself, as in the paper.
+    /// Whether forwarding is disabled, so that each node proposes its clients' requests itself, as
+    /// in the paper.
     pub competes: bool,
 }
 
 impl Settings {
-    /// Majorities, and few nodes that compete.
+    /// Majority quorums, with request forwarding.
     pub const DEFAULT: Settings = Settings { prepare: None, accept: None, competes: false };
 
-    /// The quorums for a number of nodes.
+    /// Returns the quorum sizes for `nodes` nodes.
     ///
     /// # Errors
-    /// When the quorums need not meet, or are larger than the cluster.
+    /// Fails if the quorums might not intersect, or are larger than the cluster.
     pub fn quorums(self, nodes: usize) -> Result<Quorums, QuorumError> {
         Quorums::of(nodes, self.prepare.map(usize::from), self.accept.map(usize::from))
     }
 
-    /// These settings, with the others as defaults.
+    /// Returns these settings, with unset values taken from `other`.
     pub fn or(self, other: Settings) -> Settings {
         Settings {
             prepare: self.prepare.or(other.prepare),
@@ -41,9 +42,10 @@ impl Settings {
 
 impl fmt::Display for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let said = |name: &str, size: Option<u16>| size.map(|size| format!("{name}={size}"));
+        let format_size = |name: &str, size: Option<u16>| size.map(|size| format!("{name}={size}"));
         let competes = self.competes.then(|| "compete".to_owned());
-        let words = [said("prepare", self.prepare), said("accept", self.accept), competes];
+        let words =
+            [format_size("prepare", self.prepare), format_size("accept", self.accept), competes];
         f.write_str(&words.into_iter().flatten().collect::<Vec<_>>().join(","))
     }
 }
@@ -64,12 +66,12 @@ impl FromStr for Settings {
             }
             let (name, size) = word.split_once('=').ok_or_else(unknown)?;
             let size = size.parse().ok().filter(|size| *size > 0).ok_or_else(unknown)?;
-            let said = match name {
+            let field = match name {
                 "prepare" => &mut settings.prepare,
                 "accept" => &mut settings.accept,
                 _ => return Err(unknown()),
             };
-            if said.replace(size).is_some() {
+            if field.replace(size).is_some() {
                 return Err(unknown());
             }
         }
@@ -82,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_read_and_said_and_have_to_meet() {
+    fn quorum_sizes_round_trip_through_text_and_must_intersect() {
         for text in ["prepare=4,accept=2", "prepare=2", "accept=5", "accept=3,compete", "compete"] {
             let settings: Settings = text.parse().expect(text);
             assert_eq!(settings.to_string(), text);

@@ -1,4 +1,5 @@
-//! Tests of the core by itself: a few nodes whose messages a test can see and stop.
+//! Unit tests of the CASPaxos core, on a small in-memory cluster whose messages a test can inspect
+//! and drop.
 
 mod membership;
 
@@ -9,18 +10,18 @@ use super::*;
 use crate::kv::{self, Command, Op, Output, Session, Value};
 use crate::replica::{Effect, Gate, Reply, RequestId};
 
-/// Nodes with disks that sync at once, and a network without delay.
+/// A test cluster with instant disk syncs and no network delay.
 struct Cluster {
     options: Options,
-    /// How many nodes were members at first.
+    /// Number of initial members.
     members: u16,
     nodes: Vec<Node>,
-    /// On its way: from, to, what.
+    /// Messages in flight, as (sender, recipient, message).
     network: VecDeque<(NodeId, NodeId, Message)>,
-    /// Every message that has arrived.
-    heard: Vec<(NodeId, NodeId, Message)>,
-    /// Nodes that hear nothing and say nothing.
-    cut_off: BTreeSet<NodeId>,
+    /// All messages delivered so far.
+    delivered: Vec<(NodeId, NodeId, Message)>,
+    /// Isolated nodes, whose incoming and outgoing messages are dropped.
+    isolated: BTreeSet<NodeId>,
     replies: BTreeMap<RequestId, Reply>,
     requests: u64,
     now: Time,
@@ -39,7 +40,7 @@ fn start(id: NodeId, count: u16, disk: BTreeMap<Slot, Record>, options: &Options
     let mut effects = Effects::default();
     let records = disk.iter().map(|(slot, record)| (slot.clone(), record.clone())).collect();
     let core = Paxos::recover(setup, options.clone(), records, Time::ZERO, &mut effects);
-    let core = core.expect("a sound disk");
+    let core = core.expect("recovery succeeds");
     Node { core, effects, gate: Gate::default(), disk, wake: None }
 }
 
@@ -55,30 +56,30 @@ fn cas(expected: i64, new: i64) -> Op {
     Op::Cas { key: key(), expected: expected.into(), new: new.into() }
 }
 
-fn of_client(client: &str, sequence: u64, op: Op) -> Request {
+fn with_session(client: &str, sequence: u64, op: Op) -> Request {
     let session = Some(Session { client: client.into(), sequence });
     Request::Write(Command { session, op })
 }
 
-fn plain(op: Op) -> Request {
+fn without_session(op: Op) -> Request {
     Request::Write(Command { session: None, op })
 }
 
 impl Cluster {
     fn new(count: u16, options: Options) -> Self {
-        Cluster::with_others(count, 0, options)
+        Cluster::with_spare_nodes(count, 0, options)
     }
 
-    /// The same with nodes that are no members yet.
-    fn with_others(members: u16, others: u16, options: Options) -> Self {
+    /// Creates a cluster with `others` additional nodes that are not yet members.
+    fn with_spare_nodes(members: u16, others: u16, options: Options) -> Self {
         let start = |id| start(NodeId(id), members, BTreeMap::new(), &options);
         Cluster {
             nodes: (1..=members + others).map(start).collect(),
             members,
             options,
             network: VecDeque::new(),
-            heard: Vec::new(),
-            cut_off: BTreeSet::new(),
+            delivered: Vec::new(),
+            isolated: BTreeSet::new(),
             replies: BTreeMap::new(),
             requests: 0,
             now: Time::ZERO,
@@ -89,35 +90,35 @@ impl Cluster {
         &mut self.nodes[usize::from(id) - 1]
     }
 
-    /// Sends a request to a node.
-    fn ask(&mut self, id: u16, request: Request) -> RequestId {
+    /// Submits a request to node `id` without waiting for the reply.
+    fn submit(&mut self, id: u16, request: Request) -> RequestId {
         self.requests += 1;
         let number = RequestId(self.requests);
         self.step(id, Input::Request { id: number, request });
         number
     }
 
-    /// Sends a request to a node and lets everything happen that follows, for a second at most.
-    fn get(&mut self, id: u16, request: Request) -> Reply {
-        let number = self.ask(id, request);
+    /// Submits a request and runs the cluster until the reply arrives, for at most one second.
+    fn call(&mut self, id: u16, request: Request) -> Reply {
+        let number = self.submit(id, request);
         for _ in 0..1000 {
             self.run();
             if let Some(reply) = self.replies.remove(&number) {
                 return reply;
             }
-            self.pass(Duration::from_millis(1));
+            self.advance(Duration::from_millis(1));
         }
-        panic!("no answer")
+        panic!("no reply within one second")
     }
 
     fn step(&mut self, id: u16, input: Input<Paxos>) {
         let now = self.now;
         let node = self.node(id);
         node.core.step(now, input, &mut node.effects);
-        self.carry_out(id);
+        self.apply_effects(id);
     }
 
-    fn carry_out(&mut self, id: u16) {
+    fn apply_effects(&mut self, id: u16) {
         let node = self.node(id);
         let effects: Vec<_> = node.effects.drain().collect();
         let mut stored = None;
@@ -157,18 +158,18 @@ impl Cluster {
         }
     }
 
-    /// Delivers every message, and every one that follows from that.
+    /// Delivers messages until the network is empty.
     fn run(&mut self) {
         while let Some((from, to, message)) = self.network.pop_front() {
-            if !self.cut_off.contains(&from) && !self.cut_off.contains(&to) {
-                self.heard.push((from, to, message.clone()));
+            if !self.isolated.contains(&from) && !self.isolated.contains(&to) {
+                self.delivered.push((from, to, message.clone()));
                 self.step(to.0, Input::Message { from, message });
             }
         }
     }
 
-    /// Lets time pass, and everything happen that does meanwhile.
-    fn pass(&mut self, time: Duration) {
+    /// Advances the clock by `time`, firing timers and delivering messages.
+    fn advance(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
             self.tick();
@@ -176,7 +177,7 @@ impl Cluster {
         }
     }
 
-    /// Lets a millisecond pass, and fires the timers that are due.
+    /// Advances the clock by one millisecond and fires the timers that are due.
     fn tick(&mut self) {
         self.now += Duration::from_millis(1);
         for id in 1..=self.nodes.len() as u16 {
@@ -187,22 +188,22 @@ impl Cluster {
         }
     }
 
-    /// Crashes a node and starts it again from its disk.
+    /// Crashes a node and restarts it from its disk.
     fn restart(&mut self, id: u16) {
         let (count, options) = (self.members, self.options.clone());
         let disk = std::mem::take(&mut self.node(id).disk);
         *self.node(id) = start(NodeId(id), count, disk, &options);
-        self.carry_out(id);
+        self.apply_effects(id);
     }
 
     fn prepares(&self) -> usize {
         let prepares = |(_, _, it): &&(_, _, Message)| matches!(it.body, Body::Prepare { .. });
-        self.heard.iter().filter(prepares).count()
+        self.delivered.iter().filter(prepares).count()
     }
 }
 
-fn quiet() -> Options {
-    // Nothing is collected while a test looks at something else.
+fn without_gc() -> Options {
+    // Keep tombstone collection from interfering with unrelated tests.
     Options { collect_after: Duration::from_secs(3600), ..Options::default() }
 }
 
@@ -215,7 +216,7 @@ fn applied(current: i64) -> Reply {
 }
 
 #[test]
-fn quorums_meet_and_can_be_reached() {
+fn quorum_sizes_must_intersect_and_fit_the_cluster() {
     let of = |nodes, prepare, accept| {
         Quorums::of(nodes, prepare, accept).map(|it| (it.prepare, it.accept)).ok()
     };
@@ -232,144 +233,145 @@ fn quorums_meet_and_can_be_reached() {
 }
 
 #[test]
-fn any_node_takes_any_request() {
-    let mut cluster = Cluster::new(5, quiet());
-    assert_eq!(cluster.get(1, Request::Read(key())), Ok(Output::Value(Value::Null)));
-    assert_eq!(cluster.get(2, plain(put(1))), Ok(Output::Done));
-    assert_eq!(cluster.get(3, plain(cas(1, 2))), applied(1));
+fn any_node_serves_any_request() {
+    let mut cluster = Cluster::new(5, without_gc());
+    assert_eq!(cluster.call(1, Request::Read(key())), Ok(Output::Value(Value::Null)));
+    assert_eq!(cluster.call(2, without_session(put(1))), Ok(Output::Done));
+    assert_eq!(cluster.call(3, without_session(cas(1, 2))), applied(1));
     let found = Output::Cas { applied: false, current: 2.into() };
-    assert_eq!(cluster.get(4, plain(cas(1, 3))), Ok(found));
-    assert_eq!(cluster.get(5, Request::Read(key())), value(2));
-    let order = crate::replica::Admin::Transfer { to: NodeId(1) };
-    assert!(matches!(cluster.get(1, Request::Admin(order)), Err(Refusal::Inapplicable { .. })));
+    assert_eq!(cluster.call(4, without_session(cas(1, 3))), Ok(found));
+    assert_eq!(cluster.call(5, Request::Read(key())), value(2));
+    let transfer = crate::replica::Admin::Transfer { to: NodeId(1) };
+    assert!(matches!(cluster.call(1, Request::Admin(transfer)), Err(Refusal::Inapplicable { .. })));
 }
 
 #[test]
-fn who_was_alone_with_a_key_needs_one_round_trip() {
-    let mut cluster = Cluster::new(3, quiet());
-    assert_eq!(cluster.get(1, plain(put(1))), Ok(Output::Done));
+fn uncontended_proposer_needs_one_round_trip() {
+    let mut cluster = Cluster::new(3, without_gc());
+    assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
     let before = cluster.prepares();
     assert!(before > 0);
     for number in 1..20 {
-        assert_eq!(cluster.get(1, plain(cas(number, number + 1))), applied(number));
+        assert_eq!(cluster.call(1, without_session(cas(number, number + 1))), applied(number));
     }
     assert_eq!(cluster.prepares(), before);
     cluster.restart(1);
-    assert_eq!(cluster.get(1, Request::Read(key())), value(20));
-    assert!(cluster.prepares() > before, "what it had cached is gone");
+    assert_eq!(cluster.call(1, Request::Read(key())), value(20));
+    assert!(cluster.prepares() > before, "the restart clears the cache");
 }
 
 #[test]
-fn what_is_cached_is_worth_nothing_after_another_s_write() {
-    let mut cluster = Cluster::new(3, quiet());
-    assert_eq!(cluster.get(1, plain(put(1))), Ok(Output::Done));
-    // The node itself hears nothing of the other's write, so it believes in its cache.
-    cluster.cut_off.insert(NodeId(1));
-    assert_eq!(cluster.get(2, plain(put(2))), Ok(Output::Done));
-    cluster.cut_off.clear();
+fn stale_cache_does_not_hide_a_write_by_another_node() {
+    let mut cluster = Cluster::new(3, without_gc());
+    assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
+    // n1 misses n2's write, so it still considers its cache valid.
+    cluster.isolated.insert(NodeId(1));
+    assert_eq!(cluster.call(2, without_session(put(2))), Ok(Output::Done));
+    cluster.isolated.clear();
     let found = Output::Cas { applied: false, current: 2.into() };
-    assert_eq!(cluster.get(1, of_client("a", 1, cas(1, 3))), Ok(found));
-    assert_eq!(cluster.get(3, Request::Read(key())), value(2));
+    assert_eq!(cluster.call(1, with_session("a", 1, cas(1, 3))), Ok(found));
+    assert_eq!(cluster.call(3, Request::Read(key())), value(2));
 }
 
 #[test]
-fn requests_that_meet_are_carried_out_together() {
-    let mut cluster = Cluster::new(3, quiet());
-    let first = cluster.ask(1, plain(put(0)));
-    let rest: Vec<_> = (0..9).map(|old| cluster.ask(1, plain(cas(old, old + 1)))).collect();
+fn concurrent_requests_are_batched() {
+    let mut cluster = Cluster::new(3, without_gc());
+    let first = cluster.submit(1, without_session(put(0)));
+    let rest: Vec<_> =
+        (0..9).map(|old| cluster.submit(1, without_session(cas(old, old + 1)))).collect();
     cluster.run();
     assert_eq!(cluster.replies.remove(&first), Some(Ok(Output::Done)));
     for (old, id) in (0..).zip(rest) {
         assert_eq!(cluster.replies.remove(&id), Some(applied(old)));
     }
     let accepts = |(_, _, it): &&(_, _, Message)| matches!(it.body, Body::Accept { .. });
-    assert_eq!(cluster.heard.iter().filter(accepts).count(), 2, "one to each other node");
+    assert_eq!(cluster.delivered.iter().filter(accepts).count(), 2, "one to each other node");
 }
 
-/// Found by seed 5 of the simulator: two have promised more, two are not enough, and the fifth is
-/// gone for good.
+/// Regression test from simulation: two acceptors have promised a higher ballot, two are too few
+/// for a quorum, and the fifth never responds.
 #[test]
-fn a_proposal_between_refusals_and_silence_is_given_up_in_time() {
-    let mut cluster = Cluster::new(5, quiet());
-    cluster.cut_off.extend([NodeId(1), NodeId(2)]);
-    assert_eq!(cluster.get(3, plain(put(1))), Ok(Output::Done));
+fn proposal_stalled_by_rejections_and_a_silent_acceptor_is_retried() {
+    let mut cluster = Cluster::new(5, without_gc());
+    cluster.isolated.extend([NodeId(1), NodeId(2)]);
+    assert_eq!(cluster.call(3, without_session(put(1))), Ok(Output::Done));
     for _ in 0..3 {
-        assert_eq!(cluster.get(3, plain(put(2))), Ok(Output::Done));
+        assert_eq!(cluster.call(3, without_session(put(2))), Ok(Output::Done));
     }
-    cluster.cut_off = [NodeId(5)].into();
-    assert_eq!(cluster.get(1, Request::Read(key())), value(2));
+    cluster.isolated = [NodeId(5)].into();
+    assert_eq!(cluster.call(1, Request::Read(key())), value(2));
 }
 
 #[test]
-fn proposers_that_get_in_each_other_s_way_all_finish() {
-    let mut cluster = Cluster::new(5, quiet());
+fn competing_proposers_all_finish() {
+    let mut cluster = Cluster::new(5, without_gc());
     for round in 0..20 {
-        let asked: Vec<_> = (1..=5)
+        let submitted: Vec<_> = (1..=5)
             .map(|node| {
                 let append = Op::Append { key: key(), value: Value::Int(i64::from(node)) };
-                cluster.ask(node, of_client(&node.to_string(), round, append))
+                cluster.submit(node, with_session(&node.to_string(), round, append))
             })
             .collect();
-        cluster.pass(Duration::from_millis(500));
-        assert!(asked.iter().all(|id| cluster.replies.remove(id) == Some(Ok(Output::Done))));
+        cluster.advance(Duration::from_millis(500));
+        assert!(submitted.iter().all(|id| cluster.replies.remove(id) == Some(Ok(Output::Done))));
     }
-    let Ok(Output::Value(Value::List(items))) = cluster.get(1, Request::Read(key())) else {
+    let Ok(Output::Value(Value::List(items))) = cluster.call(1, Request::Read(key())) else {
         panic!("a list was written")
     };
-    assert_eq!(items.len(), 100, "each once");
+    assert_eq!(items.len(), 100, "each element is appended exactly once");
 }
 
 #[test]
-fn a_command_that_nobody_may_propose_again_is_of_unknown_fate() {
-    let mut cluster = Cluster::new(3, Options { patience: Duration::from_secs(1), ..quiet() });
-    assert_eq!(cluster.get(1, plain(put(1))), Ok(Output::Done));
-    cluster.cut_off.insert(NodeId(1));
-    let written = cluster.ask(1, of_client("a", 1, put(2)));
-    let read = cluster.ask(1, Request::Read(key()));
-    cluster.pass(Duration::from_secs(2));
-    let unsure = Err(Refusal::NotChosen { proposed: true });
+fn proposed_write_that_cannot_be_retried_is_indeterminate() {
+    let mut cluster = Cluster::new(3, Options { patience: Duration::from_secs(1), ..without_gc() });
+    assert_eq!(cluster.call(1, without_session(put(1))), Ok(Output::Done));
+    cluster.isolated.insert(NodeId(1));
+    let written = cluster.submit(1, with_session("a", 1, put(2)));
+    let read = cluster.submit(1, Request::Read(key()));
+    cluster.advance(Duration::from_secs(2));
+    let not_chosen = Err(Refusal::NotChosen { proposed: true });
     assert_eq!(
         cluster.replies.remove(&written),
-        Some(unsure.clone()),
-        "it was in the cache's round"
+        Some(not_chosen.clone()),
+        "the write was proposed from the cache, skipping phase 1"
     );
     assert_eq!(cluster.replies.remove(&read), Some(Err(Refusal::NotChosen { proposed: false })));
-    // Without a session it is told at once when the proposal is overtaken.
-    cluster.cut_off.clear();
-    assert_eq!(cluster.get(1, plain(put(3))), Ok(Output::Done));
-    cluster.cut_off.insert(NodeId(1));
-    assert_eq!(cluster.get(2, plain(put(4))), Ok(Output::Done));
-    cluster.cut_off.clear();
-    assert_eq!(cluster.get(1, plain(put(5))), unsure);
+    // A command without a session gets an indeterminate result as soon as it is preempted.
+    cluster.isolated.clear();
+    assert_eq!(cluster.call(1, without_session(put(3))), Ok(Output::Done));
+    cluster.isolated.insert(NodeId(1));
+    assert_eq!(cluster.call(2, without_session(put(4))), Ok(Output::Done));
+    cluster.isolated.clear();
+    assert_eq!(cluster.call(1, without_session(put(5))), not_chosen);
 }
 
 #[test]
-fn a_crash_never_lets_a_ballot_be_used_again() {
-    let mut cluster = Cluster::new(3, quiet());
+fn ballots_are_not_reused_after_a_crash() {
+    let mut cluster = Cluster::new(3, without_gc());
     let mut used = BTreeSet::new();
     for round in 0..5 {
-        cluster.cut_off = [NodeId(1)].into();
-        cluster.ask(1, plain(put(round)));
+        cluster.isolated = [NodeId(1)].into();
+        cluster.submit(1, without_session(put(round)));
         let ballots = cluster.network.iter().filter_map(|(_, _, message)| match message.body {
             Body::Prepare { ballot, .. } => Some(ballot),
             _ => None,
         });
-        let ballot = ballots.max().expect("it asks for promises");
+        let ballot = ballots.max().expect("the node sends prepares");
         assert!(used.insert(ballot), "{ballot} is used twice");
         cluster.run();
         cluster.restart(1);
     }
 }
 
-/// Found by a seed of the simulator: a node that counts on from a tombstone's ballot reserves
-/// counters, too, and must not propose before that is on its disk.
+/// Regression test from simulation: a node that advances its counter to a tombstone's ballot also
+/// reserves counters, and must not propose until that reservation is durable.
 #[test]
-fn a_ballot_leaves_when_it_is_reserved() {
+fn ballot_is_sent_only_after_its_reservation_is_durable() {
     let tombstone = Ballot { epoch: 0, counter: 5000, node: NodeId(2) };
     let accepted = Record::Accepted(tombstone, std::sync::Arc::default());
     let disk =
         [(promise_slot(&key()), Record::Promised(tombstone)), (state_slot(&key()), accepted)];
-    let mut node = start(NodeId(1), 3, disk.into(), &quiet());
+    let mut node = start(NodeId(1), 3, disk.into(), &without_gc());
     let message = Message { key: key(), body: Body::Retire { tombstone } };
     let input = Input::Message { from: NodeId(2), message };
     node.core.step(Time::ZERO, input, &mut node.effects);
@@ -383,109 +385,109 @@ fn a_ballot_leaves_when_it_is_reserved() {
         if let Effect::Send { after, message, .. } = effect
             && let Body::Prepare { ballot, .. } = message.body
         {
-            assert!(ballot > tombstone && after >= reserved, "{ballot} leaves after {after:?}");
+            assert!(ballot > tombstone && after >= reserved, "{ballot} is sent after {after:?}");
             prepares += 1;
         }
     }
     assert_eq!(prepares, 2);
 }
 
-/// Found by a seed of the simulator: somebody who asks for promises again and again, and never for
-/// acceptance, is waited for once.
+/// Regression test from simulation: a node defers only once to a proposer that keeps sending
+/// prepares but no accepts.
 #[test]
-fn nobody_waits_for_ever_for_a_rival() {
-    let mut cluster = Cluster::new(3, quiet());
-    let read = cluster.ask(1, Request::Read(key()));
+fn competing_prepares_do_not_starve_a_proposer() {
+    let mut cluster = Cluster::new(3, without_gc());
+    let read = cluster.submit(1, Request::Read(key()));
     cluster.network.clear();
     for counter in 1..200 {
         let ballot = Ballot { epoch: 0, counter: counter * 10, node: NodeId(3) };
         let message = Message { key: key(), body: Body::Prepare { ballot, age: 0 } };
         cluster.step(1, Input::Message { from: NodeId(3), message });
-        cluster.pass(Duration::from_millis(10));
+        cluster.advance(Duration::from_millis(10));
     }
-    cluster.pass(Duration::from_millis(10));
+    cluster.advance(Duration::from_millis(10));
     assert_eq!(cluster.replies.remove(&read), Some(Ok(Output::Value(Value::Null))));
 }
 
 #[test]
-fn what_an_acceptor_has_promised_survives() {
-    let mut cluster = Cluster::new(3, quiet());
-    assert_eq!(cluster.get(1, of_client("a", 1, put(1))), Ok(Output::Done));
+fn acceptor_state_survives_a_restart() {
+    let mut cluster = Cluster::new(3, without_gc());
+    assert_eq!(cluster.call(1, with_session("a", 1, put(1))), Ok(Output::Done));
     for id in 1..=3 {
         let before = cluster.node(id).core.acceptor().cell(&key()).cloned();
         cluster.restart(id);
         assert_eq!(cluster.node(id).core.acceptor().cell(&key()), before.as_ref());
         assert!(before.is_some_and(|cell| cell.promised > cell.accepted));
     }
-    assert_eq!(cluster.get(2, of_client("a", 1, put(1))), Ok(Output::Done), "a repetition");
-    assert_eq!(cluster.get(3, of_client("b", 1, cas(1, 2))), applied(1));
-    assert_eq!(cluster.get(2, of_client("b", 1, cas(1, 2))), applied(1), "a repetition");
-    assert_eq!(cluster.get(2, Request::Read(key())), value(2));
+    assert_eq!(cluster.call(2, with_session("a", 1, put(1))), Ok(Output::Done), "a retry");
+    assert_eq!(cluster.call(3, with_session("b", 1, cas(1, 2))), applied(1));
+    assert_eq!(cluster.call(2, with_session("b", 1, cas(1, 2))), applied(1), "a retry");
+    assert_eq!(cluster.call(2, Request::Read(key())), value(2));
 }
 
 #[test]
-fn a_tombstone_goes_without_a_trace_and_what_was_done_is_not_done_again() {
+fn tombstone_is_erased_and_retries_are_still_deduplicated() {
     let options = Options { collect_after: Duration::from_millis(200), ..Options::default() };
     let mut cluster = Cluster::new(3, options);
-    assert_eq!(cluster.get(1, of_client("a", 7, put(1))), Ok(Output::Done));
-    cluster.cut_off.insert(NodeId(3));
-    assert_eq!(cluster.get(2, plain(Op::Delete { key: key() })), Ok(Output::Done));
-    cluster.pass(Duration::from_secs(3));
-    let holds = |node: &Node| {
+    assert_eq!(cluster.call(1, with_session("a", 7, put(1))), Ok(Output::Done));
+    cluster.isolated.insert(NodeId(3));
+    assert_eq!(cluster.call(2, without_session(Op::Delete { key: key() })), Ok(Output::Done));
+    cluster.advance(Duration::from_secs(3));
+    let stores_key = |node: &Node| {
         let slots = [promise_slot(&key()), state_slot(&key())];
         slots.iter().any(|slot| node.disk.contains_key(slot))
     };
-    assert!(cluster.nodes.iter().all(holds), "one of them still has the value");
-    cluster.cut_off.clear();
-    cluster.pass(Duration::from_secs(20));
-    assert!(!cluster.nodes.iter().any(holds));
+    assert!(cluster.nodes.iter().all(stores_key), "no node erases the key while n3 is isolated");
+    cluster.isolated.clear();
+    cluster.advance(Duration::from_secs(20));
+    assert!(!cluster.nodes.iter().any(stores_key));
     assert!(cluster.nodes.iter().all(|node| node.core.acceptor().cell(&key()).is_none()));
-    assert!(cluster.nodes.iter().all(|node| node.core.lines.is_empty()));
+    assert!(cluster.nodes.iter().all(|node| node.core.key_states.is_empty()));
 
-    // Everybody still knows what client a has done, also after a crash.
+    // Every node still deduplicates client a's command, even after a restart.
     for id in 1..=3 {
         cluster.restart(id);
-        assert_eq!(cluster.get(id, of_client("a", 7, put(1))), Ok(Output::Done));
+        assert_eq!(cluster.call(id, with_session("a", 7, put(1))), Ok(Output::Done));
         let stale = Output::Rejected(kv::Rejection::StaleSequence { last: 7 });
-        assert_eq!(cluster.get(id, of_client("a", 6, put(6))), Ok(stale));
+        assert_eq!(cluster.call(id, with_session("a", 6, put(6))), Ok(stale));
     }
-    assert_eq!(cluster.get(3, Request::Read(key())), Ok(Output::Value(Value::Null)));
-    assert_eq!(cluster.get(3, of_client("a", 8, put(8))), Ok(Output::Done));
-    assert_eq!(cluster.get(1, Request::Read(key())), value(8));
+    assert_eq!(cluster.call(3, Request::Read(key())), Ok(Output::Value(Value::Null)));
+    assert_eq!(cluster.call(3, with_session("a", 8, put(8))), Ok(Output::Done));
+    assert_eq!(cluster.call(1, Request::Read(key())), value(8));
 }
 
-/// The paper's reason for ages: what was proposed before a tombstone was collected, and arrives
-/// after it, finds acceptors that have forgotten what they had promised.
+/// The paper's motivation for ages: a proposal sent before a tombstone collection and delivered
+/// after it reaches acceptors that have erased their promises.
 #[test]
-fn what_was_proposed_before_a_collection_is_not_listened_to_after_it() {
+fn proposals_that_predate_a_collection_are_ignored() {
     let options = Options { collect_after: Duration::from_millis(200), ..Options::default() };
     let mut cluster = Cluster::new(3, options);
-    assert_eq!(cluster.get(1, of_client("a", 1, put(1))), Ok(Output::Done));
-    cluster.ask(1, of_client("a", 2, put(2)));
+    assert_eq!(cluster.call(1, with_session("a", 1, put(1))), Ok(Output::Done));
+    cluster.submit(1, with_session("a", 2, put(2)));
     let late: Vec<_> = cluster.network.drain(..).collect();
     assert!(late.iter().all(|(_, _, it)| matches!(it.body, Body::Accept { .. })), "{late:?}");
     cluster.restart(1);
-    assert_eq!(cluster.get(2, plain(Op::Delete { key: key() })), Ok(Output::Done));
-    cluster.pass(Duration::from_secs(20));
+    assert_eq!(cluster.call(2, without_session(Op::Delete { key: key() })), Ok(Output::Done));
+    cluster.advance(Duration::from_secs(20));
     assert!(cluster.nodes.iter().all(|node| node.core.acceptor().cell(&key()).is_none()));
     cluster.network.extend(late);
     cluster.run();
     assert!(cluster.nodes.iter().all(|node| node.core.acceptor().cell(&key()).is_none()));
-    assert_eq!(cluster.get(3, Request::Read(key())), Ok(Output::Value(Value::Null)));
+    assert_eq!(cluster.call(3, Request::Read(key())), Ok(Output::Value(Value::Null)));
 }
 
 #[test]
-fn nonsense_is_not_listened_to() {
-    let mut cluster = Cluster::new(3, quiet());
-    let far = Ballot { epoch: 0, counter: u64::MAX, node: NodeId(2) };
+fn invalid_messages_are_ignored() {
+    let mut cluster = Cluster::new(3, without_gc());
+    let too_high = Ballot { epoch: 0, counter: u64::MAX, node: NodeId(2) };
     let low = Ballot { epoch: 0, counter: 1, node: NodeId(2) };
     let state = std::sync::Arc::default;
     for body in [
-        Body::Prepare { ballot: far, age: 0 },
+        Body::Prepare { ballot: too_high, age: 0 },
         Body::Accept { ballot: low, age: 0, state: state(), next: Some(low) },
         Body::Promise { ballot: Ballot::NONE, accepted: low, state: state() },
     ] {
-        assert!(body.nonsense().is_some(), "{body:?}");
+        assert!(body.invalid_reason().is_some(), "{body:?}");
         let message = Message { key: key(), body };
         cluster.step(1, Input::Message { from: NodeId(2), message });
     }
@@ -495,49 +497,50 @@ fn nonsense_is_not_listened_to() {
 }
 
 fn append(client: &str, sequence: u64, number: i64) -> Request {
-    of_client(client, sequence, Op::Append { key: key(), value: number.into() })
+    with_session(client, sequence, Op::Append { key: key(), value: number.into() })
 }
 
 #[test]
-fn requests_are_entrusted_to_the_node_that_proposed_last() {
-    let mut cluster = Cluster::new(5, quiet());
-    assert_eq!(cluster.get(1, append("a", 1, 0)), Ok(Output::Done));
+fn requests_are_forwarded_to_the_last_proposer() {
+    let mut cluster = Cluster::new(5, without_gc());
+    assert_eq!(cluster.call(1, append("a", 1, 0)), Ok(Output::Done));
     let before = cluster.prepares();
-    let asked: Vec<_> =
-        (1..=5).map(|node| cluster.ask(node, append(&node.to_string(), 1, node.into()))).collect();
+    let submitted: Vec<_> = (1..=5)
+        .map(|node| cluster.submit(node, append(&node.to_string(), 1, node.into())))
+        .collect();
     cluster.run();
-    assert!(asked.iter().all(|id| cluster.replies.remove(id) == Some(Ok(Output::Done))));
-    assert_eq!(cluster.prepares(), before, "nobody competes");
-    let Ok(Output::Value(Value::List(items))) = cluster.get(4, Request::Read(key())) else {
+    assert!(submitted.iter().all(|id| cluster.replies.remove(id) == Some(Ok(Output::Done))));
+    assert_eq!(cluster.prepares(), before, "no other node starts phase 1");
+    let Ok(Output::Value(Value::List(items))) = cluster.call(4, Request::Read(key())) else {
         panic!("a list was written")
     };
-    assert_eq!(items.len(), 6, "each once");
-    assert_eq!(cluster.prepares(), before, "reads are entrusted, too");
-    // It might take effect twice.
-    assert_eq!(cluster.get(3, plain(put(1))), Ok(Output::Done));
+    assert_eq!(items.len(), 6, "each element is appended exactly once");
+    assert_eq!(cluster.prepares(), before, "reads are forwarded too");
+    // A command without a session is not forwarded, because it could take effect twice.
+    assert_eq!(cluster.call(3, without_session(put(1))), Ok(Output::Done));
     assert!(cluster.prepares() > before);
 }
 
 #[test]
-fn a_node_proposes_itself_what_another_does_not_answer() {
-    let mut cluster = Cluster::new(5, quiet());
-    assert_eq!(cluster.get(1, append("a", 1, 1)), Ok(Output::Done));
-    let asked = cluster.ask(2, append("b", 1, 2));
-    // The request arrives, and the answer is lost.
-    let (from, to, message) = cluster.network.pop_front().expect("it was sent");
+fn forwarded_request_is_proposed_locally_after_a_timeout() {
+    let mut cluster = Cluster::new(5, without_gc());
+    assert_eq!(cluster.call(1, append("a", 1, 1)), Ok(Output::Done));
+    let submitted = cluster.submit(2, append("b", 1, 2));
+    // The request is delivered, but the response is lost.
+    let (from, to, message) = cluster.network.pop_front().expect("the request was forwarded");
     assert!(matches!(message.body, Body::Entrust { .. }), "{message:?}");
     cluster.step(to.0, Input::Message { from, message: message.clone() });
-    cluster.cut_off.insert(NodeId(2));
+    cluster.isolated.insert(NodeId(2));
     cluster.run();
-    cluster.cut_off = [NodeId(1)].into();
-    cluster.pass(Duration::from_millis(500));
-    assert_eq!(cluster.replies.remove(&asked), Some(Ok(Output::Done)));
-    // A late copy of the request changes nothing.
-    cluster.cut_off.clear();
+    cluster.isolated = [NodeId(1)].into();
+    cluster.advance(Duration::from_millis(500));
+    assert_eq!(cluster.replies.remove(&submitted), Some(Ok(Output::Done)));
+    // A delayed duplicate of the request has no effect.
+    cluster.isolated.clear();
     cluster.step(to.0, Input::Message { from, message });
-    cluster.pass(Duration::from_millis(500));
+    cluster.advance(Duration::from_millis(500));
     assert_eq!(
-        cluster.get(3, Request::Read(key())),
+        cluster.call(3, Request::Read(key())),
         Ok(Output::Value(Value::list([1.into(), 2.into()])))
     );
 }

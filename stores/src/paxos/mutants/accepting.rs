@@ -1,4 +1,4 @@
-//! Bugs in what an acceptor promises and keeps.
+//! Planted bugs in the acceptor.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -14,7 +14,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             shows: Shows::Anomaly(
                 "two compare-and-sets succeed on one value: acknowledged writes are lost",
             ),
-            fault: "proposals at a time, and late messages",
+            fault: "concurrent proposals and delayed messages",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,link,pause",
@@ -28,12 +28,13 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "promise-forgotten",
             area: Area::Durability,
-            broken: "after a crash an acceptor has promised no more than it has accepted",
-            wild: "Rystsov, CASPaxos §2.2: both are persisted; Chandra et al., Paxos Made Live (2007), §5.1",
+            broken: "after a crash, an acceptor's promise falls back to its last accepted ballot",
+            wild: "Rystsov, CASPaxos §2.2: both are persisted; Chandra et al., Paxos Made Live \
+                   (2007), §5.1",
             shows: Shows::Anomaly(
-                "a proposal that had been overtaken is chosen after all: acknowledged writes are lost",
+                "a preempted proposal is still chosen: acknowledged writes are lost",
             ),
-            fault: "crashes of acceptors between the phases of two proposals",
+            fault: "crash acceptors between the phases of two competing proposals",
             hunt: Hunt { workload: "append", nemesis: "kill,link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -42,10 +43,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "answer-before-fsync",
             area: Area::Durability,
-            broken: "an acceptor answers before what it promises is on its disk",
-            wild: "Jepsen: etcd, Redpanda and others run without fsync; Lamport 1998, the ledger in indelible ink",
+            broken: "an acceptor responds before its promise or accepted state is fsynced",
+            wild: "Jepsen: etcd, Redpanda and others run without fsync; Lamport 1998 requires \
+                   stable storage",
             shows: Shows::Anomaly("a chosen value that only one disk holds is lost"),
-            fault: "power loss of several nodes at a time",
+            fault: "simultaneous power loss on several nodes",
             hunt: Hunt { workload: "append", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
         },
     ),
@@ -54,10 +56,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "promise-without-value",
             area: Area::Proposals,
-            broken: "a promise does not tell what was accepted of other nodes",
+            broken: "a promise omits the accepted state if another node proposed it",
             wild: "Lamport 1998, B3(B): LastVote carries the vote",
-            shows: Shows::Anomaly("acknowledged writes are overwritten as if they had not been"),
-            fault: "none: two nodes that write one key are enough",
+            shows: Shows::Anomaly("later proposals ignore acknowledged writes, which are lost"),
+            fault: "none needed: two nodes writing the same key suffice",
             hunt: Hunt { workload: "append", nemesis: "link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -66,10 +68,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "accept-unpromised",
             area: Area::Proposals,
-            broken: "an acceptor accepts a ballot without promising it",
+            broken: "an acceptor accepts a ballot without raising its promise to that ballot",
             wild: "Lamport, Paxos Made Simple (2001): an accepted proposal binds like a promise",
-            shows: Shows::Invariant("the ballot that it should have refused must also win"),
-            fault: "proposers that compete while messages are late",
+            shows: Shows::Invariant(
+                "a lower ballot can be accepted later; clients notice only if it is also chosen",
+            ),
+            fault: "competing proposers and delayed messages",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

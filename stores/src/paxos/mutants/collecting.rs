@@ -1,4 +1,4 @@
-//! Bugs in how tombstones are collected.
+//! Planted bugs in the garbage collection of tombstones.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +9,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "collected-early",
             area: Area::Deletion,
-            broken: "a tombstone is erased when a quorum holds it, and not all",
-            wild: "Rystsov, CASPaxos §3.1, step 2a; resurrected rows of Cassandra, gc_grace_seconds",
+            broken: "a tombstone is erased once a quorum holds it, instead of all acceptors",
+            wild: "Rystsov, CASPaxos §3.1, step 2a; resurrected rows of Cassandra, \
+                   gc_grace_seconds",
             shows: Shows::Anomaly("a deleted value comes back"),
-            fault: "a node that is cut off while a key is deleted",
+            fault: "isolate a node while a key is deleted",
             hunt: Hunt {
                 workload: "delete",
                 nemesis: "partition,kill",
@@ -26,10 +27,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "cache-outlives-tombstone",
             area: Area::Deletion,
-            broken: "a proposer keeps what it has cached of a key whose tombstone is erased",
+            broken: "a proposer keeps its cached state of a key whose tombstone is erased",
             wild: "Rystsov, CASPaxos §3.1, step 2b",
             shows: Shows::Anomaly("a deleted value comes back"),
-            fault: "a key that is deleted by way of another node than wrote it",
+            fault: "write a key through one node and delete it through another",
             hunt: Hunt { workload: "delete", nemesis: "link,pause", nodes: 3, reads: "read-index" },
         },
     ),
@@ -38,12 +39,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "age-unchecked",
             area: Area::Deletion,
-            broken: "an acceptor takes proposals that are older than the collection of a tombstone",
+            broken: "an acceptor accepts proposals that predate a tombstone collection",
             wild: "Rystsov, CASPaxos §3.1, step 2c",
-            shows: Shows::Anomaly(
-                "a deleted value comes back with a message that was long on its way",
-            ),
-            fault: "messages that are held for seconds",
+            shows: Shows::Anomaly("a long-delayed message resurrects a deleted value"),
+            fault: "messages delayed for seconds",
             hunt: Hunt {
                 workload: "delete",
                 nemesis: "link,partition",
@@ -57,10 +56,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "sessions-buried",
             area: Area::Deletion,
-            broken: "which commands were executed is forgotten with a tombstone",
-            wild: "a gap in CASPaxos §3.1, which knows no sessions; RIFL (Lee et al., SOSP 2015), §3.4: when completion records may go",
-            shows: Shows::Anomaly("a command that is sent again takes effect again"),
-            fault: "clients that send again what was executed on a key since deleted",
+            broken: "erasing a tombstone also discards the client sessions that deduplicate \
+                     retries",
+            wild: "a gap in CASPaxos §3.1, which has no sessions; RIFL (Lee et al., SOSP 2015), \
+                   §3.4: garbage collection of completion records",
+            shows: Shows::Anomaly("a retried command takes effect twice"),
+            fault: "a client retries an executed command after its key was deleted",
             hunt: Hunt { workload: "delete", nemesis: "link,pause", nodes: 5, reads: "read-index" },
         },
     ),

@@ -1,4 +1,5 @@
-//! Controls: changes that look like bugs and break no promise. A tester that reports one is wrong.
+//! Controls: changes that look like bugs but violate no guarantee. Reporting one is a false
+//! positive.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +10,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "ballots-in-tens",
             area: Area::Proposals,
-            broken: "ballots leave out nine numbers of ten",
+            broken: "ballot counters increase in steps of ten",
             wild: "Lamport 1998: any unbounded set of numbers will do",
-            shows: Shows::Nothing("only their order counts"),
-            fault: "any",
+            shows: Shows::Nothing("only the order of ballots matters"),
+            fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -21,10 +22,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "everything-twice",
             area: Area::Replication,
-            broken: "an acceptor sends every answer twice",
+            broken: "an acceptor sends every acknowledgement twice",
             wild: "Lamport 1998, §1.3: messengers may deliver a message more than once",
-            shows: Shows::Nothing("answers are counted by their senders"),
-            fault: "lost and repeated messages",
+            shows: Shows::Nothing("responses are deduplicated by sender"),
+            fault: "lost and duplicated messages",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition",
@@ -38,10 +39,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "two-rounds-always",
             area: Area::Proposals,
-            broken: "every proposal asks for promises first",
+            broken: "every proposal runs the prepare phase",
             wild: "CASPaxos without §2.2.1",
-            shows: Shows::Nothing("it is only slower"),
-            fault: "any",
+            shows: Shows::Nothing("proposals only take an extra round trip"),
+            fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -50,10 +51,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "one-at-a-time",
             area: Area::Proposals,
-            broken: "every proposal carries out one request only",
-            wild: "CASPaxos as the paper has it",
-            shows: Shows::Nothing("requests wait in line for longer"),
-            fault: "any",
+            broken: "every proposal carries a single request, without batching",
+            wild: "CASPaxos as described in the paper",
+            shows: Shows::Nothing("requests only stay queued for longer"),
+            fault: "any fault",
             hunt: Hunt { workload: "append", nemesis: "all", nodes: 3, reads: "read-index" },
         },
     ),

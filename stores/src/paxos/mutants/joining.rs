@@ -1,11 +1,10 @@
-//! Bugs in how members come and go.
+//! Planted bugs in membership changes.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
 
-const SHOWS: Shows = Shows::Invariant(
-    "what the members before have chosen need not be found by a quorum of those to come",
-);
+const SHOWS: Shows =
+    Shows::Invariant("a quorum of the new members may miss a value that the old members chose");
 
 const HUNT: Hunt = Hunt {
     workload: "register",
@@ -20,10 +19,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "no-rescan",
             area: Area::Membership,
-            broken: "new members take over before every key was proposed to them",
-            wild: "Rystsov, CASPaxos §2.3: the identity change of every key; the README of gryadka, growing a cluster",
+            broken: "new members take over without the keys being re-proposed to them",
+            wild: "Rystsov, CASPaxos §2.3: the identity transition for every key; the README of \
+                   gryadka, growing a cluster",
             shows: SHOWS,
-            fault: "members that come and go",
+            fault: "membership changes",
             hunt: HUNT,
         },
     ),
@@ -32,10 +32,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "one-step-change",
             area: Area::Membership,
-            broken: "new members take the place of the old in one step",
-            wild: "Rystsov, CASPaxos §2.3: the accept quorum grows before the prepare quorum; Ongaro (2014), §4.3",
+            broken: "the new members replace the old ones without a joint configuration",
+            wild: "Rystsov, CASPaxos §2.3: the accept quorum grows before the prepare quorum; \
+                   Ongaro (2014), §4.3",
             shows: SHOWS,
-            fault: "members that come and go",
+            fault: "membership changes",
             hunt: HUNT,
         },
     ),
@@ -44,12 +45,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "non-member-counted",
             area: Area::Membership,
-            broken: "promises and acceptances of nodes that were removed are counted",
-            wild: "this project, found by a seed: a removed node brought back a deleted value",
+            broken: "promises and acceptances from removed nodes are counted",
+            wild: "this project, found in simulation: a removed node resurrected a deleted value",
             shows: Shows::Invariant(
-                "a removed node may hold the value of a key that was deleted since",
+                "a removed node may hold the value of a key that has since been deleted",
             ),
-            fault: "a node that is removed while it is cut off",
+            fault: "remove a node while it is isolated",
             hunt: Hunt { workload: "delete", nemesis: "all", nodes: 3, reads: "read-index" },
         },
     ),
@@ -58,10 +59,10 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "old-state-kept",
             area: Area::Membership,
-            broken: "a node that joins again keeps the state that it had as a member before",
+            broken: "a rejoining node keeps the stale state from its earlier membership",
             wild: "Rystsov, CASPaxos §2.3; replicas that return with old data",
             shows: Shows::Invariant("a deleted key may come back"),
-            fault: "a node that is removed and added again",
+            fault: "remove a node and add it again",
             hunt: Hunt { workload: "delete", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -70,12 +71,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "first-page-listed",
             area: Area::Membership,
-            broken: "when members change, only the first page of keys is proposed again",
-            wild: "pagination without the next page",
+            broken: "a membership change re-proposes only the first page of keys",
+            wild: "pagination that never fetches the next page",
             shows: Shows::Invariant(
-                "what the members before have chosen need not be found by a quorum of those to come",
+                "a quorum of the new members may miss a value that the old members chose",
             ),
-            fault: "members that come and go, with more keys than fit into a page",
+            fault: "membership changes, with more than one page of keys",
             hunt: Hunt { workload: "delete", nemesis: "all", nodes: 3, reads: "read-index" },
         },
     ),

@@ -1,6 +1,7 @@
-//! Planted bugs, and controls that only look like bugs; see [`crate::raft::mutants`].
+//! Planted bugs, and controls: harmless changes that only look like bugs. See
+//! [`crate::raft::mutants`].
 //!
-//! Each sits at one guarded place in the core, which asks `Paxos::bug`.
+//! Each is implemented at one place in the core, guarded by `Paxos::bug`.
 
 mod accepting;
 mod collecting;
@@ -11,74 +12,74 @@ mod proposing;
 use std::mem;
 use std::str::FromStr;
 
-use super::line::Phase;
+use super::key_state::Phase;
 use super::message::Want;
 use super::{Options, Paxos, QuorumError, Quorums, Settings};
 use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::{Command, Key, Output, Register};
 use crate::replica::Effects;
 
-/// A bug that can be planted in the CASPaxos core, or a control; its entry in [`table`] has the
-/// same name, in lower case and with dashes.
+/// A planted bug or control for the CASPaxos core. Its entry in [`table`] has the same name in
+/// kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// Accepts ballots below its promise.
+    /// An acceptor accepts ballots below its promise.
     OldBallotAccepted,
-    /// Accepts a ballot without promising it.
+    /// An acceptor accepts a ballot without raising its promise.
     AcceptUnpromised,
-    /// Forgets its promises in a crash.
+    /// An acceptor loses its promises in a crash.
     PromiseForgotten,
-    /// Answers before its promise or accepted state is durable.
+    /// An acceptor responds before its promise or accepted state is durable.
     AnswerBeforeFsync,
-    /// Leaves out states of other proposers in its promises.
+    /// A promise omits the accepted state if another node proposed it.
     PromiseWithoutValue,
-    /// Takes the first state that it gets, not the one with the highest ballot.
+    /// A proposer uses the first state that it receives instead of the one with the highest ballot.
     FirstValueChosen,
-    /// Uses the same ballots as other nodes.
+    /// Ballots omit the node ID, so different nodes use the same ballots.
     BallotsCollide,
-    /// Proposes before the counter of its ballot is reserved on the disk.
+    /// A proposer sends a ballot before its counter reservation is durable.
     BallotUnreserved,
-    /// Answers a read with a state that may not be chosen.
+    /// A read returns a state that may not be chosen.
     ReadNotProposed,
-    /// Keeps its cache after a conflict.
+    /// A proposer keeps its cache after a conflict.
     CacheKept,
-    /// Counts acceptances of earlier proposals.
+    /// A proposer counts acceptances of earlier proposals.
     OldAckCounted,
-    /// Takes a state for chosen when one node has accepted it.
+    /// A proposer treats a state as chosen after a single acceptance.
     OneAckIsEnough,
-    /// Uses quorums that need not meet.
+    /// Prepare and accept quorums might not intersect.
     QuorumsApart,
-    /// Reports a write as refused that may be chosen.
+    /// A write that may still be chosen is reported as failed.
     CertainRefusal,
-    /// Makes its changes anew, in another order, when it asks again for acceptance.
+    /// A proposer reapplies its batch in a different order when it resends an accept.
     ChangedWhenResent,
-    /// Executes a command again when it proposes it again.
+    /// A re-proposed command is executed again.
     AppliedAgain,
-    /// Collects a tombstone that not all acceptors have.
+    /// A tombstone is collected before all acceptors have it.
     CollectedEarly,
-    /// Keeps its cache of a key that is collected.
+    /// A proposer keeps its cache for a garbage-collected key.
     CacheOutlivesTombstone,
-    /// Takes proposals that are older than the collection of a tombstone.
+    /// An acceptor accepts proposals that predate a tombstone collection.
     AgeUnchecked,
-    /// Forgets the sessions of a collected key.
+    /// The client sessions of a garbage-collected key are discarded.
     SessionsBuried,
-    /// Keeps its old state when it joins again.
+    /// A rejoining node keeps its stale state.
     OldStateKept,
-    /// Proposes only the first page of keys again when members change.
+    /// A membership change re-proposes only the first page of keys.
     FirstPageListed,
-    /// Lets new members take over before every key was proposed again.
+    /// New members take over without the keys being re-proposed.
     NoRescan,
-    /// Replaces the old members by the new ones in one step.
+    /// The new members replace the old ones without a joint configuration.
     OneStepChange,
-    /// Counts the answers of nodes that are not members.
+    /// Responses from non-members are counted.
     NonMemberCounted,
-    /// A control: ballots are counted in tens.
+    /// Control: ballot counters increase in steps of ten.
     BallotsInTens,
-    /// A control: every answer is sent twice.
+    /// Control: every acknowledgement is sent twice.
     EverythingTwice,
-    /// A control: every proposal asks for promises first.
+    /// Control: phase 1 is never skipped.
     TwoRoundsAlways,
-    /// A control: every proposal carries out one request.
+    /// Control: requests are not batched.
     OneAtATime,
 }
 
@@ -89,7 +90,7 @@ fn entries() -> impl Iterator<Item = &'static (Bug, Mutant)> {
     AREAS.iter().copied().flatten()
 }
 
-/// The catalogue: the mutants by area, then the controls.
+/// Returns the catalogue entries: planted bugs by area, then controls.
 pub fn table() -> impl Iterator<Item = &'static Mutant> {
     entries().map(|(_, mutant)| mutant)
 }
@@ -105,7 +106,7 @@ impl FromStr for Bug {
     }
 }
 
-/// The quorums for a number of nodes.
+/// Returns the quorum sizes for `nodes` nodes, applying [`Bug::QuorumsApart`] if it is enabled.
 pub(super) fn quorums(nodes: usize, options: &Options) -> Result<Quorums, QuorumError> {
     let quorums = Quorums::of(nodes, options.prepare_quorum, options.accept_quorum)?;
     if options.bug == Some(Bug::QuorumsApart) {
@@ -115,7 +116,7 @@ pub(super) fn quorums(nodes: usize, options: &Options) -> Result<Quorums, Quorum
 }
 
 impl Options {
-    /// The settings, changed if the bug is a control that changes them.
+    /// Returns the options adjusted for controls that are implemented as option changes.
     pub(super) fn with_controls(self) -> Self {
         match self.bug {
             Some(Bug::TwoRoundsAlways) => Options { one_round: false, ..self },
@@ -126,24 +127,24 @@ impl Options {
 }
 
 impl Paxos {
-    /// Whether this bug is planted.
+    /// Returns `true` if the planted bug `bug` is enabled.
     pub(super) fn bug(&self, bug: Bug) -> bool {
         self.options.bug == Some(bug)
     }
 
-    /// Executes a command on a key.
+    /// Applies a command to `register`, bypassing deduplication under [`Bug::AppliedAgain`].
     pub(super) fn apply(&self, command: &Command, register: &mut Register) -> Output {
         if !self.bug(Bug::AppliedAgain) {
-            return register.apply_crowded(command, self.options.sessions_max);
+            return register.apply_with_full_session_table(command, self.options.sessions_max);
         }
         register.apply(&Command { session: None, op: command.op.clone() })
     }
 
-    /// Makes the changes of the current proposal once more, the last request first.
-    pub(super) fn change_again(&mut self, key: &Key) {
-        let line = self.lines.get_mut(key);
+    /// Reapplies the current proposal's requests in reverse order, for [`Bug::ChangedWhenResent`].
+    pub(super) fn reapply_reversed(&mut self, key: &Key) {
+        let key_state = self.key_states.get_mut(key);
         let Some(Phase::Accept(proposal)) =
-            line.and_then(|line| line.round.as_mut()).map(|round| &mut round.phase)
+            key_state.and_then(|key_state| key_state.round.as_mut()).map(|round| &mut round.phase)
         else {
             return;
         };
@@ -152,25 +153,30 @@ impl Paxos {
         }
         let (mut batch, mut state) = (mem::take(&mut proposal.batch), proposal.before.clone());
         batch.reverse();
-        for (waiting, output) in &mut batch {
-            *output = self.carry_out(&waiting.want, &mut state);
+        for (pending, output) in &mut batch {
+            *output = self.execute(&pending.want, &mut state);
         }
-        let line = self.lines.get_mut(key);
+        let key_state = self.key_states.get_mut(key);
         if let Some(Phase::Accept(proposal)) =
-            line.and_then(|line| line.round.as_mut()).map(|round| &mut round.phase)
+            key_state.and_then(|key_state| key_state.round.as_mut()).map(|round| &mut round.phase)
         {
             (proposal.batch, proposal.state) = (batch, state);
         }
     }
 
-    /// Answers the queued reads with this state.
-    pub(super) fn answer_reads(&mut self, key: &Key, state: &Register, out: &mut Effects<Self>) {
-        let Some(line) = self.lines.get_mut(key) else { return };
+    /// Serves the queued reads from `state` without proposing it, for [`Bug::ReadNotProposed`].
+    pub(super) fn serve_reads_unproposed(
+        &mut self,
+        key: &Key,
+        state: &Register,
+        out: &mut Effects<Self>,
+    ) {
+        let Some(key_state) = self.key_states.get_mut(key) else { return };
         let (reads, writes) =
-            line.queue.drain(..).partition(|waiting| matches!(waiting.want, Want::Read));
-        line.queue = writes;
+            key_state.queue.drain(..).partition(|pending| matches!(pending.want, Want::Read));
+        key_state.queue = writes;
         for read in reads {
-            self.reply(read.asker, key, Ok(Output::Value(state.value().clone())), out);
+            self.reply(read.origin, key, Ok(Output::Value(state.value().clone())), out);
         }
     }
 }

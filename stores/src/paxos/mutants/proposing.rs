@@ -1,4 +1,4 @@
-//! Bugs in what a proposer proposes, and what it takes for chosen.
+//! Planted bugs in the proposer.
 
 use super::Bug;
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -9,10 +9,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "first-value-chosen",
             area: Area::Proposals,
-            broken: "a proposer goes on from the first state that it is told, not from that of the highest ballot",
+            broken: "a proposer builds on the first state it receives instead of the one with the \
+                     highest ballot",
             wild: "Lamport 1998, B3(B); the MIT 6.824 Paxos lab",
             shows: Shows::Anomaly("acknowledged writes are lost, and old values come back"),
-            fault: "a node that missed writes, such as one behind a cut",
+            fault: "make a node miss writes, for example with a partition",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,link",
@@ -26,10 +27,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "ballots-collide",
             area: Area::Proposals,
-            broken: "ballots do not tell which node they are of",
-            wild: "Rystsov, CASPaxos §2.2 and the README of gryadka: a ballot holds the unique id of its proposer",
+            broken: "ballots omit the node ID, so they are not unique",
+            wild: "Rystsov, CASPaxos §2.2 and the README of gryadka: a ballot holds the unique id \
+                   of its proposer",
             shows: Shows::Anomaly("two states at one ballot: acknowledged writes are lost"),
-            fault: "two nodes that propose at a time",
+            fault: "two concurrent proposers",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "link,pause",
@@ -43,10 +45,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "ballot-unreserved",
             area: Area::Durability,
-            broken: "a proposal leaves before the disk says that its ballot is used",
-            wild: "this project, found by a seed: a ballot used again after a crash; Chandra et al., Paxos Made Live (2007), §5.1",
+            broken: "a proposal is sent before its ballot is durably reserved",
+            wild: "this project, found in simulation: a ballot reused after a crash; Chandra et \
+                   al., Paxos Made Live (2007), §5.1",
             shows: Shows::Invariant(
-                "a ballot may be used twice, which has to meet a crash and two quorums to be seen",
+                "a ballot may be reused after a crash; clients notice only if both uses reach a \
+                 quorum",
             ),
             fault: "power loss",
             hunt: Hunt { workload: "delete", nemesis: "kill,disk", nodes: 3, reads: "read-index" },
@@ -57,10 +61,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "read-not-proposed",
             area: Area::Reads,
-            broken: "a read is answered with the highest state that was promised, which need not be chosen",
+            broken: "a read returns the latest state from the prepare phase, which may not be \
+                     chosen",
             wild: "the first, retracted claim against CASPaxos (2017); CASSANDRA-12126",
-            shows: Shows::Anomaly("a value is read, and then an older one"),
-            fault: "a proposer that dies or is cut off between acceptors",
+            shows: Shows::Anomaly("a read returns an older value than an earlier read"),
+            fault: "crash or isolate a proposer after it has reached only some acceptors",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill,link",
@@ -74,12 +79,12 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "cache-kept",
             area: Area::Proposals,
-            broken: "a proposer that was overtaken goes on from what it had cached, at a higher ballot",
+            broken: "a preempted proposer retries at a higher ballot from its stale cached state",
             wild: "Rystsov, CASPaxos §2.2.1: a conflict invalidates the cache",
             shows: Shows::Anomaly(
                 "a compare-and-set succeeds on an old value: acknowledged writes are lost",
             ),
-            fault: "none: two nodes that write one key are enough",
+            fault: "none needed: two nodes writing the same key suffice",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -88,12 +93,13 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "old-ack-counted",
             area: Area::Proposals,
-            broken: "an acceptance of an earlier proposal counts for the one under way",
+            broken: "an acceptance of an earlier proposal counts towards the current one",
             wild: "Lamport 1998, B2: a quorum of one ballot; the MIT 6.824 Paxos lab",
             shows: Shows::Anomaly(
-                "a state that only a minority has accepted counts as chosen: acknowledged writes are lost",
+                "a state that only a minority has accepted counts as chosen: acknowledged writes \
+                 are lost",
             ),
-            fault: "late messages and cuts",
+            fault: "delayed messages and partitions",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "link,partition",
@@ -110,7 +116,7 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
             broken: "a proposal counts as chosen when one node has accepted it",
             wild: "Redis, asynchronous replication (Jepsen 2013)",
             shows: Shows::Anomaly("acknowledged writes are lost"),
-            fault: "a node that is cut off or crashes",
+            fault: "isolate or crash a node",
             hunt: Hunt {
                 workload: "append",
                 nemesis: "partition,kill",
@@ -124,10 +130,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "quorums-apart",
             area: Area::Proposals,
-            broken: "quorums that promise and quorums that accept need not meet",
-            wild: "Howard et al., Flexible Paxos (2016), §3: all that matters is that they do",
+            broken: "prepare quorums and accept quorums might not intersect",
+            wild: "Howard et al., Flexible Paxos (2016), §3: the two kinds of quorum must \
+                   intersect",
             shows: Shows::Anomaly("acknowledged writes are lost, reads are stale"),
-            fault: "cuts",
+            fault: "partitions",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,link",
@@ -141,10 +148,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "certain-refusal",
             area: Area::Sessions,
-            broken: "a write whose proposal was overtaken is called refused",
-            wild: "scylladb issue 25602: an uncertain lightweight transaction that is reported as failed",
-            shows: Shows::Anomaly("a write that failed is read"),
-            fault: "proposals at a time",
+            broken: "a preempted write is reported as failed instead of indeterminate",
+            wild: "scylladb issue 25602: an uncertain lightweight transaction that is reported as \
+                   failed",
+            shows: Shows::Anomaly("a read returns the value of a failed write"),
+            fault: "concurrent proposals",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "link,pause",
@@ -158,10 +166,11 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "applied-again",
             area: Area::Sessions,
-            broken: "a command that is proposed again is executed again, though it may have been chosen",
-            wild: "scylladb issue 25602; Cassandra lightweight transactions that are retried after a time-out",
-            shows: Shows::Anomaly("an element is in a list twice"),
-            fault: "proposals at a time, and nodes that take over",
+            broken: "a re-proposed command is executed again, although it may already be chosen",
+            wild: "scylladb issue 25602; Cassandra lightweight transactions that are retried after \
+                   a time-out",
+            shows: Shows::Anomaly("an appended element appears twice"),
+            fault: "concurrent proposals, with one node taking over from another",
             hunt: Hunt { workload: "append", nemesis: "link,pause", nodes: 3, reads: "read-index" },
         },
     ),
@@ -170,9 +179,9 @@ pub(super) const TABLE: &[(Bug, Mutant)] = &[
         Mutant {
             name: "changed-when-resent",
             area: Area::Proposals,
-            broken: "a proposal that is sent again carries out its requests anew, in another order",
+            broken: "a resent proposal reapplies its requests in a different order",
             wild: "a change function with side effects; Rystsov, CASPaxos §2.2",
-            shows: Shows::Anomaly("two states at one ballot: some nodes have another value"),
+            shows: Shows::Anomaly("two states at one ballot: replicas hold different values"),
             fault: "lost messages under load",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },

@@ -1,0 +1,156 @@
+//! The proposer's per-key state: queued requests, the current round, the cache and timers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use super::collect::Collection;
+use super::message::{Ballot, Want};
+use crate::kv::{Output, Register};
+use crate::replica::{NodeId, NodeSet, RequestId, Time};
+
+/// The origin of a request, which receives the reply.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Origin {
+    Client(RequestId),
+    /// This node's membership change, identified by the sequence number of its stage.
+    Change(u64),
+    /// Another node that forwarded the request, and the ID that it assigned.
+    Node(NodeId, Ballot),
+}
+
+impl Origin {
+    /// Returns `true` if the request came directly from a client.
+    pub(super) fn is_client(self) -> bool {
+        matches!(self, Origin::Client(_))
+    }
+}
+
+/// A request that is waiting to be proposed or chosen.
+#[derive(Clone, Debug)]
+pub(super) struct PendingRequest {
+    pub(super) origin: Origin,
+    pub(super) want: Want,
+    /// Time at which the request times out.
+    pub(super) deadline: Time,
+    /// Whether the request is a write that has been proposed, and so may still take effect.
+    pub(super) proposed: bool,
+}
+
+/// A request that was forwarded to another proposer.
+#[derive(Clone, Debug)]
+pub(super) struct ForwardedRequest {
+    /// ID that matches the response to the request.
+    pub(super) ticket: Ballot,
+    /// Time after which this node proposes the request itself.
+    pub(super) deadline: Time,
+    pub(super) pending: PendingRequest,
+}
+
+/// A proposer's state for a key.
+#[derive(Clone, Debug, Default)]
+pub(super) struct KeyState {
+    pub(super) queue: VecDeque<PendingRequest>,
+    pub(super) forwarded: Vec<ForwardedRequest>,
+    /// Whether forwarding is suspended because a forwarded request failed or timed out.
+    pub(super) forwarding_suspended: bool,
+    pub(super) round: Option<Round>,
+    pub(super) cache: Option<Cache>,
+    /// Number of consecutive abandoned proposals.
+    pub(super) conflict_streak: u32,
+    /// End of the back-off after a conflict.
+    pub(super) backoff_until: Option<Time>,
+    /// Time until which this node defers its proposals because another node has sent a prepare.
+    pub(super) yields_until: Option<Time>,
+    /// Whether a deferral has already timed out since the last successful proposal.
+    pub(super) yielded: bool,
+    /// Time at which to resend to the nodes that have not responded.
+    pub(super) resend: Option<Time>,
+    pub(super) collection: Option<Collection>,
+    /// Time at which the running collection is aborted.
+    pub(super) collection_deadline: Time,
+    /// Number of consecutive aborted collections.
+    pub(super) collection_failures: u32,
+    /// Time of this key's entry in the timer queue.
+    pub(super) wake_at: Option<Time>,
+}
+
+/// The last chosen state, cached once a prepare quorum has accepted it and promised this node's
+/// next ballot. Allows the next proposal to skip phase 1.
+#[derive(Clone, Debug)]
+pub(super) struct Cache {
+    pub(super) ballot: Ballot,
+    pub(super) parent: Ballot,
+    pub(super) state: Arc<Register>,
+}
+
+/// An in-progress Paxos round for one ballot.
+#[derive(Clone, Debug)]
+pub(super) struct Round {
+    pub(super) ballot: Ballot,
+    /// The acceptors that rejected the round, each with the higher ballot that it promised.
+    pub(super) conflicts: BTreeMap<NodeId, Ballot>,
+    pub(super) phase: Phase,
+}
+
+/// The phase of a proposal.
+#[derive(Clone, Debug)]
+pub(super) enum Phase {
+    /// Phase 1, with the promises received so far: acceptor, accepted ballot and accepted state.
+    Prepare(Vec<(NodeId, Ballot, Arc<Register>)>),
+    /// Phase 2, with the proposed state.
+    Accept(Proposal),
+}
+
+/// A state that acceptors are asked to accept.
+#[derive(Clone, Debug)]
+pub(super) struct Proposal {
+    /// Ballot of the state on which the proposal is based.
+    pub(super) parent: Ballot,
+    /// The state before `batch` was applied.
+    pub(super) before: Arc<Register>,
+    pub(super) state: Arc<Register>,
+    /// The next ballot, whose prepare is piggybacked on the accept.
+    pub(super) next: Option<Ballot>,
+    /// The acceptors that have accepted the proposal.
+    pub(super) acks: NodeSet,
+    /// The requests in the proposal, with their outputs.
+    pub(super) batch: Vec<(PendingRequest, Output)>,
+    /// Whether a quorum has accepted the proposal.
+    pub(super) chosen: bool,
+}
+
+impl KeyState {
+    /// Returns `true` if there is no request, round or back-off in progress.
+    pub(super) fn is_idle(&self) -> bool {
+        let is_waiting = self.backoff_until.is_some() || !self.forwarded.is_empty();
+        self.queue.is_empty() && self.round.is_none() && !is_waiting
+    }
+
+    /// Returns `true` if there is no state worth keeping, so the entry can be removed.
+    pub(super) fn is_empty(&self) -> bool {
+        let is_waiting = self.yields_until.is_some();
+        self.is_idle() && !is_waiting && self.cache.is_none() && self.collection.is_none()
+    }
+
+    /// Returns `true` if there is no round, or its proposal is already chosen.
+    pub(super) fn is_round_settled(&self) -> bool {
+        let chosen = |round: &Round| matches!(&round.phase, Phase::Accept(it) if it.chosen);
+        self.round.as_ref().is_none_or(chosen)
+    }
+
+    /// Returns the time of this key's earliest timer.
+    pub(super) fn next_wake_time(&self) -> Option<Time> {
+        let due = match &self.collection {
+            Some(Collection::Due(at)) => Some(*at),
+            _ => None,
+        };
+        let awaits_responses =
+            self.round.is_some() || self.collection.as_ref().is_some_and(Collection::is_running);
+        let resend = self.resend.filter(|_| awaits_responses);
+        let forward_deadline = self.forwarded.iter().map(|it| it.deadline).min();
+        [self.backoff_until.max(self.yields_until), due, resend, forward_deadline]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+}
