@@ -1,8 +1,8 @@
-//! Anti-entropy: pairs of nodes compare their data, and exchange what differs.
+//! Anti-entropy: pairs of nodes compare their data and exchange the differences.
 //!
 //! Dynamo, §4.7, after Demers et al., "Epidemic Algorithms for Replicated Database Maintenance",
-//! PODC 1987 (push-pull with a random partner). There are three rounds: the leaves of the tree of
-//! digests; the keys in leaves that differ; the states of keys that differ.
+//! PODC 1987 (push-pull with a random partner). An exchange has three rounds: the Merkle tree's
+//! leaves, the keys in the leaves that differ, and the states of the keys that differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +16,8 @@ use crate::kv::Key;
 use crate::replica::{Effects, NodeId};
 
 impl Eventual {
-    /// Sends the leaves of the tree of digests to a random peer.
-    pub(super) fn begin_exchange(&mut self, out: &mut Effects<Self>) {
+    /// Starts an exchange by sending the Merkle tree's leaves to a random peer.
+    pub(super) fn start_exchange(&mut self, out: &mut Effects<Self>) {
         self.set_exchange_timer(out);
         if self.others.is_empty() {
             return;
@@ -26,15 +26,15 @@ impl Eventual {
         self.send(peer, Body::Leaves(self.tree.leaves().to_vec()), out);
     }
 
-    /// Sends the keys in the leaves that differ, for as many leaves as fit into a message.
+    /// Responds with the keys in the leaves that differ, for as many leaves as fit in one message.
     pub(super) fn on_leaves(&mut self, from: NodeId, theirs: &[u64], out: &mut Effects<Self>) {
         let own = self.tree.leaves();
         let count = own.len();
         if theirs.len() != count {
-            let why = "its tree of digests has another size";
+            let why = "its Merkle tree has a different number of leaves";
             return out.note(Note::Nonsense { from, why });
         }
-        // It starts at a random leaf, so that leaves which always differ do not block the others.
+        // Start at a random leaf, so that leaves that always differ do not starve the others.
         let start = self.rng.random_range(0..count);
         let mut differing: Vec<usize> = (0..count)
             .map(|at| (start + at) % count)
@@ -47,25 +47,25 @@ impl Eventual {
             return;
         }
         let mut by_leaf: BTreeMap<usize, Vec<(Key, u64)>> = BTreeMap::new();
-        for (key, held) in &self.objects {
+        for (key, stored) in &self.objects {
             let leaf = self.tree.leaf(key);
             if own[leaf] != theirs[leaf] {
-                by_leaf.entry(leaf).or_default().push((key.clone(), held.digest));
+                by_leaf.entry(leaf).or_default().push((key.clone(), stored.digest));
             }
         }
         let (mut leaves, mut keys) = (Vec::new(), Vec::new());
         for leaf in differing {
-            let more = by_leaf.remove(&leaf).unwrap_or_default();
-            if !leaves.is_empty() && keys.len() + more.len() > self.options.keys_max {
+            let leaf_keys = by_leaf.remove(&leaf).unwrap_or_default();
+            if !leaves.is_empty() && keys.len() + leaf_keys.len() > self.options.keys_max {
                 break;
             }
             leaves.push(leaf);
-            keys.extend(more);
+            keys.extend(leaf_keys);
         }
         self.send(from, Body::Keys { leaves, keys }, out);
     }
 
-    /// Sends the states of the keys that differ, and of those that only one of the two nodes has.
+    /// Sends the states of the keys that differ or that only one of the two nodes has.
     pub(super) fn on_keys(
         &mut self,
         from: NodeId,
@@ -77,7 +77,7 @@ impl Eventual {
         let theirs: BTreeMap<Key, u64> = theirs.into_iter().collect();
         let own = self.objects.iter().filter(|(key, _)| leaves.contains(&self.tree.leaf(key)));
         let mut differing: BTreeSet<Key> = own
-            .filter(|(key, held)| theirs.get(*key) != Some(&held.digest))
+            .filter(|(key, stored)| theirs.get(*key) != Some(&stored.digest))
             .map(|(key, _)| key.clone())
             .collect();
         differing.extend(theirs.into_keys().filter(|key| !self.objects.contains_key(key)));
@@ -91,7 +91,8 @@ impl Eventual {
         }
     }
 
-    /// Merges a state, and answers with this node's if that has more.
+    /// Merges a peer's state, then responds with the merged state if it differs, or else with an
+    /// acknowledgement.
     pub(super) fn on_exchange(
         &mut self,
         from: NodeId,
@@ -99,10 +100,10 @@ impl Eventual {
         theirs: &Object,
         out: &mut Effects<Self>,
     ) {
-        self.take(&key, theirs, out);
+        self.merge_remote(&key, theirs, out);
         let own = self.object(&key);
         if *own == *theirs {
-            self.confirm(from, key, out);
+            self.acknowledge(from, key, out);
         } else {
             self.send(from, Body::Store { key, object: own }, out);
         }

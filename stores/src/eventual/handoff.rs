@@ -1,10 +1,10 @@
-//! Hinted handoff: keys that a peer has not confirmed are remembered, and sent again when it
-//! responds.
+//! Hinted handoff: a node remembers the keys that a peer has not acknowledged, and resends them
+//! once the peer is reachable.
 //!
-//! Dynamo, §4.6, in Cassandra's variant: every node is a replica of every key, so the hint stays at
-//! the node that accepted the write, and no other node stores the write in place of the missing
-//! one. A hint is only a key: the current state is sent, which includes the missed changes. Hints
-//! are not durable; after a crash anti-entropy does the rest.
+//! Dynamo, §4.6, in Cassandra's variant: every node replicates every key, so the hint stays on the
+//! write's coordinator, and no substitute node stores the write. A hint is only a key; the node
+//! sends the key's current state, which includes the missed updates. Hints are not durable; after a
+//! crash, anti-entropy repairs the remaining differences.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,56 +17,61 @@ use super::{Eventual, Note};
 use crate::kv::Key;
 use crate::replica::{Effects, NodeId, Time};
 
-/// The greatest number of keys that are sent to a peer at a time.
-const BATCH: usize = 64;
+/// Maximum number of hinted keys sent to a peer in one pass.
+const BATCH_MAX: usize = 64;
 
-/// A peer counts as up if it has sent a message within this multiple of
+/// A peer is considered alive if it has sent a message within this multiple of
 /// [`super::Options::resend_after`].
-const THERE: u32 = 5;
+const LIVENESS_FACTOR: u32 = 5;
 
-/// The unconfirmed keys of all peers.
+/// The keys that each peer has not yet acknowledged.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Hints {
-    /// When each key was sent last.
+    /// Time at which each key was last sent to each peer.
     keys: BTreeMap<NodeId, BTreeMap<Key, Time>>,
-    /// When the last message of each peer arrived.
-    heard: BTreeMap<NodeId, Time>,
+    /// Time of the last message from each peer.
+    last_heard: BTreeMap<NodeId, Time>,
 }
 
 impl Hints {
-    /// Notes that a message of a peer has arrived.
-    pub(super) fn heard(&mut self, peer: NodeId, now: Time) {
-        self.heard.insert(peer, now);
+    /// Records that a message from `peer` has arrived.
+    pub(super) fn record_contact(&mut self, peer: NodeId, now: Time) {
+        self.last_heard.insert(peer, now);
     }
 
-    /// Notes that a key was sent to a peer.
-    fn sent(&mut self, peer: NodeId, key: &Key, now: Time, max: usize) {
+    /// Records that `key` was sent to `peer`. New keys are dropped once the peer has `max_hints`
+    /// hints.
+    fn sent(&mut self, peer: NodeId, key: &Key, now: Time, max_hints: usize) {
         let keys = self.keys.entry(peer).or_default();
-        if keys.len() < max || keys.contains_key(key) {
+        if keys.len() < max_hints || keys.contains_key(key) {
             keys.insert(key.clone(), now);
         }
     }
 
-    /// Notes that a peer has this node's state of a key.
-    pub(super) fn confirmed(&mut self, peer: NodeId, key: &Key) {
+    /// Removes the hint for `key` once `peer` has this node's state.
+    pub(super) fn acknowledged(&mut self, peer: NodeId, key: &Key) {
         if let Some(keys) = self.keys.get_mut(&peer) {
             keys.remove(key);
         }
     }
 
-    /// The keys that a peer has not confirmed for this time, if the peer is up.
+    /// Returns the keys that `peer` has left unacknowledged for at least `after`, if it is alive.
     fn due(&self, peer: NodeId, now: Time, after: Duration) -> Vec<Key> {
         let Some(keys) = self.keys.get(&peer).filter(|keys| !keys.is_empty()) else {
             return Vec::new();
         };
-        let heard = self.heard.get(&peer).is_some_and(|heard| now < *heard + after * THERE);
-        let due = keys.iter().take_while(|_| heard).filter(|(_, sent)| **sent + after <= now);
-        due.take(BATCH).map(|(key, _)| key.clone()).collect()
+        let is_alive = self
+            .last_heard
+            .get(&peer)
+            .is_some_and(|last_heard| now < *last_heard + after * LIVENESS_FACTOR);
+        let due = keys.iter().take_while(|_| is_alive).filter(|(_, sent)| **sent + after <= now);
+        due.take(BATCH_MAX).map(|(key, _)| key.clone()).collect()
     }
 }
 
 impl Eventual {
-    /// Sends the state of a key to every other node, and remembers it until it is confirmed.
+    /// Sends the state of `key` to all peers and, if handoff is enabled, keeps a hint until each
+    /// acknowledges it.
     pub(super) fn replicate(&mut self, key: &Key, object: &Arc<Object>, out: &mut Effects<Self>) {
         let body = Body::Store { key: key.clone(), object: object.clone() };
         self.broadcast(&body, out);
@@ -77,10 +82,10 @@ impl Eventual {
         }
     }
 
-    /// Sends unconfirmed keys again to peers that are up.
+    /// Resends unacknowledged keys to the peers that are alive.
     pub(super) fn hand_off(&mut self, out: &mut Effects<Self>) {
-        for place in 0..self.others.len() {
-            let peer = self.others[place];
+        for index in 0..self.others.len() {
+            let peer = self.others[index];
             let due = self.hints.due(peer, self.now, self.options.resend_after);
             if due.is_empty() {
                 continue;
@@ -88,7 +93,7 @@ impl Eventual {
             out.note(Note::HandedOff { to: peer, keys: due.len() });
             for key in due {
                 if self.bug(Bug::HintRestamped) {
-                    self.write_again(&key, out);
+                    self.rewrite_with_new_timestamp(&key, out);
                 }
                 let object = self.object(&key);
                 self.hints.sent(peer, &key, self.now, self.options.hints_max);
@@ -97,13 +102,13 @@ impl Eventual {
         }
     }
 
-    /// A planted bug: a handoff that counts as a new write.
-    fn write_again(&mut self, key: &Key, out: &mut Effects<Self>) {
-        let Some(value) = self.held(key).and_then(Object::latest).map(|last| last.value.clone())
+    /// Rewrites the key's latest value with a new timestamp, for [`Bug::HintRestamped`].
+    fn rewrite_with_new_timestamp(&mut self, key: &Key, out: &mut Effects<Self>) {
+        let Some(value) = self.get(key).and_then(Object::latest).map(|last| last.value.clone())
         else {
             return;
         };
-        self.change(
+        self.update(
             key,
             |object, dot, at, rule| {
                 let seen = object.seen.clone();

@@ -1,4 +1,4 @@
-//! The messages between nodes.
+//! Peer messages of the eventual store.
 
 use std::sync::Arc;
 
@@ -9,83 +9,85 @@ use crate::clock::dotted::Dotted;
 use crate::clock::hybrid::Stamp;
 use crate::kv::Key;
 
-/// A message.
+/// A peer message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// When it was sent, by the sender's hybrid logical clock.
+    /// Send time on the sender's hybrid logical clock.
     pub at: Stamp,
-    /// Its content.
+    /// The message's type and payload.
     pub body: Body,
 }
 
-/// The content of a message.
+/// The type and payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
-    /// Asks to merge a state, and to confirm it when it is durable.
+    /// Asks the recipient to merge a state and to acknowledge it once it is durable.
     Store {
         /// The key.
         key: Key,
-        /// The sender's state of it.
+        /// The sender's state of the key.
         object: Arc<Object>,
     },
-    /// Confirms that a state is durable.
+    /// Acknowledges that a state is durable.
     Stored {
         /// The key.
         key: Key,
-        /// The changes in the sender's state of it.
+        /// The updates included in the sender's state of the key.
         seen: Dotted,
     },
-    /// Asks for the state of a key.
+    /// Requests the recipient's state of a key.
     Fetch {
         /// The key.
         key: Key,
-        /// The number of the read.
+        /// ID of the read, echoed in the response.
         read: u64,
     },
-    /// The state of a key.
+    /// Response to [`Body::Fetch`].
     Fetched {
         /// The key.
         key: Key,
-        /// The number of the [`Body::Fetch`] that it answers.
+        /// ID of the read.
         read: u64,
         /// The sender's state.
         object: Arc<Object>,
     },
-    /// The leaves of the sender's tree of digests.
+    /// Anti-entropy, round 1: the leaves of the sender's Merkle tree.
     Leaves(Vec<u64>),
-    /// The sender's keys in the leaves that differ from the receiver's.
+    /// Anti-entropy, round 2: the sender's keys in the leaves that differ from the recipient's.
     Keys {
-        /// The leaves.
+        /// Indices of the leaves that differ.
         leaves: Vec<usize>,
         /// The keys, each with the digest of its state.
         keys: Vec<(Key, u64)>,
     },
-    /// Asks to merge a state, and to answer with the receiver's if that has more.
+    /// Anti-entropy, round 3: asks the recipient to merge a state, and to send back the result if
+    /// it differs.
     Exchange {
         /// The key.
         key: Key,
-        /// The sender's state of it; empty if there is none.
+        /// The sender's state of the key; empty if the sender does not have the key.
         object: Arc<Object>,
     },
-    /// Asks whether the receiver has the same state of a deleted key.
+    /// Asks whether the recipient has the same tombstone for a key.
     Dead {
         /// The key.
         key: Key,
         /// The digest of the sender's state.
         digest: u64,
     },
-    /// Confirms that it has, on its disk.
+    /// Acknowledges that the sender has the same tombstone on disk.
     IsDead {
         /// The key.
         key: Key,
         /// The digest of both states.
         digest: u64,
     },
-    /// Asks to remove a deleted key that all nodes have confirmed, if its state is still this one.
+    /// Asks the recipient to remove a tombstone that all nodes have acknowledged, unless the key
+    /// has changed since.
     Collect {
         /// The key.
         key: Key,
-        /// The digest of the state.
+        /// Digest of the acknowledged tombstone.
         digest: u64,
     },
 }

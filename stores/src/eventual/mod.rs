@@ -1,38 +1,36 @@
-//! Eventual: a store without a leader, in which every node accepts every request, as a core without
-//! I/O.
+//! The I/O-free core of a leaderless, eventually consistent store, in which any node serves any
+//! request.
 //!
-//! The design is that of Dynamo (DeCandia et al., "Dynamo: Amazon's Highly Available Key-value
-//! Store", SOSP 2007), cited as § throughout, with every node a replica of every key: a write is
-//! sent to all nodes, and acknowledged when it is on as many disks as the settings require. Three
-//! mechanisms make up for lost messages, from the quickest to the most thorough: nodes repeat
-//! messages that were not confirmed (hinted handoff, §4.6), reads update nodes with older versions
-//! (read repair, §5), and pairs of nodes compare digests of all their data (anti-entropy, §4.7).
-//! `docs/eventual.md` lists the store's guarantees.
+//! The design follows Dynamo (DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store",
+//! SOSP 2007), to which section numbers (§) refer. Every node replicates every key: a write is sent
+//! to all nodes and acknowledged once it is durable on `w` of them. Three mechanisms recover from
+//! lost messages, from fastest to most thorough: hinted handoff resends unacknowledged writes
+//! (§4.6), read repair updates stale replicas (§5), and anti-entropy compares digests of all data
+//! between pairs of nodes (§4.7). `docs/eventual.md` lists the store's guarantees.
 //!
 //! | module | role |
 //! |---|---|
-//! | [`mod@self`] | the state of a node, its steps, its clock |
-//! | [`settings`] | what kind of eventual store it is |
-//! | [`object`] | the state of a key, and how two states become one |
+//! | [`mod@self`] | node state, message dispatch, the clock |
+//! | [`settings`] | conflict resolution, quorum sizes and optional features |
+//! | [`object`] | the state of a key, and its merge function |
 //! | `coordinate` | requests: quorums, sessions, read repair (§4.5, §5) |
 //! | `operate` | executing a command on the state of a key |
-//! | `handoff` | repeating messages that were not confirmed (§4.6) |
+//! | `handoff` | hinted handoff (§4.6) |
 //! | `exchange` | anti-entropy (§4.7) |
-//! | `tree` | digests of all data |
-//! | `graves` | collecting deleted keys |
-//! | [`message`] | the messages between nodes |
+//! | `tree` | the Merkle tree of a node's data |
+//! | `tombstones` | garbage collection of tombstones |
+//! | [`message`] | peer messages |
 //! | [`mutants`] | planted bugs |
 //!
 //! **Durability.** A state is durable before it is sent to a client or a peer.
 //!
-//! **Time.** Every message carries its sender's hybrid logical clock, and a node's clock moves
-//! forward when a later time arrives. So the stamp of a write is greater than all stamps that its
-//! node has seen, and nodes in contact agree on the age of a message. A message older than the
-//! grace period is ignored, because a deleted key may have been collected since (see `graves`).
+//! **Time.** Every message carries its sender's hybrid logical clock, and a node advances its clock
+//! when it receives a later time. A write's timestamp therefore exceeds all timestamps that its
+//! node has seen, and connected nodes agree on the age of a message. A message older than the grace
+//! period is ignored, because it might resurrect a garbage-collected key (see `tombstones`).
 
 mod coordinate;
 mod exchange;
-mod graves;
 mod handoff;
 pub mod message;
 pub mod mutants;
@@ -40,6 +38,7 @@ mod note;
 pub mod object;
 mod operate;
 pub mod settings;
+mod tombstones;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,42 +57,43 @@ use crate::replica::{
     Effects, Input, NodeId, RecoverError, Replica, Setup, Slot, Status, Ticket, Time, Write,
 };
 use coordinate::Pending;
-use graves::Grave;
 use handoff::Hints;
 use message::{Body, Message};
 use mutants::Bug;
 pub use note::Note;
 use object::{Object, Rule};
 pub use settings::{Conflicts, Settings};
-use tree::Tree;
+use tombstones::Tombstone;
+use tree::MerkleTree;
 
-/// The settings of a node.
+/// Configuration options of an eventual store node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The settings that are given with the store's name.
+    /// The settings that follow the store's name.
     pub settings: Settings,
-    /// About how often a node compares its data with another's.
+    /// Mean interval between anti-entropy exchanges.
     pub exchange_every: Duration,
-    /// How often a node checks for messages to repeat, requests to give up, and keys to collect.
+    /// Interval of the maintenance timer, which resends messages, times out requests and collects
+    /// tombstones.
     pub look_every: Duration,
-    /// After which time an unconfirmed message is repeated.
+    /// Delay before an unacknowledged message is resent.
     pub resend_after: Duration,
-    /// How long a request may wait for other nodes.
+    /// Timeout for a request to reach its quorum.
     pub patience: Duration,
-    /// How long a tombstone is kept after every node has confirmed it, and the age from which
-    /// messages are ignored.
+    /// Grace period: the time for which a tombstone is kept after all nodes have acknowledged it.
+    /// Messages at least this old are ignored.
     pub grace: Duration,
-    /// The number of leaves of the tree of digests; the same on every node.
+    /// Number of leaves in the Merkle tree; must be the same on every node.
     pub leaves: usize,
-    /// The greatest number of keys in one message of anti-entropy, unless one leaf has more.
+    /// Maximum number of keys in one anti-entropy message, unless a single leaf has more.
     pub keys_max: usize,
-    /// How many requests may be pending at once.
+    /// Maximum number of pending client requests.
     pub requests_max: usize,
-    /// How many unconfirmed keys are remembered for each peer.
+    /// Maximum number of hinted keys per peer.
     pub hints_max: usize,
-    /// With this many siblings, writes are refused that do not replace any.
+    /// Number of siblings at which a key rejects writes that carry no causal context.
     pub siblings_max: usize,
-    /// A planted bug, if the core is to be wrong.
+    /// The planted bug to enable, if any.
     pub bug: Option<Bug>,
 }
 
@@ -119,20 +119,20 @@ impl Default for Options {
 /// The timers of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// The node compares its data with another node's.
+    /// Starts an anti-entropy exchange with a random peer.
     Exchange,
-    /// The node checks for things that are due; see [`Options::look_every`].
+    /// Runs periodic maintenance; see [`Options::look_every`].
     Look,
 }
 
-/// A record on disk.
+/// A record in durable storage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The state of the node besides its keys.
+    /// Node-wide metadata.
     Node {
-        /// The number of its last change, so that no dot is used twice.
+        /// Counter of the node's last update, persisted so that dots are never reused.
         count: u64,
-        /// A time that its clock has passed.
+        /// A lower bound on the node's hybrid logical clock.
         at: Stamp,
     },
     /// The state of a key.
@@ -142,17 +142,17 @@ pub enum Record {
 const NODE: Slot = Slot::Numbered(0, 0);
 const OBJECTS: u8 = 1;
 
-/// The slot of the state of a key.
+/// Returns the storage slot of the state of `key`.
 pub fn slot(key: &Key) -> Slot {
     Slot::Named(OBJECTS, key.clone())
 }
 
 /// A key's state, with its digest.
 #[derive(Clone, Debug)]
-struct Held {
+struct StoredObject {
     object: Arc<Object>,
     digest: u64,
-    /// The batch that wrote it.
+    /// Ticket of the write batch that persists the state.
     ticket: Ticket,
 }
 
@@ -163,24 +163,24 @@ pub struct Eventual {
     others: Vec<NodeId>,
     options: Options,
     rng: ChaCha8Rng,
-    /// The time of the step under way, on the node's own clock.
+    /// Local clock time of the current step.
     now: Time,
-    /// By how much that clock is behind the latest time in a message.
-    behind: Duration,
+    /// Amount by which the local clock lags the latest time seen in a message.
+    clock_lag: Duration,
     clock: Clock,
-    /// The number of its last change.
+    /// Counter of this node's last update, used to generate dots.
     count: u64,
-    objects: BTreeMap<Key, Held>,
-    tree: Tree,
-    /// Requests that wait for other nodes, by number.
+    objects: BTreeMap<Key, StoredObject>,
+    tree: MerkleTree,
+    /// Requests that are waiting for other replicas, by number.
     pending: BTreeMap<u64, Pending>,
     next_pending: u64,
     hints: Hints,
-    graves: BTreeMap<Key, Grave>,
+    tombstones: BTreeMap<Key, Tombstone>,
     writes: u64,
     reads: u64,
-    /// What a planted bug remembers: the older of two versions that a read has found.
-    older: BTreeMap<Key, Value>,
+    /// For [`Bug::OlderRepaired`]: the older of two versions that a read found.
+    older_values: BTreeMap<Key, Value>,
 }
 
 impl Replica for Eventual {
@@ -201,24 +201,25 @@ impl Replica for Eventual {
         let mut node = Eventual {
             id: setup.id,
             others: setup.members.into_iter().filter(|member| *member != setup.id).collect(),
-            tree: Tree::new(options.leaves),
-            // Answers to reads of an earlier incarnation must not match new reads.
+            tree: MerkleTree::new(options.leaves),
+            // Start at a random number, so that responses to reads from before a restart do not
+            // match new reads.
             next_pending: rng.random(),
             rng,
             options,
             now,
-            behind: Duration::ZERO,
+            clock_lag: Duration::ZERO,
             clock: Clock::default(),
             count: 0,
             objects: BTreeMap::new(),
             pending: BTreeMap::new(),
             hints: Hints::default(),
-            graves: BTreeMap::new(),
+            tombstones: BTreeMap::new(),
             writes: 0,
             reads: 0,
-            older: BTreeMap::new(),
+            older_values: BTreeMap::new(),
         };
-        node.recall(disk)?;
+        node.load(disk)?;
         out.set_timer(Timer::Look, now + node.options.look_every);
         node.set_exchange_timer(out);
         Ok(node)
@@ -229,11 +230,11 @@ impl Replica for Eventual {
         match input {
             Input::Message { from, message } => self.on_message(from, message, out),
             Input::Request { id, request } => self.on_request(id, request, out),
-            Input::Timer(Timer::Exchange) => self.begin_exchange(out),
+            Input::Timer(Timer::Exchange) => self.start_exchange(out),
             Input::Timer(Timer::Look) => {
-                self.look_at_pending(out);
+                self.check_pending(out);
                 self.hand_off(out);
-                self.dig(out);
+                self.collect_tombstones(out);
                 out.set_timer(Timer::Look, now + self.options.look_every);
             }
             Input::Stored(_) => {}
@@ -258,17 +259,17 @@ impl Replica for Eventual {
     }
 }
 
-/// State for invariants, which are checked from outside.
+/// Accessors for the invariant checker.
 impl Eventual {
-    /// All keys with their states, deleted ones included.
+    /// Iterates over all keys and their states, including tombstones.
     pub fn objects(&self) -> impl Iterator<Item = (&Key, &Object)> {
-        self.objects.iter().map(|(key, held)| (key, &*held.object))
+        self.objects.iter().map(|(key, stored)| (key, &*stored.object))
     }
 }
 
 impl Eventual {
-    /// Loads the records from the disk.
-    fn recall(&mut self, disk: Vec<(Slot, Record)>) -> Result<(), RecoverError> {
+    /// Loads the stored records during recovery.
+    fn load(&mut self, disk: Vec<(Slot, Record)>) -> Result<(), RecoverError> {
         let mut latest = Stamp::default();
         for (slot, record) in disk {
             match (slot, record) {
@@ -278,9 +279,11 @@ impl Eventual {
                 }
                 (Slot::Named(OBJECTS, key), Record::Object(object)) => {
                     latest = latest.max(object.context().latest);
-                    self.hold(&key, object, Ticket::NONE);
+                    self.index_object(&key, object, Ticket::NONE);
                 }
-                (slot, _) => return Err(RecoverError(format!("no record belongs in {slot:?}"))),
+                (slot, _) => {
+                    return Err(RecoverError(format!("unexpected record in slot {slot:?}")));
+                }
             }
         }
         if self.bug(Bug::CountForgotten) {
@@ -290,26 +293,26 @@ impl Eventual {
             latest = Stamp::default();
         }
         self.clock = Clock::after(latest);
-        self.behind = latest.time().saturating_sub(self.now);
+        self.clock_lag = latest.time().saturating_sub(self.now);
         Ok(())
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, out: &mut Effects<Self>) {
         let Message { at, body } = message;
-        self.behind += at.time().saturating_sub(self.time());
+        self.clock_lag += at.time().saturating_sub(self.time());
         if at.time() + self.options.grace <= self.time() {
             return out.note(Note::TooOld { from });
         }
         self.clock.receive(self.time(), at);
-        self.hints.heard(from, self.now);
+        self.hints.record_contact(from, self.now);
         match body {
             Body::Store { key, object } => {
-                self.take(&key, &object, out);
-                self.confirm(from, key, out);
+                self.merge_remote(&key, &object, out);
+                self.acknowledge(from, key, out);
             }
             Body::Stored { key, seen } => {
-                if self.held(&key).is_none_or(|own| seen.covers(&own.seen)) {
-                    self.hints.confirmed(from, &key);
+                if self.get(&key).is_none_or(|own| seen.covers(&own.seen)) {
+                    self.hints.acknowledged(from, &key);
                 }
                 self.on_stored(from, &key, &seen, out);
             }
@@ -326,54 +329,54 @@ impl Eventual {
                     self.send(from, Body::IsDead { key, digest }, out);
                 }
             }
-            Body::IsDead { key, digest } => self.on_is_dead(from, &key, digest),
+            Body::IsDead { key, digest } => self.on_tombstone_ack(from, &key, digest),
             Body::Collect { key, digest } => {
                 if self.digest(&key) == digest || self.bug(Bug::CollectedAnyway) {
-                    self.forget(&key, out);
+                    self.remove_collected(&key, out);
                 }
             }
         }
     }
 
-    /// Confirms this node's state of a key, once it is durable.
-    fn confirm(&mut self, to: NodeId, key: Key, out: &mut Effects<Self>) {
-        let seen = self.held(&key).map(|object| object.seen.clone()).unwrap_or_default();
+    /// Acknowledges this node's state of `key` to a peer, once it is durable.
+    fn acknowledge(&mut self, to: NodeId, key: Key, out: &mut Effects<Self>) {
+        let seen = self.get(&key).map(|object| object.seen.clone()).unwrap_or_default();
         self.send(to, Body::Stored { key, seen }, out);
     }
 
-    /// Merges another node's state of a key; returns whether that changed this node's.
-    fn take(&mut self, key: &Key, theirs: &Object, out: &mut Effects<Self>) -> bool {
-        let held = self.held(key);
-        let mut object = held.cloned().unwrap_or_default();
+    /// Merges a peer's state of `key`. Returns `true` if the local state changed.
+    fn merge_remote(&mut self, key: &Key, theirs: &Object, out: &mut Effects<Self>) -> bool {
+        let existing = self.get(key);
+        let mut object = existing.cloned().unwrap_or_default();
         object.merge(theirs, self.rule());
-        let changed = held != Some(&object) && object != Object::default();
+        let changed = existing != Some(&object) && object != Object::default();
         if changed {
-            self.keep(key, Arc::new(object), Vec::new(), out);
+            self.store_object(key, Arc::new(object), Vec::new(), out);
         }
         changed
     }
 
-    /// Makes a change to the state of a key.
-    fn change(
+    /// Applies a local update to `key` with a new dot and timestamp, and persists the result.
+    fn update(
         &mut self,
         key: &Key,
-        make: impl FnOnce(&mut Object, Dot, Stamp, Rule),
+        apply: impl FnOnce(&mut Object, Dot, Stamp, Rule),
         out: &mut Effects<Self>,
-    ) -> Changed {
+    ) -> Update {
         self.count += 1;
         let dot = Dot { node: self.id, count: self.count };
         let at = self.stamp();
-        let mut object = self.held(key).cloned().unwrap_or_default();
-        make(&mut object, dot, at, self.rule());
+        let mut object = self.get(key).cloned().unwrap_or_default();
+        apply(&mut object, dot, at, self.rule());
         object.seen.learn(dot);
         let object = Arc::new(object);
         let node = Record::Node { count: self.count, at };
-        self.keep(key, object.clone(), vec![Write::Put(NODE, node)], out);
-        Changed { object, dot, at }
+        self.store_object(key, object.clone(), vec![Write::Put(NODE, node)], out);
+        Update { object, dot, at }
     }
 
-    /// Replaces the state of a key, in memory and on the disk.
-    fn keep(
+    /// Replaces the state of `key` in memory and on disk, in one batch with `writes`.
+    fn store_object(
         &mut self,
         key: &Key,
         object: Arc<Object>,
@@ -381,7 +384,7 @@ impl Eventual {
         out: &mut Effects<Self>,
     ) {
         let count = object.versions.len();
-        if count > 1 && count > self.held(key).map_or(0, |held| held.versions.len()) {
+        if count > 1 && count > self.get(key).map_or(0, |stored| stored.versions.len()) {
             out.note(Note::Siblings { key: key.clone(), count });
         }
         let slot = slot(key);
@@ -393,66 +396,69 @@ impl Eventual {
         }
         writes.push(Write::Put(slot, Record::Object(object.clone())));
         let ticket = out.persist(writes);
-        self.hold(key, object, ticket);
+        self.index_object(key, object, ticket);
     }
 
-    /// Removes a deleted key.
-    fn forget(&mut self, key: &Key, out: &mut Effects<Self>) {
-        let seen = self.held(key).map(|object| object.seen.clone()).unwrap_or_default();
-        let had_value = self.held(key).is_some_and(|object| !object.is_dead());
+    /// Removes a garbage-collected key from memory and disk.
+    fn remove_collected(&mut self, key: &Key, out: &mut Effects<Self>) {
+        let seen = self.get(key).map(|object| object.seen.clone()).unwrap_or_default();
+        let had_value = self.get(key).is_some_and(|object| !object.is_dead());
         self.drop_object(key);
         let slot = slot(key);
-        // With the time, so that messages that are too old now are too old after a restart.
+        // Persist the clock too, so that messages that are too old now are still too old after a
+        // restart.
         let at = self.clock.tick(self.time());
         let node = Record::Node { count: self.count, at };
         out.persist(vec![Write::Put(NODE, node), Write::Erase(slot.clone(), slot)]);
         out.note(Note::Collected { key: key.clone(), seen, had_value });
     }
 
-    fn hold(&mut self, key: &Key, object: Arc<Object>, ticket: Ticket) {
+    fn index_object(&mut self, key: &Key, object: Arc<Object>, ticket: Ticket) {
         let digest = object.digest(key);
-        self.bury(key, &object, digest);
+        self.track_tombstone(key, &object, digest);
         self.tree.toggle(key, digest);
-        if let Some(before) = self.objects.insert(key.clone(), Held { object, digest, ticket }) {
+        if let Some(before) =
+            self.objects.insert(key.clone(), StoredObject { object, digest, ticket })
+        {
             self.tree.toggle(key, before.digest);
         }
     }
 
     fn drop_object(&mut self, key: &Key) {
-        self.graves.remove(key);
+        self.tombstones.remove(key);
         if let Some(before) = self.objects.remove(key) {
             self.tree.toggle(key, before.digest);
         }
     }
 
-    fn held(&self, key: &Key) -> Option<&Object> {
-        self.objects.get(key).map(|held| &*held.object)
+    fn get(&self, key: &Key) -> Option<&Object> {
+        self.objects.get(key).map(|stored| &*stored.object)
     }
 
-    /// The state of a key; empty if there is none.
+    /// Returns the state of `key`, or an empty state if the key is absent.
     fn object(&self, key: &Key) -> Arc<Object> {
-        self.objects.get(key).map(|held| held.object.clone()).unwrap_or_default()
+        self.objects.get(key).map(|stored| stored.object.clone()).unwrap_or_default()
     }
 
     fn digest(&self, key: &Key) -> u64 {
-        self.objects.get(key).map_or(0, |held| held.digest)
+        self.objects.get(key).map_or(0, |stored| stored.digest)
     }
 
-    /// The batch that made the state of a key durable.
-    fn written_in(&self, key: &Key) -> Ticket {
-        self.objects.get(key).map_or(Ticket::NONE, |held| held.ticket)
+    /// Returns the ticket of the write batch that persists the state of `key`.
+    fn write_ticket(&self, key: &Key) -> Ticket {
+        self.objects.get(key).map_or(Ticket::NONE, |stored| stored.ticket)
     }
 
     fn rule(&self) -> Rule {
         Rule { conflicts: self.options.settings.conflicts, bug: self.options.bug }
     }
 
-    /// The latest time that this node knows: that of the fastest clock in any message.
+    /// Returns the local time, adjusted forward to the fastest clock seen in any message.
     fn time(&self) -> Time {
-        self.now + self.behind
+        self.now + self.clock_lag
     }
 
-    /// The stamp of a change.
+    /// Returns the timestamp for a new update.
     fn stamp(&mut self) -> Stamp {
         let at = self.clock.tick(self.time());
         match self.options.bug {
@@ -464,7 +470,7 @@ impl Eventual {
         }
     }
 
-    /// Sends a message once everything persisted is durable.
+    /// Sends a message once all earlier writes are durable.
     fn send(&mut self, to: NodeId, body: Body, out: &mut Effects<Self>) {
         let message = Message { at: self.clock.tick(self.time()), body };
         if self.bug(Bug::SaidTwice) {
@@ -473,32 +479,32 @@ impl Eventual {
         out.send(to, message);
     }
 
-    /// Sends to every other node.
+    /// Sends `body` to all peers.
     fn broadcast(&mut self, body: &Body, out: &mut Effects<Self>) {
-        for place in 0..self.others.len() {
-            self.send(self.others[place], body.clone(), out);
+        for index in 0..self.others.len() {
+            self.send(self.others[index], body.clone(), out);
         }
     }
 
     fn set_exchange_timer(&mut self, out: &mut Effects<Self>) {
         let slow = if self.bug(Bug::SeldomExchange) { 10 } else { 1 };
-        // Nodes that started together should not stay synchronised.
+        // Add jitter, so that nodes that started together do not stay synchronised.
         let every = self.options.exchange_every * slow;
         let wait = self.rng.random_range(every / 2..=every * 3 / 2);
         out.set_timer(Timer::Exchange, self.now + wait);
     }
 }
 
-/// A change that a node has made.
+/// The result of a local update.
 #[derive(Debug)]
-struct Changed {
-    /// The state of its key afterwards.
+struct Update {
+    /// The key's state after the update.
     object: Arc<Object>,
-    /// Its name.
+    /// The dot that identifies the update.
     dot: Dot,
-    /// Its time.
+    /// The update's timestamp.
     at: Stamp,
 }
 
-/// A set of nodes that answered.
+/// A set of nodes that have responded.
 type Nodes = BTreeSet<NodeId>;

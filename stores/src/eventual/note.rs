@@ -6,14 +6,14 @@ use crate::clock::dotted::Dotted;
 use crate::kv::Key;
 use crate::replica::NodeId;
 
-/// An event at a node.
+/// An event at a node of the eventual store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// A key has several concurrent values.
     Siblings {
         /// The key.
         key: Key,
-        /// Their number.
+        /// Number of siblings.
         count: usize,
     },
     /// A message was ignored because it is older than the grace period.
@@ -21,46 +21,46 @@ pub enum Note {
         /// The sender.
         from: NodeId,
     },
-    /// A request was given up because too few nodes answered.
+    /// A request timed out because too few replicas responded.
     GivenUp {
-        /// Its key.
+        /// The request's key.
         key: Key,
     },
-    /// A read has updated nodes with an older state.
+    /// Read repair updated stale replicas.
     Repaired {
         /// The key.
         key: Key,
-        /// How many nodes.
+        /// Number of replicas repaired.
         nodes: usize,
     },
-    /// Unconfirmed keys are sent to a peer again.
+    /// Hinted handoff resent unacknowledged keys to a peer.
     HandedOff {
         /// The peer.
         to: NodeId,
-        /// How many keys.
+        /// Number of keys.
         keys: usize,
     },
-    /// Anti-entropy found keys in which a peer differs.
+    /// Anti-entropy found keys that differ from a peer's.
     Differs {
         /// The peer.
         from: NodeId,
-        /// How many keys.
+        /// Number of keys.
         keys: usize,
     },
-    /// A deleted key was removed.
+    /// A deleted key was garbage-collected.
     Collected {
         /// The key.
         key: Key,
-        /// The changes in its state.
+        /// The updates included in the removed state.
         seen: Dotted,
-        /// Whether it had a value after all.
+        /// Whether the key had a live value, which indicates a bug.
         had_value: bool,
     },
     /// A peer has sent an invalid message.
     Nonsense {
         /// The peer.
         from: NodeId,
-        /// What is wrong with it.
+        /// Reason that the message is invalid.
         why: &'static str,
     },
 }
@@ -69,13 +69,15 @@ impl fmt::Display for Note {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Note::Siblings { key, count } => write!(f, "keeps {count} concurrent values of {key}"),
-            Note::TooOld { from } => write!(f, "takes no message from {from} that is so late"),
-            Note::GivenUp { key } => write!(f, "gives up a request for {key}"),
-            Note::Repaired { key, nodes } => write!(f, "repairs {key} at {nodes} nodes"),
+            Note::TooOld { from } => {
+                write!(f, "ignores a message from {from} that is older than the grace period")
+            }
+            Note::GivenUp { key } => write!(f, "times out a request for {key}"),
+            Note::Repaired { key, nodes } => write!(f, "read-repairs {key} on {nodes} nodes"),
             Note::HandedOff { to, keys } => write!(f, "hands {keys} keys off to {to}"),
             Note::Differs { from, keys } => write!(f, "differs from {from} in {keys} keys"),
-            Note::Collected { key, .. } => write!(f, "forgets the deleted key {key}"),
-            Note::Nonsense { from, why } => write!(f, "refuses a message of {from}: {why}"),
+            Note::Collected { key, .. } => write!(f, "garbage-collects the deleted key {key}"),
+            Note::Nonsense { from, why } => write!(f, "rejects a message from {from}: {why}"),
         }
     }
 }

@@ -1,19 +1,19 @@
-//! The state of a key at a replica, and how two replicas' states are merged.
+//! The state of a key at a replica, and its merge function.
 //!
-//! An object is the product of three parts, each a join-semilattice (Shapiro et al., "Conflict-Free
-//! Replicated Data Types", SSS 2011), so states may be merged in any order and any number of times:
+//! An object is the product of three join-semilattices (Shapiro et al., "Conflict-Free Replicated
+//! Data Types", SSS 2011), so states can be merged in any order and any number of times:
 //!
-//! - a register with *dotted version vectors*: every version has a dot, the number of the change
-//!   that made it, and the object has one version vector of all changes in its state. So a version
-//!   counts as overwritten exactly if the writer had seen it, and there is no false concurrency
-//!   (Preguiça et al., "Dotted Version Vectors: Logical Clocks for Optimistic Replication", 2010;
-//!   Almeida et al., "Scalable and Accurate Causality Tracking for Eventually Consistent Stores",
-//!   DAIS 2014);
-//! - a set that only grows;
-//! - a counter, the sum of each node's own additions and subtractions (a PN-counter).
+//! - a register with *dotted version vectors*: each version has a dot, which identifies the update
+//!   that created it, and the object has one version vector of all updates that it includes. A
+//!   version is thus overwritten if and only if the writer had seen it, and there is no false
+//!   concurrency (Preguiça et al., "Dotted Version Vectors: Logical Clocks for Optimistic
+//!   Replication", 2010; Almeida et al., "Scalable and Accurate Causality Tracking for Eventually
+//!   Consistent Stores", DAIS 2014);
+//! - a grow-only set;
+//! - a PN-counter, the sum of each node's increments and decrements.
 //!
-//! Dots are numbered by node, not by key, so a key that is written again after it was collected
-//! gets new dots.
+//! Dots are numbered per node rather than per key, so a key that is rewritten after garbage
+//! collection gets new dots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
@@ -27,63 +27,63 @@ use crate::clock::hybrid::Stamp;
 use crate::kv::{Context, Output, Value};
 use crate::replica::NodeId;
 
-/// A value that was written; null is a tombstone.
+/// One version of a register; a null value is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Version {
-    /// The change that made it.
+    /// The dot of the update that created this version.
     pub dot: Dot,
-    /// Its time, by the hybrid logical clock of its node.
+    /// Timestamp from the hybrid logical clock of the writing node.
     pub at: Stamp,
     /// The value.
     pub value: Value,
 }
 
 impl Version {
-    /// The order of last writer wins.
+    /// Returns the sort key for last-writer-wins: the timestamp, with ties broken by node.
     pub(super) fn order(&self) -> (Stamp, NodeId) {
         (self.at, self.dot.node)
     }
 }
 
-/// A node's own part of a counter.
+/// One node's contribution to a PN-counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tally {
-    /// All that was added there.
+    /// Sum of the node's increments.
     pub added: u64,
-    /// All that was taken away there.
+    /// Sum of the node's decrements.
     pub taken: u64,
 }
 
 /// The rules for merging states.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
-    /// How concurrent values are resolved.
+    /// The conflict resolution policy for concurrent writes.
     pub conflicts: Conflicts,
-    /// A planted bug.
+    /// The planted bug to enable, if any.
     pub bug: Option<Bug>,
 }
 
-/// The versions that a write replaces, where siblings are kept.
+/// The versions that a write supersedes when siblings are kept.
 #[derive(Clone, Copy, Debug)]
 pub enum Replaced<'a> {
-    /// Every version that its client has seen.
+    /// All versions that the client has seen.
     Seen(&'a Dotted),
-    /// This version, if there is one.
+    /// Only the version with this dot, if any.
     Only(Option<Dot>),
 }
 
 /// The state of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Object {
-    /// All changes in it.
+    /// All updates that this state includes.
     pub seen: Dotted,
-    /// The register's versions that are not overwritten, by dot.
+    /// The register's current versions (siblings), sorted by dot.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<Version>,
-    /// The set.
+    /// The elements of the grow-only set.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub elements: BTreeSet<Value>,
-    /// The counter.
+    /// Each node's contribution to the counter.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tallies: BTreeMap<NodeId, Tally>,
 }
@@ -111,10 +111,11 @@ impl Object {
         }
     }
 
-    /// Keeps the versions that both have, and those that the other has not seen. A version that the
-    /// other has seen and does not have was overwritten.
+    /// Keeps each version that both states hold or that the other state has not seen. A version
+    /// that a state has seen but does not hold was overwritten.
     fn merge_siblings(&mut self, other: &Object, bug: Option<Bug>) {
-        let has = |object: &Object, dot: Dot| object.versions.iter().any(|held| held.dot == dot);
+        let has =
+            |object: &Object, dot: Dot| object.versions.iter().any(|existing| existing.dot == dot);
         let mut versions: Vec<Version> = Vec::new();
         for (one, another) in [(&*self, other), (other, &*self)] {
             let kept = one
@@ -157,7 +158,7 @@ impl Object {
         }
     }
 
-    /// Writes a value, as a change of a node that has this state.
+    /// Applies a local write to the register, superseding the versions in `replaced`.
     pub fn write(&mut self, version: Version, replaced: Replaced<'_>, rule: Rule) {
         let dot = version.dot;
         match (rule.conflicts, replaced) {
@@ -167,16 +168,16 @@ impl Object {
                 self.seen.merge(seen);
             }
             (Conflicts::Siblings, Replaced::Seen(seen)) => {
-                self.versions.retain(|held| !seen.contains(held.dot));
-                // Versions that the client has seen at other nodes are overwritten there, too.
+                self.versions.retain(|existing| !seen.contains(existing.dot));
+                // This also supersedes versions that the client saw on other replicas.
                 self.seen.merge(seen);
             }
             (Conflicts::Siblings, Replaced::Only(dot)) => {
-                self.versions.retain(|held| Some(held.dot) != dot);
+                self.versions.retain(|existing| Some(existing.dot) != dot);
             }
             // The node's clock is ahead of every stamp that the node or its client has seen.
             (Conflicts::LastWriter, replaced) => {
-                self.versions.retain(|held| held.order() > version.order());
+                self.versions.retain(|existing| existing.order() > version.order());
                 if let Replaced::Seen(seen) = replaced {
                     self.seen.merge(seen);
                 }
@@ -192,12 +193,12 @@ impl Object {
         }
     }
 
-    /// The latest version by the clock, with which a compare-and-set compares.
+    /// Returns the version with the latest timestamp, which compare-and-set compares against.
     pub fn latest(&self) -> Option<&Version> {
         self.versions.iter().max_by_key(|version| version.order())
     }
 
-    /// The output of a read.
+    /// Returns the output of a read: the set, the counter, or the register's value or siblings.
     pub fn value(&self) -> Output {
         if !self.elements.is_empty() {
             return Output::Value(Value::list(self.elements.iter().cloned()));
@@ -218,7 +219,7 @@ impl Object {
         }
     }
 
-    /// The value of the counter, clamped to 64 bits.
+    /// Returns the counter's value, clamped to the range of `i64`.
     pub fn sum(&self) -> i64 {
         let total: i128 = self
             .tallies
@@ -228,23 +229,23 @@ impl Object {
         i64::try_from(total).unwrap_or(if total < 0 { i64::MIN } else { i64::MAX })
     }
 
-    /// The context of a client that gets this state.
+    /// Returns the causal context for a client that reads this state.
     pub fn context(&self) -> Context {
         let latest = self.versions.iter().map(|version| version.at).max().unwrap_or_default();
         Context { seen: self.seen.clone(), latest }
     }
 
-    /// Whether it is a set or a counter.
+    /// Returns `true` if the key is a set or a counter.
     pub fn is_grown(&self) -> bool {
         !self.elements.is_empty() || !self.tallies.is_empty()
     }
 
-    /// Whether it has only tombstones.
+    /// Returns `true` if the state holds nothing but tombstones.
     pub fn is_dead(&self) -> bool {
         !self.is_grown() && self.versions.iter().all(|version| version.value == Value::Null)
     }
 
-    /// A digest of the state of a key: equal exactly if the states are, but for collisions.
+    /// Returns a hash of `key` and its state, by which replicas compare states.
     pub fn digest(&self, key: &str) -> u64 {
         let mut hasher = Fnv::default();
         key.hash(&mut hasher);
@@ -253,8 +254,8 @@ impl Object {
     }
 }
 
-/// FNV-1a, with SplitMix64's last step to spread it: a hash without a seed, so that all processes
-/// of one build agree.
+/// FNV-1a with the SplitMix64 finaliser for better mixing. It is unseeded, so all processes of the
+/// same build compute the same hashes.
 #[derive(Debug)]
 pub(super) struct Fnv(u64);
 
@@ -290,15 +291,15 @@ mod tests {
 
     const REPLICAS: usize = 3;
 
-    /// What happens to replicas, each with a clock of its own.
+    /// An operation on a set of replicas, each with its own clock.
     #[derive(Clone, Copy, Debug)]
     enum Step {
-        /// A client writes at a replica, having read at another.
+        /// A client writes at the first replica after reading from the second.
         Write(usize, usize, i64),
         Add(usize, i64),
         Count(usize, i64),
-        /// The first merges the state of the second.
-        Hear(usize, usize),
+        /// The first replica merges the state of the second.
+        Merge(usize, usize),
     }
 
     fn step() -> impl Strategy<Value = Step> {
@@ -307,7 +308,7 @@ mod tests {
             (at.clone(), from.clone(), 0i64..3).prop_map(|(at, from, v)| Step::Write(at, from, v)),
             (at.clone(), 0i64..5).prop_map(|(at, element)| Step::Add(at, element)),
             (at.clone(), -3i64..3).prop_map(|(at, by)| Step::Count(at, by)),
-            (at, from).prop_map(|(at, from)| Step::Hear(at, from)),
+            (at, from).prop_map(|(at, from)| Step::Merge(at, from)),
         ]
     }
 
@@ -326,7 +327,7 @@ mod tests {
                     clocks[at].receive(Duration::ZERO, read.latest);
                     let stamp = clocks[at].tick(Duration::ZERO);
                     let dot = dot(at, &mut counts);
-                    // Nothing is written where there was a 0: a tombstone.
+                    // The value 0 stands for a deletion.
                     let value = if value == 0 { Value::Null } else { Value::Int(value) };
                     let version = Version { dot, at: stamp, value };
                     replicas[at].write(version, Replaced::Seen(&read.seen), rule);
@@ -343,7 +344,7 @@ mod tests {
                     tally.taken += (-by).max(0) as u64;
                     replicas[at].seen.learn(dot);
                 }
-                Step::Hear(at, from) => {
+                Step::Merge(at, from) => {
                     let theirs = replicas[from].clone();
                     clocks[at].receive(Duration::ZERO, theirs.context().latest);
                     replicas[at].merge(&theirs, rule);
@@ -354,8 +355,7 @@ mod tests {
     }
 
     proptest! {
-        /// States may be merged in any order and any number of times, with the same result. Merging
-        /// a state again changes nothing.
+        /// Merging is commutative, associative and idempotent.
         #[test]
         fn merging_is_a_least_upper_bound(steps in vec(step(), 0..40), siblings in any::<bool>()) {
             let conflicts = if siblings { Conflicts::Siblings } else { Conflicts::LastWriter };

@@ -1,65 +1,65 @@
-//! Executing commands on the state of a key, at the node that received them.
+//! Execution of commands on the coordinator's local state of a key.
 //!
-//! There is no coordination between nodes, so only put, delete, add and increment have their usual
-//! guarantees. A compare-and-set uses this node's state: two nodes may execute one at the same
-//! time, and both succeed. Where siblings are kept, it replaces only the version that it compared
-//! with, the latest, so no unseen version is lost; where the last writer wins, one of two
-//! concurrent writes is lost. Append is refused, because concurrent appends would be lost; sets can
-//! be used instead.
+//! Nodes do not coordinate, so only put, delete, add and increment have their usual semantics. A
+//! compare-and-set checks only the local state, so concurrent ones on two nodes may both succeed.
+//! With siblings, it replaces only the latest version, which it compared against, so no unseen
+//! version is lost; with last-writer-wins, one of two concurrent writes is lost. Append is rejected
+//! because concurrent appends would be lost; use a set instead.
 
 use std::sync::Arc;
 
 use super::object::{Object, Replaced, Version};
 use super::settings::Conflicts;
-use super::{Changed, Eventual};
+use super::{Eventual, Update};
 use crate::clock::dotted::Dotted;
 use crate::kv::{self, APPENDED_MAX, Context, Key, Op, Output, Rejection, Value};
 use crate::replica::{Effects, Refusal};
 
 /// The result of a command.
 #[derive(Debug)]
-pub(super) struct Operated {
+pub(super) struct Executed {
     /// The output for the client.
     pub(super) output: Output,
-    /// The versions that the client has seen by that.
+    /// The versions that the client has seen through this command.
     pub(super) context: Context,
-    /// The state to send to the other nodes, if it has changed.
+    /// The state to replicate to the other nodes, if any.
     pub(super) object: Option<Arc<Object>>,
 }
 
-impl Operated {
-    /// The result of a change. The client has seen this change, but not the node's other versions.
-    fn changed(output: Output, changed: Changed) -> Self {
+impl Executed {
+    /// Creates the result of an update. The client's context covers this update, but not the node's
+    /// other versions.
+    fn changed(output: Output, changed: Update) -> Self {
         let mut context = Context { seen: Dotted::default(), latest: changed.at };
         context.seen.add(changed.dot);
-        Operated { output, context, object: Some(changed.object) }
+        Executed { output, context, object: Some(changed.object) }
     }
 
-    /// The result of a command without a change. The client has not seen any version by it.
+    /// Creates the result of a command that changed nothing, with an empty context.
     fn unchanged(output: Output) -> Self {
-        Operated { output, context: Context::default(), object: None }
+        Executed { output, context: Context::default(), object: None }
     }
 }
 
 impl Eventual {
-    /// Executes a command.
+    /// Executes a command on the local state.
     ///
     /// # Errors
-    /// When it was refused, and has not changed anything.
+    /// Fails if the command is rejected, in which case nothing has changed.
     pub(super) fn operate(
         &mut self,
         op: &Op,
         context: Option<&Context>,
         out: &mut Effects<Self>,
-    ) -> Result<Operated, Refusal> {
+    ) -> Result<Executed, Refusal> {
         let own = self.object(op.key());
         if own.is_grown() && !matches!(op, Op::Add { .. } | Op::Increment { .. }) {
             let why = "the key is a set or a counter, which only supports adding".into();
             return Err(Refusal::Inapplicable { why });
         }
         let settings = self.options.settings;
-        let counts = settings.sessions || settings.conflicts == Conflicts::Siblings;
-        let seen = context.filter(|_| counts).map(|context| context.seen.clone());
+        let uses_context = settings.sessions || settings.conflicts == Conflicts::Siblings;
+        let seen = context.filter(|_| uses_context).map(|context| context.seen.clone());
         let seen = seen.unwrap_or_default();
         Ok(match op {
             Op::Put { key, value } => self.set(key, value, &seen, out)?,
@@ -69,8 +69,10 @@ impl Eventual {
                 let applied = current == *expected;
                 let output = Output::Cas { applied, current };
                 match applied {
-                    true => Operated::changed(output, self.follow(key, &own, new.clone(), out)),
-                    false => Operated::unchanged(output),
+                    true => {
+                        Executed::changed(output, self.replace_latest(key, &own, new.clone(), out))
+                    }
+                    false => Executed::unchanged(output),
                 }
             }
             Op::Append { .. } => {
@@ -84,24 +86,24 @@ impl Eventual {
         })
     }
 
-    /// Writes a value. It replaces the versions that the client has seen, or all where the last
-    /// writer wins.
+    /// Writes a value that supersedes the versions in `seen`, or all versions under
+    /// last-writer-wins.
     fn set(
         &mut self,
         key: &Key,
         value: &Value,
         seen: &Dotted,
         out: &mut Effects<Self>,
-    ) -> Result<Operated, Refusal> {
-        let most = self.options.siblings_max;
-        let crowded = self.held(key).is_some_and(|own| own.versions.len() >= most);
-        if crowded && seen.is_empty() {
+    ) -> Result<Executed, Refusal> {
+        let limit = self.options.siblings_max;
+        let has_too_many_siblings = self.get(key).is_some_and(|own| own.versions.len() >= limit);
+        if has_too_many_siblings && seen.is_empty() {
             let why = format!(
-                "the key has {most} concurrent values; read it, and write with the context"
+                "the key has {limit} concurrent values; read it, and write with the context"
             );
             return Err(Refusal::Inapplicable { why });
         }
-        let changed = self.change(
+        let changed = self.update(
             key,
             |object, dot, at, rule| {
                 let version = Version { dot, at, value: value.clone() };
@@ -109,19 +111,19 @@ impl Eventual {
             },
             out,
         );
-        Ok(Operated::changed(Output::Done, changed))
+        Ok(Executed::changed(Output::Done, changed))
     }
 
-    /// Replaces the latest version by a value that depends on it.
-    fn follow(
+    /// Replaces only the latest version with `value`, for a successful compare-and-set.
+    fn replace_latest(
         &mut self,
         key: &Key,
         own: &Object,
         value: Value,
         out: &mut Effects<Self>,
-    ) -> Changed {
+    ) -> Update {
         let only = own.latest().map(|version| version.dot);
-        self.change(
+        self.update(
             key,
             |object, dot, at, rule| {
                 object.write(Version { dot, at, value }, Replaced::Only(only), rule);
@@ -136,47 +138,47 @@ impl Eventual {
         own: Arc<Object>,
         element: &Value,
         out: &mut Effects<Self>,
-    ) -> Operated {
+    ) -> Executed {
         if own.elements.contains(element) {
-            // Other nodes may not have it yet.
+            // Replicate anyway, because other nodes may not have the element yet.
             let context = own.context();
-            return Operated { output: Output::Done, context, object: Some(own) };
+            return Executed { output: Output::Done, context, object: Some(own) };
         }
         if let Some(rejection) = mismatch(&own, element, !own.tallies.is_empty()) {
-            return Operated::unchanged(Output::Rejected(rejection));
+            return Executed::unchanged(Output::Rejected(rejection));
         }
         let size: usize = own.elements.iter().map(Value::size).sum();
         if size + element.size() > APPENDED_MAX {
-            return Operated::unchanged(Output::Rejected(Rejection::TooLarge));
+            return Executed::unchanged(Output::Rejected(Rejection::TooLarge));
         }
-        let grown = self.change(
+        let changed = self.update(
             key,
             |object, _, _, _| {
                 object.elements.insert(element.clone());
             },
             out,
         );
-        Operated::changed(Output::Done, grown)
+        Executed::changed(Output::Done, changed)
     }
 
-    fn increment(&mut self, key: &Key, own: &Object, by: i64, out: &mut Effects<Self>) -> Operated {
+    fn increment(&mut self, key: &Key, own: &Object, by: i64, out: &mut Effects<Self>) -> Executed {
         if let Some(rejection) = mismatch(own, &Value::Int(by), !own.elements.is_empty()) {
-            return Operated::unchanged(Output::Rejected(rejection));
+            return Executed::unchanged(Output::Rejected(rejection));
         }
         let mut tally = own.tallies.get(&self.id).copied().unwrap_or_default();
         let part = if by < 0 { &mut tally.taken } else { &mut tally.added };
-        let Some(more) = part.checked_add(by.unsigned_abs()) else {
-            return Operated::unchanged(Output::Rejected(Rejection::Overflow));
+        let Some(total) = part.checked_add(by.unsigned_abs()) else {
+            return Executed::unchanged(Output::Rejected(Rejection::Overflow));
         };
-        *part = more;
-        let grown = self.change(
+        *part = total;
+        let changed = self.update(
             key,
             |object, dot, _, _| {
                 object.tallies.insert(dot.node, tally);
             },
             out,
         );
-        Operated::changed(Output::Done, grown)
+        Executed::changed(Output::Done, changed)
     }
 }
 
@@ -184,12 +186,12 @@ fn latest_value(object: &Object) -> Value {
     object.latest().map(|version| version.value.clone()).unwrap_or_default()
 }
 
-/// Why a value cannot be added: the key is a register with a value, or the `other` of set and
-/// counter.
-fn mismatch(own: &Object, added: &Value, other: bool) -> Option<Rejection> {
+/// Returns a type mismatch if the key is a register with a value, or if `is_other_type` is set
+/// because a set is used as a counter or vice versa.
+fn mismatch(own: &Object, added: &Value, is_other_type: bool) -> Option<Rejection> {
     let current = match own.value() {
         Output::Value(value) => value,
         _ => latest_value(own),
     };
-    (other || !own.is_dead() && !own.is_grown()).then(|| kv::mismatch(&current, added))
+    (is_other_type || !own.is_dead() && !own.is_grown()).then(|| kv::mismatch(&current, added))
 }

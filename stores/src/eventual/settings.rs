@@ -1,39 +1,38 @@
-//! The settings that are given with the store's name, as in `eventual:siblings,r=2,w=2`.
+//! Settings that follow the store's name, as in `eventual:siblings,r=2,w=2`.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::catalogue::UnknownName;
 
-/// How concurrent values are resolved.
+/// The conflict resolution policy for concurrent writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Conflicts {
-    /// The last writer wins, by the hybrid logical clock and then by the node: every node keeps the
-    /// same value, and the others are lost.
+    /// Last writer wins, by hybrid logical timestamp and then by node ID. All nodes keep the same
+    /// value and discard the others.
     #[default]
     LastWriter,
-    /// All are kept as siblings, until a client that has read them writes.
+    /// Concurrent values are kept as siblings until a client that has read them writes.
     Siblings,
 }
 
-/// The settings of an eventual store; its text is what follows `eventual:`.
+/// The settings of an eventual store. Their text form is the part after `eventual:`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Settings {
-    /// How concurrent values are resolved.
+    /// The conflict resolution policy for concurrent writes.
     pub conflicts: Conflicts,
-    /// How many nodes a read needs, the coordinator included (Dynamo's R).
+    /// Read quorum size, including the coordinator (Dynamo's R).
     pub reads: u16,
-    /// How many disks a write needs, the coordinator's included (Dynamo's W).
+    /// Number of replicas that must persist a write, including the coordinator (Dynamo's W).
     pub writes: u16,
-    /// Whether clients have session guarantees, whichever node they ask.
+    /// Whether clients get session guarantees across all nodes.
     pub sessions: bool,
-    /// Whether unconfirmed changes are sent again (hinted handoff).
+    /// Whether unacknowledged writes are resent (hinted handoff).
     pub handoff: bool,
 }
 
 impl Settings {
-    /// The weakest guarantees: one node for reads, one disk for writes, the last writer wins, no
-    /// sessions. Hinted handoff is on.
+    /// The weakest guarantees: R = W = 1, last writer wins, and no sessions. Hinted handoff is on.
     pub const DEFAULT: Settings = Settings {
         conflicts: Conflicts::LastWriter,
         reads: 1,
@@ -42,13 +41,13 @@ impl Settings {
         handoff: true,
     };
 
-    /// Checks that there are enough nodes for these settings.
+    /// Checks that a cluster of `nodes` nodes is large enough for these settings.
     ///
     /// # Errors
-    /// When reads or writes need more nodes than there are.
+    /// Fails if the read or write quorum is larger than the cluster.
     pub fn check(&self, nodes: usize) -> Result<(), TooMany> {
-        let asked = usize::from(self.reads.max(self.writes));
-        if asked <= nodes { Ok(()) } else { Err(TooMany { settings: *self, nodes }) }
+        let required = usize::from(self.reads.max(self.writes));
+        if required <= nodes { Ok(()) } else { Err(TooMany { settings: *self, nodes }) }
     }
 }
 
@@ -58,9 +57,9 @@ impl Default for Settings {
     }
 }
 
-/// A read or a write that would need more nodes than there are.
+/// Error for a read or write quorum that is larger than the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("eventual:{settings} needs more nodes than there are, which is {nodes}")]
+#[error("eventual:{settings} needs more nodes than the {nodes} in the cluster")]
 pub struct TooMany {
     settings: Settings,
     nodes: usize,
@@ -104,20 +103,20 @@ impl FromStr for Settings {
 
     fn from_str(text: &str) -> Result<Self, UnknownName> {
         let mut settings = Settings::DEFAULT;
-        let mut said: Vec<&str> = Vec::new();
+        let mut seen: Vec<&str> = Vec::new();
         for word in text.split(',') {
             let unknown =
                 || UnknownName::new("setting of the store eventual", word, KNOWN.into_iter());
             let (name, value) = word.split_once('=').unwrap_or((word, ""));
-            let topic = if name == "lww" { "siblings" } else { name };
-            if said.contains(&topic) {
+            let setting = if name == "lww" { "siblings" } else { name };
+            if seen.contains(&setting) {
                 return Err(UnknownName::new(
-                    "second word on it among the settings",
+                    "or repeated setting of the store eventual",
                     word,
                     KNOWN.into_iter(),
                 ));
             }
-            said.push(topic);
+            seen.push(setting);
             let count = || value.parse().ok().filter(|count| *count > 0).ok_or_else(unknown);
             let switch = || match value {
                 "" | "on" => Ok(true),
@@ -143,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_are_read_and_said_in_one_order() {
+    fn settings_parse_in_any_order_and_print_in_canonical_order() {
         let same = |text: &str| text.parse::<Settings>().map(|settings| settings.to_string());
         for text in ["siblings", "r=2,w=2", "sessions", "handoff=off", "siblings,r=3,sessions"] {
             assert_eq!(same(text).as_deref(), Ok(text));
@@ -153,14 +152,14 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_by_name() {
+    fn invalid_settings_are_rejected_with_a_helpful_error() {
         for text in
             ["", "fast", "r=0", "r", "w=x", "lww,siblings", "r=1,r=2", "handoff=so", "lww=1"]
         {
             let error = text.parse::<Settings>().unwrap_err().to_string();
             assert!(error.contains("siblings") && error.contains("handoff"), "{text:?}: {error}");
         }
-        let both: Settings = "r=2,w=4".parse().expect("it is right");
+        let both: Settings = "r=2,w=4".parse().expect("valid settings");
         assert!(both.check(4).is_ok());
         assert!(both.check(3).unwrap_err().to_string().contains("r=2,w=4"));
     }

@@ -1,42 +1,41 @@
-//! Digests of a node's data: a Merkle tree with two levels below its root.
+//! A Merkle tree of a node's data, with two levels below its root.
 //!
-//! Dynamo, §4.7. Keys are spread over the leaves by their hash, so that two nodes that differ in a
-//! few keys differ in a few leaves. A leaf is the exclusive or of its keys' digests, so the cost of
-//! a change does not depend on the amount of data.
+//! Dynamo, §4.7. Keys are assigned to leaves by hash, so two nodes that differ in a few keys differ
+//! in only a few leaves. A leaf is the XOR of its keys' digests, so an update takes constant time.
 
 use std::hash::{Hash, Hasher};
 
 use super::object::Fnv;
 
-/// The tree.
+/// A Merkle tree, stored as the digests of its leaves.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Tree(Vec<u64>);
+pub(super) struct MerkleTree(Vec<u64>);
 
-impl Tree {
-    /// An empty tree with this many leaves, but at least one.
+impl MerkleTree {
+    /// Creates an empty tree with `leaves` leaves, but at least one.
     pub(super) fn new(leaves: usize) -> Self {
-        Tree(vec![0; leaves.max(1)])
+        MerkleTree(vec![0; leaves.max(1)])
     }
 
-    /// The leaf of a key.
+    /// Returns the index of the leaf that covers `key`.
     pub(super) fn leaf(&self, key: &str) -> usize {
         let mut hasher = Fnv::default();
         key.hash(&mut hasher);
         (hasher.finish() % self.0.len() as u64) as usize
     }
 
-    /// Adds the digest of a key's state, or removes it.
+    /// XORs `digest` into the leaf of `key`, which adds the digest or removes it again.
     pub(super) fn toggle(&mut self, key: &str, digest: u64) {
         let leaf = self.leaf(key);
         self.0[leaf] ^= digest;
     }
 
-    /// The digests of the leaves.
+    /// Returns the digests of the leaves.
     pub(super) fn leaves(&self) -> &[u64] {
         &self.0
     }
 
-    /// The digest of everything.
+    /// Returns the root digest, which covers all data.
     pub(super) fn root(&self) -> u64 {
         let mut hasher = Fnv::default();
         self.0.hash(&mut hasher);

@@ -1,4 +1,4 @@
-//! Which write came before which, and what becomes of those that neither did.
+//! Planted bugs in causality tracking and conflict resolution.
 
 use super::{Bug, Entry, LWW, SESSIONS, SIBLINGS};
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -10,10 +10,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "wall-clock",
             area: Area::Causality,
-            broken: "a write gets its stamp from its node's own clock, without regard to stamps from other nodes",
+            broken: "a write is timestamped with the local clock, ignoring other nodes' timestamps",
             wild: "Cassandra's and Riak's last-write-wins by wall clock (Kingsbury, 2013)",
             shows: Shows::Broken("read-your-writes"),
-            fault: "clocks that differ",
+            fault: "clock skew",
             hunt: Hunt { workload: "register", nemesis: "clock", nodes: 3, reads: "read-index" },
         },
     ),
@@ -23,10 +23,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "ties-by-arrival",
             area: Area::Causality,
-            broken: "stamps are whole seconds, and of two that are the same the first that arrived wins",
+            broken: "timestamps are whole seconds, and ties are broken by arrival order",
             wild: "Cassandra's timestamps before ties were broken by value",
             shows: Shows::Broken("convergence"),
-            fault: "any of them",
+            fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -36,10 +36,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "sibling-dropped",
             area: Area::Causality,
-            broken: "of two concurrent values one is kept when states become one",
+            broken: "merging two replicas' states keeps only one of their concurrent values",
             wild: "Riak with allow_mult off (Kingsbury, 2013)",
             shows: Shows::Broken("no-lost-writes"),
-            fault: "writes on both sides of a cut",
+            fault: "writes on both sides of a partition",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition",
@@ -54,10 +54,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "node-replaces",
             area: Area::Causality,
-            broken: "a write replaces all versions of its node, also those that its client has not seen",
-            wild: "version vectors by server without dots (Preguiça et al. 2010)",
+            broken: "a write replaces all versions on its node, even those its client has not seen",
+            wild: "per-server version vectors without dots (Preguiça et al. 2010)",
             shows: Shows::Broken("no-lost-writes"),
-            fault: "any of them",
+            fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -70,7 +70,7 @@ pub(super) const TABLE: &[Entry] = &[
             broken: "a write replaces no version, not even those that its client has seen",
             wild: "sibling explosion (Riak, before dotted version vectors)",
             shows: Shows::Broken("no-false-concurrency"),
-            fault: "any of them",
+            fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "link", nodes: 3, reads: "read-index" },
         },
     ),
@@ -80,7 +80,7 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "count-forgotten",
             area: Area::Durability,
-            broken: "after a restart a node numbers its changes from 1 again",
+            broken: "a restarted node resets its update counter, and so reuses version numbers",
             wild: "riak_kv#679: an actor's counter restarts",
             shows: Shows::Broken("no-lost-writes"),
             fault: "crash a node",
@@ -93,10 +93,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "larger-set-wins",
             area: Area::Causality,
-            broken: "of two states of a set the larger one is kept",
-            wild: "a set in a register (Kingsbury, 2013)",
+            broken: "merging two replicas of a set keeps the larger one instead of their union",
+            wild: "a set stored in a register (Kingsbury, 2013)",
             shows: Shows::Broken("no-lost-writes"),
-            fault: "additions on both sides of a cut",
+            fault: "additions on both sides of a partition",
             hunt: Hunt { workload: "set", nemesis: "partition", nodes: 3, reads: "read-index" },
         },
     ),
@@ -106,10 +106,11 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "larger-sum-wins",
             area: Area::Causality,
-            broken: "of two states of a counter the larger one is kept",
-            wild: "a counter without a part for each node (Shapiro et al. 2011)",
+            broken: "merging two replicas of a counter keeps the larger one instead of combining \
+                     them",
+            wild: "a counter without per-node components (Shapiro et al. 2011)",
             shows: Shows::Broken("no-lost-writes"),
-            fault: "additions on both sides of a cut",
+            fault: "additions on both sides of a partition",
             hunt: Hunt { workload: "counter", nemesis: "partition", nodes: 3, reads: "read-index" },
         },
     ),
@@ -119,10 +120,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "clock-forgotten",
             area: Area::Causality,
-            broken: "a restarted node forgets how far its hybrid clock was",
+            broken: "a restarted node does not restore its hybrid logical clock",
             wild: "interfold#1669",
             shows: Shows::Broken("no-lost-writes"),
-            fault: "clocks that differ, and crashes",
+            fault: "clock skew and crashes",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),
@@ -132,12 +133,12 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "vector-pruned",
             area: Area::Causality,
-            broken: "version vectors keep three nodes, those that wrote most",
+            broken: "version vectors are pruned to the three nodes with the most writes",
             wild: "riak_core#613",
             shows: Shows::Invariant(
-                "another version of the same key mostly replaces what comes back",
+                "overwritten versions reappear, but later writes usually replace them unnoticed",
             ),
-            fault: "any of them",
+            fault: "any fault",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
         },
     ),

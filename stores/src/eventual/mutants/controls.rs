@@ -1,4 +1,4 @@
-//! Controls: changes that look like bugs and break no promise.
+//! Controls: changes that look like bugs but violate no guarantee.
 
 use super::{Bug, Entry, LWW, SESSIONS, SIBLINGS};
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -12,8 +12,8 @@ pub(super) const TABLE: &[Entry] = &[
             area: Area::Replication,
             broken: "every message is sent twice",
             wild: "at-least-once delivery",
-            shows: Shows::Nothing("states may be taken in any number of times"),
-            fault: "any of them",
+            shows: Shows::Nothing("merging states is idempotent"),
+            fault: "any fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill,link",
@@ -28,10 +28,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "seldom-exchange",
             area: Area::Repair,
-            broken: "nodes compare all they have ten times as seldom",
+            broken: "anti-entropy runs at a tenth of the usual rate",
             wild: "an overcautious setting",
-            shows: Shows::Nothing("nodes converge later, but they do"),
-            fault: "any of them",
+            shows: Shows::Nothing("replicas still converge, only later"),
+            fault: "any fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",
@@ -46,10 +46,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "repairs-all",
             area: Area::Reads,
-            broken: "every read tells every node what it found",
-            wild: "read repair with chance one",
-            shows: Shows::Nothing("it tells them nothing that is not so"),
-            fault: "any of them",
+            broken: "every read sends its result to all replicas",
+            wild: "read repair with probability 1",
+            shows: Shows::Nothing("the extra repairs carry only valid states"),
+            fault: "any fault",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",

@@ -1,10 +1,10 @@
-//! Planted bugs of the eventual store, and controls; each names the promise that it breaks.
+//! Planted bugs and controls of the eventual store.
 //!
-//! This store never promised that there is one order of all operations, so that there is none shows
-//! nothing. What it promises is in `docs/eventual.md`: that its nodes converge, that no
-//! acknowledged write is lost but to one that knew of it (or, where the last writer wins, came
-//! after it), that sessions see what they have seen, that quorums that overlap read what was
-//! written, and that what is deleted stays deleted.
+//! The store does not claim linearizability, so a non-linearizable history does not indicate a bug.
+//! Its guarantees are listed in `docs/eventual.md`: replicas converge; an acknowledged write is
+//! superseded only by a write that saw it (or, under last-writer-wins, by a later one); sessions
+//! never lose sight of versions that they have seen; overlapping quorums read the latest writes;
+//! and deleted keys stay deleted.
 
 mod causality;
 mod controls;
@@ -22,65 +22,65 @@ use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::Key;
 use crate::replica::Effects;
 
-/// A bug that can be planted in the core, or a control; its entry in [`table`] has the same name,
-/// in lower case and with dashes.
+/// A planted bug or control for the eventual store. Its entry in [`table`] has the same name in
+/// kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// Stamps writes with a node's own clock alone.
+    /// Writes are timestamped with the local wall clock only.
     WallClock,
-    /// Lets whichever arrived first win where two stamps are the same, as coarse ones are.
+    /// Timestamps are coarse, and ties are broken by arrival order.
     TiesByArrival,
-    /// Keeps one of several concurrent values where all are to be kept.
+    /// A merge keeps only one of several siblings.
     SiblingDropped,
-    /// Lets a write take the place of all that its node has, not of what its client has seen.
+    /// A write supersedes all versions on its node, not just those that the client has seen.
     NodeReplaces,
-    /// Lets a write take the place of nothing.
+    /// A write supersedes no versions.
     NothingReplaced,
-    /// Numbers its changes from 1 again after a restart.
+    /// A node's update counter restarts from 1 after a restart.
     CountForgotten,
-    /// Keeps the larger of two sets.
+    /// A merge keeps the larger of two sets instead of their union.
     LargerSetWins,
-    /// Keeps the larger of two counters.
+    /// A merge keeps the larger of two counters instead of combining them.
     LargerSumWins,
-    /// Leaves no tombstone where something was deleted.
+    /// A deletion leaves no tombstone.
     NoTombstones,
-    /// Removes tombstones after a time, also if other nodes have not seen them.
+    /// Tombstones are removed after a fixed time, even if other nodes have not seen them.
     HastyGrave,
-    /// A deleted key is collected although it was written since.
+    /// A deleted key is garbage-collected although it has been rewritten.
     CollectedAnyway,
-    /// Forgets in a crash how far its clock was.
+    /// A node loses its hybrid logical clock in a crash.
     ClockForgotten,
-    /// Keeps only three nodes in its version vectors.
+    /// Version vectors are pruned to three nodes.
     VectorPruned,
-    /// Writes the older of two versions back.
+    /// Read repair writes back the older of two versions.
     OlderRepaired,
-    /// Never compares some of the leaves of its tree.
+    /// Anti-entropy never compares some leaves of the Merkle tree.
     LeafSkipped,
-    /// Hands off with a new stamp what it has kept for a peer.
+    /// Hinted handoff gives the value a new timestamp.
     HintRestamped,
-    /// Acknowledges before the disk has it.
+    /// A write is acknowledged before it is durable.
     AckBeforeDisk,
-    /// Counts the nodes that it sent a write to, not those that have it.
+    /// The write quorum counts messages sent instead of acknowledgements.
     SentIsStored,
-    /// Waits for the answers to a read, and returns its own copy.
+    /// A read waits for a quorum but returns only the local state.
     OwnCopyRead,
-    /// Does not look at what a client has seen.
+    /// Reads ignore the client's causal context.
     TokenIgnored,
-    /// A control: everything is said twice.
+    /// Control: every message is sent twice.
     SaidTwice,
-    /// A control: nodes compare what they have ten times as seldom.
+    /// Control: anti-entropy runs at a tenth of the usual rate.
     SeldomExchange,
-    /// A control: every read tells every node what it found.
+    /// Control: every read sends its result to all replicas.
     RepairsAll,
 }
 
-/// A bug, the kind of store in which it is hunted, and its entry in the catalogue.
+/// A bug, the store settings under which to search for it, and its catalogue entry.
 type Entry = (Bug, Settings, Mutant);
 
 const LWW: Settings = Settings::DEFAULT;
 const SIBLINGS: Settings = Settings { conflicts: Conflicts::Siblings, ..LWW };
 const SESSIONS: Settings = Settings { sessions: true, ..LWW };
-/// Quorums that overlap on three nodes.
+/// Read and write quorums that overlap in a three-node cluster.
 const QUORUMS: Settings = Settings { reads: 2, writes: 2, ..SIBLINGS };
 
 const AREAS: &[&[Entry]] = &[causality::TABLE, repair::TABLE, replies::TABLE, controls::TABLE];
@@ -89,12 +89,13 @@ fn entries() -> impl Iterator<Item = &'static Entry> {
     AREAS.iter().copied().flatten()
 }
 
-/// The catalogue: the mutants by area, then the controls.
+/// Returns the catalogue entries: planted bugs by area, then controls.
 pub fn table() -> impl Iterator<Item = &'static Mutant> {
     entries().map(|(_, _, mutant)| mutant)
 }
 
-/// The kind of store in which a mutant is hunted; the usual one for a name that there is none of.
+/// Returns the settings under which to search for the bug `name`, or the defaults for an unknown
+/// name.
 pub fn hunted_in(name: &str) -> Settings {
     let entry = entries().find(|(_, _, mutant)| mutant.name == name);
     entry.map_or(Settings::DEFAULT, |(_, settings, _)| *settings)
@@ -112,37 +113,38 @@ impl FromStr for Bug {
 }
 
 impl Eventual {
-    /// Whether this bug is planted.
+    /// Returns `true` if the planted bug `bug` is enabled.
     pub(super) fn bug(&self, bug: Bug) -> bool {
         self.options.bug == Some(bug)
     }
 }
 
 impl Eventual {
-    /// Keeps the older of two versions, this node's and another's.
+    /// Remembers the older of the local and the peer's latest version, for [`Bug::OlderRepaired`].
     pub(super) fn remember_older(&mut self, key: &Key, theirs: &Object) {
         let own = self.object(key);
         if let (Some(own), Some(theirs)) = (own.latest(), theirs.latest())
             && own.dot != theirs.dot
         {
             let older = if own.order() < theirs.order() { own } else { theirs };
-            self.older.insert(key.clone(), older.value.clone());
+            self.older_values.insert(key.clone(), older.value.clone());
         }
     }
 
-    /// Writes that version as if it were new.
-    pub(super) fn written_back(
+    /// Writes the remembered older value as a new version, if there is one. Returns the key's
+    /// state.
+    pub(super) fn write_back_older(
         &mut self,
         key: &Key,
         object: Object,
         out: &mut Effects<Self>,
     ) -> Arc<Object> {
-        let Some(value) = self.older.remove(key) else { return Arc::new(object) };
+        let Some(value) = self.older_values.remove(key) else { return Arc::new(object) };
         let write = |object: &mut Object, dot, at, rule| {
             let seen = object.seen.clone();
             object.write(Version { dot, at, value }, Replaced::Seen(&seen), rule);
         };
-        self.change(key, write, out).object
+        self.update(key, write, out).object
     }
 }
 

@@ -1,4 +1,4 @@
-//! Bugs in deletions, handoff and anti-entropy.
+//! Planted bugs in deletion, hinted handoff, read repair and anti-entropy.
 
 use super::{Bug, Entry, LWW, SESSIONS};
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -10,7 +10,7 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "no-tombstones",
             area: Area::Deletion,
-            broken: "a key that is deleted is removed, and nothing says so",
+            broken: "a deleted key is removed without leaving a tombstone",
             wild: "Dynamo-style stores without tombstones",
             shows: Shows::Broken("no-resurrection"),
             fault: "a node that misses the deletion",
@@ -23,10 +23,11 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "hasty-grave",
             area: Area::Deletion,
-            broken: "a node forgets tombstones after a while, whether or not all have seen them",
+            broken: "a node removes tombstones after a fixed delay, even if some replicas lack \
+                     them",
             wild: "Cassandra's gc_grace_seconds, Riak's delete_mode (riak_kv#1094)",
             shows: Shows::Broken("no-resurrection"),
-            fault: "a cut that is longer than the while",
+            fault: "a partition that outlasts the delay",
             hunt: Hunt { workload: "delete", nemesis: "partition", nodes: 3, reads: "read-index" },
         },
     ),
@@ -36,7 +37,7 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "leaf-skipped",
             area: Area::Repair,
-            broken: "some leaves of the trees are never compared",
+            broken: "anti-entropy never compares some leaves of the Merkle trees",
             wild: "off-by-one ranges in anti-entropy",
             shows: Shows::Broken("convergence"),
             fault: "lost messages",
@@ -54,10 +55,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "hint-restamped",
             area: Area::Repair,
-            broken: "what was kept for a peer is handed off as if it were written then",
+            broken: "hinted handoff delivers an old write with a new timestamp",
             wild: "hinted handoff with new timestamps",
             shows: Shows::Broken("no-lost-writes"),
-            fault: "a cut that heals",
+            fault: "a partition that heals",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition",
@@ -73,7 +74,7 @@ pub(super) const TABLE: &[Entry] = &[
             name: "older-repaired",
             area: Area::Repair,
             broken: "read repair writes the older of two versions back",
-            wild: "a comparison the wrong way round",
+            wild: "an inverted comparison",
             shows: Shows::Broken("no-lost-writes"),
             fault: "nodes that miss writes",
             hunt: Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" },
@@ -85,10 +86,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "collected-anyway",
             area: Area::Deletion,
-            broken: "a deleted key is collected although it was written since",
-            wild: "a check and a removal that are not one step",
-            shows: Shows::Invariant("a node collects a key that has a value"),
-            fault: "a write while the collection is on its way",
+            broken: "a deleted key is garbage-collected although it has been rewritten",
+            wild: "a non-atomic check and removal",
+            shows: Shows::Invariant("a node garbage-collects a key that has a value"),
+            fault: "a write while the garbage collection message is in flight",
             hunt: Hunt { workload: "delete", nemesis: "link", nodes: 5, reads: "read-index" },
         },
     ),

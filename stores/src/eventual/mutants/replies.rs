@@ -1,4 +1,4 @@
-//! What clients are told, and when.
+//! Planted bugs in the content and timing of replies to clients.
 
 use super::{Bug, Entry, QUORUMS, SESSIONS, SIBLINGS};
 use crate::catalogue::{Area, Hunt, Mutant, Shows};
@@ -10,7 +10,7 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "ack-before-disk",
             area: Area::Durability,
-            broken: "a write is acknowledged before it is on the disk",
+            broken: "a write is acknowledged before it is durable",
             wild: "Cassandra's periodic commit log",
             shows: Shows::Broken("no-lost-writes"),
             fault: "crash a node",
@@ -23,7 +23,7 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "sent-is-stored",
             area: Area::Replication,
-            broken: "a write counts the nodes that it was sent to, not those that have it",
+            broken: "the write quorum counts messages sent instead of acknowledgements",
             wild: "sloppy quorums counted as quorums (Dynamo, 4.6)",
             shows: Shows::Broken("read-your-writes"),
             fault: "isolate a node",
@@ -41,10 +41,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "own-copy-read",
             area: Area::Reads,
-            broken: "a read waits for a quorum and returns its own copy",
-            wild: "a quorum that is only counted",
+            broken: "a read waits for a quorum but returns only the coordinator's local value",
+            wild: "quorum responses that are counted but not merged",
             shows: Shows::Broken("read-your-writes"),
-            fault: "delays",
+            fault: "delayed messages",
             hunt: Hunt {
                 workload: "set",
                 nemesis: "partition,kill",
@@ -59,10 +59,10 @@ pub(super) const TABLE: &[Entry] = &[
         Mutant {
             name: "token-ignored",
             area: Area::Sessions,
-            broken: "a node does not look at what its client has seen",
+            broken: "reads ignore the client's session token",
             wild: "session tokens that load balancers drop",
             shows: Shows::Broken("read-your-writes"),
-            fault: "a client that asks another node",
+            fault: "a client that switches to another node",
             hunt: Hunt {
                 workload: "register",
                 nemesis: "partition,kill",

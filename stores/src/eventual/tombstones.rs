@@ -1,0 +1,103 @@
+//! Garbage collection of tombstones, without resurrecting deleted keys.
+//!
+//! A deleted key is kept as a tombstone, because a node that missed the deletion would otherwise
+//! resurrect it. Cassandra and Riak remove tombstones after a grace period, and the key does
+//! reappear if a node or message is delayed for longer. Here the member with the lowest ID asks all
+//! others whether they have the same tombstone. Once all have acknowledged, it waits for the grace
+//! period, and then all nodes remove the key. After that, only an old message could resurrect the
+//! key. Because messages advance clocks, such a message is older than the grace period on every
+//! node that has removed the key, and is ignored.
+//!
+//! The cost is that no tombstone is removed while a node is down.
+
+use std::time::Duration;
+
+use super::message::Body;
+use super::mutants::Bug;
+use super::object::Object;
+use super::{Eventual, Nodes};
+use crate::kv::Key;
+use crate::replica::{Effects, NodeId, Time};
+
+/// Maximum number of tombstones queried, and of tombstones removed, in one pass.
+const BATCH_MAX: usize = 64;
+
+/// Interval between queries about a tombstone, as a multiple of [`super::Options::resend_after`].
+const REQUERY_FACTOR: u32 = 5;
+
+/// Garbage collection state of a deleted key.
+#[derive(Clone, Debug)]
+pub(super) struct Tombstone {
+    /// Digest of the key's state.
+    digest: u64,
+    /// The peers that have acknowledged having the same state.
+    acked_by: Nodes,
+    /// Start of the grace period: the time of the last acknowledgement, or of the deletion if there
+    /// is none yet.
+    grace_start: Time,
+    /// Time at which the peers were last queried.
+    queried_at: Option<Time>,
+}
+
+impl Eventual {
+    /// Starts or stops tracking `key` as a tombstone after its state has changed.
+    pub(super) fn track_tombstone(&mut self, key: &Key, object: &Object, digest: u64) {
+        if object.is_dead() && (self.is_gc_coordinator() || self.bug(Bug::HastyGrave)) {
+            let tombstone = Tombstone {
+                digest,
+                acked_by: Nodes::new(),
+                grace_start: self.now,
+                queried_at: None,
+            };
+            self.tombstones.insert(key.clone(), tombstone);
+        } else {
+            self.tombstones.remove(key);
+        }
+    }
+
+    /// Returns `true` if this node coordinates garbage collection, as the member with the lowest
+    /// ID.
+    fn is_gc_coordinator(&self) -> bool {
+        self.others.iter().all(|other| self.id < *other)
+    }
+
+    /// Queries the peers about tombstones, and removes those that all peers acknowledged at least a
+    /// grace period ago.
+    pub(super) fn collect_tombstones(&mut self, out: &mut Effects<Self>) {
+        let (peer_count, hasty) = (self.others.len(), self.bug(Bug::HastyGrave));
+        let grace = if hasty { Duration::from_millis(200) } else { self.options.grace };
+        let (now, requery_after) = (self.now, self.options.resend_after * REQUERY_FACTOR);
+        let (mut to_query, mut due) = (Vec::new(), Vec::new());
+        for (key, tombstone) in &mut self.tombstones {
+            if hasty || tombstone.acked_by.len() == peer_count {
+                if tombstone.grace_start + grace <= now && due.len() < BATCH_MAX {
+                    due.push((key.clone(), tombstone.digest));
+                }
+            } else if tombstone.queried_at.is_none_or(|at| at + requery_after <= now)
+                && to_query.len() < BATCH_MAX
+            {
+                tombstone.queried_at = Some(now);
+                to_query.push((key.clone(), tombstone.digest));
+            }
+        }
+        for (key, digest) in to_query {
+            self.broadcast(&Body::Dead { key, digest }, out);
+        }
+        for (key, digest) in due {
+            self.remove_collected(&key, out);
+            if !hasty {
+                self.broadcast(&Body::Collect { key, digest }, out);
+            }
+        }
+    }
+
+    /// Records that a peer has the same tombstone.
+    pub(super) fn on_tombstone_ack(&mut self, from: NodeId, key: &Key, digest: u64) {
+        if let Some(tombstone) = self.tombstones.get_mut(key)
+            && tombstone.digest == digest
+            && tombstone.acked_by.insert(from)
+        {
+            tombstone.grace_start = self.now;
+        }
+    }
+}
